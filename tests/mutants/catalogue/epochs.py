@@ -70,7 +70,7 @@ MUTANTS = (
     Mutant(
         "takes the lowest certificate for the tip",
         "Y6",
-        (Edit(CLOSING, "tip = max((*named, *copies)", "tip = min((*named, *copies)"),),
+        (Edit(CLOSING, "tip = max(named,", "tip = min(named,"),),
         ("failed",),
         test=TIPS + "the_tip_is_the_highest_certified_height_of_any_statement",
         needs="validators that closed at different heights: the institutes would not approve it",
