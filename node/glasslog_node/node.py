@@ -118,11 +118,14 @@ def validator_keys(config: NodeConfig, member: Member, network: NetworkGenesis) 
 def list_peer_keys(config: NodeConfig, epochs: Sequence[Epoch]) -> dict[str, list[bytes]]:
     """Return by which network keys each peer is known, the likeliest first.
 
-    Members of the epoch before are there too, and those whose keys are configured (Y13).
+    Members of the epoch before are there too, and those whose keys are configured (Y13). From the day on which the log
+    has a configured key, the log alone says how long it counts: nobody has to remember to delete the line.
     """
     known = [(other.name, other.network_key) for epoch in reversed(epochs[-2:]) for other in epoch.members.members]
+    logged = {(other.name, other.network_key) for epoch in epochs for other in epoch.members.members}
+    configured = [(name, bytes.fromhex(key)) for name, key in config.network.keys.items()]
     keys = dict[str, list[bytes]]()
-    for name, key in (*known, *[(name, bytes.fromhex(key)) for name, key in config.network.keys.items()]):
+    for name, key in (*known, *[each for each in configured if each not in logged]):
         if key is not None and key not in keys.setdefault(name, []):
             keys[name].append(key)
     return keys

@@ -253,7 +253,8 @@ class Libp2pTransport:
         """Give a connection the member's one place, unless another keeps it, and carry messages while it lasts."""
         while (other := peer.session) is not None:
             if session.hello.run != other.hello.run:
-                if await self._lives(other):
+                is_renewed = session.connection.peer_id == peer.peer_ids[0] != other.connection.peer_id
+                if not is_renewed and await self._lives(other):  # a key that was replaced keeps nobody out (Y13)
                     await self._refuse_twin(peer, session)
                     return
             elif not self._replaces(peer, session, other):

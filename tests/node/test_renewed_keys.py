@@ -1,0 +1,51 @@
+"""A network key that a change replaced may be in other hands: it keeps nobody out, and is forgotten in time (Y13)."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+
+from glasslog.agreement.durable import Epoch
+from glasslog.membership import Membership
+from glasslog_node.network.libp2p import Libp2pTransport
+from glasslog_node.network.transport import Endpoint, MessageReceived, PeerConnected, PeerLost
+from glasslog_node.node import list_peer_keys
+from glasslog_trials.testnet import new_testnet
+from node.network_rig import GENESIS, QUICK, Town, next_event, public_key_of, run, running, seed_of
+
+
+@pytest.mark.processes
+def test_link_by_the_present_key_takes_the_place_of_one_by_the_key_before() -> None:
+    async def test() -> None:
+        town = Town("a", "b")
+        members = town.members(unknown=("b",))
+        members["b"] = replace(members["b"], other_keys=(public_key_of("b before"),))
+
+        def make(name: str, seed: str, port: int) -> Libp2pTransport:
+            listen = Endpoint("127.0.0.1", port)
+            return Libp2pTransport(name, seed_of(seed), listen, members, genesis_hash=GENESIS, waits=QUICK)
+
+        a, before, present = make("a", "a", town.ports["a"]), make("b", "b before", 0), make("b", "b", 0)
+        async with running(a, before):
+            await next_event(a, PeerConnected, peer="b")
+            async with running(present):
+                await next_event(a, PeerLost, peer="b")
+                await next_event(present, PeerConnected, peer="a")
+                present.send(["a"], b"it is me")
+                assert (await next_event(a, MessageReceived)).data == b"it is me"
+
+    run(test)
+
+
+def test_key_that_stayed_in_the_configuration_is_forgotten_like_any_other(tmp_path: Path) -> None:
+    net = new_testnet(tmp_path / "net", validators=4, labs=0, time_ms=1_000)
+    first, config = net.genesis.membership, net.validators[1].config
+    member, new = first.members[0], public_key_of("renewed")
+    assert member.network_key is not None
+    config.network.keys[member.name] = member.network_key.hex()  # from the days when it was a newcomer
+    renewed = (replace(member, network_key=new), *first.members[1:])
+    epochs = [Epoch(first), *[Epoch(Membership(number, first.genesis_hash, renewed), 2) for number in (2, 3)]]
+    assert list_peer_keys(config, epochs[:2])[member.name] == [new, member.network_key]
+    assert list_peer_keys(config, epochs)[member.name] == [new]
