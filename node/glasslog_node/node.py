@@ -41,6 +41,7 @@ from glasslog_node.scitt.keys import read_signers
 from glasslog_node.scitt.service import SigningService, TransparencyService
 from glasslog_node.store.environment import check_room
 from glasslog_node.store.index import INDEX_SUFFIX, Index
+from glasslog_node.store.retired import RetiredKeys
 from glasslog_node.store.store import Store
 from glasslog_node.store.wishes import Wishes
 from glasslog_node.submit import Author, AuthorLimits, Signer
@@ -140,14 +141,16 @@ def make_transport(
     ever = {member.name for epoch in epochs for member in epoch.members.members}
     if unknown := sorted({*config.network.peers} - {*keys} - ever):
         raise OperatingError("CONFIG-20", f"network.peers names {unknown[0]}, who is no member")
-    members: dict[str, PeerAddress] = {}
+    before = {other.name: other.network_key for epoch in epochs[-2:-1] for other in epoch.members.members}
+    retired, members = RetiredKeys(config.data), dict[str, PeerAddress]()
     for name, (key, *others) in keys.items():
         address = config.network.peers.get(name)
         endpoint = None if address is None else Endpoint(*split_address(address))
-        members[name] = PeerAddress(key, endpoint, tuple(others))
+        valid = tuple(other for other in others if other not in retired)
+        members[name] = PeerAddress(key, endpoint, valid, before.get(name) if before.get(name) in valid else None)
     seed = read_seed(config, Purpose.NETWORK, member.network_key)
     listen = Endpoint(*split_address(config.network.listen))
-    return Libp2pTransport(config.name, seed, listen, members, genesis_hash=network.hash)
+    return Libp2pTransport(config.name, seed, listen, members, genesis_hash=network.hash, keep_retired=retired.add)
 
 
 def make_author(config: NodeConfig, member: Member, runtime: Runtime, network: NetworkGenesis) -> Author | None:

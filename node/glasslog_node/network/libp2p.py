@@ -9,7 +9,7 @@ import logging
 import random
 import secrets
 import time
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import TYPE_CHECKING
@@ -124,8 +124,11 @@ class Libp2pTransport:
         genesis_hash: bytes,
         waits: Waits = DEFAULT_WAITS,
         events_max: int = EVENTS_MAX,
+        keep_retired: Callable[[bytes], None] = lambda _: None,
     ) -> None:
         """``seed`` is the network key's 32-byte Ed25519 seed; ``members`` may contain ``name`` itself.
+
+        ``keep_retired`` is told each member's former key that counts no more.
 
         Raises:
             OperatingError: NET-02, libp2p is missing or of another version.
@@ -137,6 +140,7 @@ class Libp2pTransport:
         self._seed = seed
         self._listen = listen
         self._waits = waits
+        self._keep_retired = keep_retired
         software = f"{NAME} {read_version()}"
         self._hello = Hello(genesis_hash, name, secrets.token_bytes(RUN_BYTES), software=software)
         self._links: dict[str, int] = {}
@@ -234,7 +238,11 @@ class Libp2pTransport:
         """What happens on an authenticated connection, whoever dialled it."""
         from glasslog_node.network.noise import RefusedError
 
-        peer = self._by_id[connection.peer_id]
+        peer = self._by_id.get(connection.peer_id)
+        if peer is None:  # its key was retired during the handshake
+            return
+        if connection.peer_id == peer.peer_ids[0]:
+            self._retire(peer)
         try:
             with trio.fail_after(self._waits.hello):
                 stream, version = await connection.link_stream()
@@ -249,6 +257,16 @@ class Libp2pTransport:
         link = Link(stream, self._waits)
         await self._carry(peer, _Session(connection, stream, link, hello))
 
+    def _retire(self, peer: _Peer) -> None:
+        """Let nobody in by a member's former key any more: it has come with its new one (Y13)."""
+        from glasslog_node.network.noise import peer_id_of
+
+        key = peer.address.former_key
+        if key is not None and self._by_id.get(former := peer_id_of(key)) is peer:
+            del self._by_id[former]
+            peer.peer_ids = tuple(each for each in peer.peer_ids if each != former)
+            self._keep_retired(key)
+
     async def _carry(self, peer: _Peer, session: _Session) -> None:
         """Give a connection the member's one place, unless another keeps it, and carry messages while it lasts."""
         while (other := peer.session) is not None:
@@ -261,6 +279,8 @@ class Libp2pTransport:
                 return
             other.end("replaced by a newer connection")
             await other.over.wait()
+        if session.connection.peer_id not in peer.peer_ids:  # retired while it waited
+            return
         peer.session, peer.last_hello = session, session.hello
         try:
             if session.hello.link == 1 or await self._agree(peer, session):

@@ -40,11 +40,13 @@ class PeerAddress:
     """A member's raw Ed25519 network key, and where to dial it; None: it dials us.
 
     By one of ``other_keys`` it may come too: it is in another epoch than we are (specs/epochs.md, Y13).
+    ``former_key`` is that of them which a change has replaced: it counts until the member has come with its new one.
     """
 
     public_key: bytes
     endpoint: Endpoint | None = None
     other_keys: tuple[bytes, ...] = ()
+    former_key: bytes | None = None
 
     def __post_init__(self) -> None:
         for key in (self.public_key, *self.other_keys):
