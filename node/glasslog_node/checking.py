@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import ctypes
 import os
-from collections.abc import AsyncIterator, Callable, Mapping, Sequence
+from collections.abc import AsyncIterator, Callable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, closing
 from dataclasses import dataclass
 from functools import partial
+from hashlib import sha256
 from pathlib import Path
 from typing import Any
 
@@ -28,6 +29,7 @@ from glasslog_node.network import no_fastecdsa
 from glasslog_node.network.link import DEFAULT_WAITS, Waits
 from glasslog_node.network.transport import Endpoint
 from glasslog_node.node import check_keys, find_member, list_peer_keys, read_seed
+from glasslog_node.scitt.keys import read_signers
 from glasslog_node.store.environment import LOW_BYTES, check_room, free_bytes
 
 _TIME_ERROR = 5  # what adjtimex returns where nothing keeps the clock
@@ -61,7 +63,9 @@ async def check_node(path: Path, config: NodeConfig, status: Mapping[str, Any] |
     else:
         role = member.role.name.lower()
         yield Finding("genesis", f"{config.name} ({role}) in {network.genesis.network}, {network.hash.hex()[:16]}…")
-        yield _look("keys", partial(_check_keys, config, member, network))
+        yield (keys := _look("keys", partial(_check_keys, config, member, network)))
+        for finding in _name_keys(config, member) if keys.code is None else ():
+            yield finding
     yield _look("governance key", partial(_check_governance_key, path, config))
     yield _look("token", partial(_check_token, config))
     for finding in _check_ports(config, runs=status is not None):
@@ -90,6 +94,14 @@ def _as_finding(what: str, error: OperatingError) -> Finding:
 def _check_keys(config: NodeConfig, member: Member, network: NetworkGenesis) -> str:
     check_keys(config, member, network)
     return f"those that the log has for {config.name}"
+
+
+def _name_keys(config: NodeConfig, member: Member) -> Iterator[Finding]:
+    """Yield the keys that a compromise-notice can be about, as it names them."""
+    if member.author_key is not None:
+        yield Finding("author key", f"sha256:{sha256(member.author_key).hexdigest()}")
+    for signer in read_signers(config.keys, config.name)[:1]:
+        yield Finding("receipt key", f"sha256:{signer.public.kid.hex()}")
 
 
 def _check_governance_key(path: Path, config: NodeConfig) -> str:

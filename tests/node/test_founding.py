@@ -7,6 +7,7 @@ import socket
 from collections.abc import Callable, Iterator
 from contextlib import chdir
 from dataclasses import replace
+from hashlib import sha256
 from itertools import permutations
 from pathlib import Path
 from threading import Thread
@@ -22,7 +23,7 @@ from glasslog.errors import AdmissionError, DecodeError
 from glasslog_host.cards import Signature, check_signatures, parse_card, print_card, print_signature, read_exchanged
 from glasslog_host.errors import OperatingError
 from glasslog_host.files import write_private
-from glasslog_host.genesis import NetworkGenesis, print_genesis
+from glasslog_host.genesis import NetworkGenesis, load_genesis, print_genesis
 from glasslog_host.keys import Lock, Purpose, create_key, key_path
 from glasslog_host.node_address import split_address
 from glasslog_host.passphrases import Stretching
@@ -311,6 +312,14 @@ def test_moved_governance_key_stays_encrypted_and_keeps_what_it_approved(
     move_governance_key(keys, target, "a.example")
     assert {path.name: path.read_bytes() for path in target.iterdir()} == before
     assert not key_path(keys, Purpose.GOVERNANCE).exists()
+
+
+def test_check_names_keys_as_a_notice_of_their_theft_has_to(node: testnets.TestnetNode) -> None:
+    author = load_genesis(node.config.genesis).member(node.name).author_key or b""
+    receipt = json.loads(run_command(f"node receipt-key --config {node.config_path} --json")[1])["kid"]
+    _, found = check(node)
+    assert found["author key"]["fact"] == f"sha256:{sha256(author).hexdigest()}"
+    assert found["receipt key"]["fact"] == f"sha256:{receipt}"
 
 
 def test_check_names_what_is_wrong_and_changes_nothing(node: testnets.TestnetNode) -> None:
