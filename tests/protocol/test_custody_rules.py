@@ -14,7 +14,7 @@ from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
 import claims_ledger as told
-from audit_ledger import LAB, OTHER_LAB, START, leaves_of, make_keys, make_statement
+from audit_ledger import LAB, OTHER_LAB, START, World, leaves_of, make_keys, make_statement
 from claims_ledger import LAB_ORG, OTHER_ORG, Step, Story, fixes, names, root, subject
 from example_counts import few
 from glasslog.audit import Report, Verdict, audit, audit_against
@@ -32,10 +32,10 @@ from glasslog.claims import (
     judge_claims,
 )
 from glasslog.claims.rule import failed, unable
-from glasslog.dating import day_of
+from glasslog.dating import day_of, show_time
 from glasslog.entry import number_entry
 from glasslog.predicates.base import Predicate, Subject
-from glasslog.predicates.keys import ValidatorRules
+from glasslog.predicates.keys import CompromiseNotice, ValidatorRules
 from glasslog.predicates.release import Source
 from glasslog.predicates.rights import Constraint
 from glasslog.predicates.rights import Rule as Term
@@ -49,6 +49,7 @@ from glasslog.predicates.values import (
     Resource,
 )
 from glasslog.predicates.vocabulary import PREDICATES
+from glasslog.predicates.withdrawal import Withdrawal
 from glasslog.statement import Statement
 from memory_shelf import MemoryShelf
 from predicate_values import predicates, subjects
@@ -74,6 +75,20 @@ def test_honest_history_passes_every_rule(honest: Judgement) -> None:
 
 def test_every_rule_applies_to_the_honest_history(honest: Judgement) -> None:
     assert {one.rule.name for one in honest.results} == set(CUSTODY_RULES)
+
+
+@pytest.mark.parametrize(("seconds", "outcome"), [(-1, Outcome.FAIL), (1, Outcome.PASS)])
+def test_entry_on_the_day_of_a_theft_is_judged_by_its_second(seconds: int, outcome: Outcome) -> None:
+    grown = World()
+    withdrawn = Withdrawal(target=names(RECORDS, "d"), reason="superseded", since="2027-03-01")
+    grown.add_height([grown.say(LAB, withdrawn.statement(subject(RECORDS, "d")))])
+    since = show_time(grown.state.time + 1000 * seconds)
+    notice = CompromiseNotice(key=told.key_of(LAB), use="blocks", since=since, cause="theft")
+    grown.add_height([grown.say(LAB, notice.statement(Subject(LAB, dict(notice.key.digest))))])
+    grown.publish()
+    claims = Claims(MemoryShelf())
+    report = audit(grown.source(), grown.policy, listener=claims)
+    assert result_of(judge_claims(claims, report), "signed-after-compromise").outcome is outcome
 
 
 # --- what cannot be said ----------------------------------------------------------------------------

@@ -12,7 +12,7 @@ from glasslog.change.tenure import Tenures, tenure_at
 from glasslog.claims.claim import Claim, digest_of
 from glasslog.claims.ledger import Claims
 from glasslog.claims.rule import Case, Judged, Question, Severity, failed, passed, rule, unable
-from glasslog.dating import day_of
+from glasslog.dating import show_time
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.keys import CompromiseNotice
 
@@ -139,4 +139,4 @@ def _is_of(key: bytes | None, fingerprint: bytes | None) -> bool:
 def _is_after(claim: Claim[Predicate], notice: Claim[CompromiseNotice]) -> bool:
     if notice.said.last_trusted_entry is not None:
         return claim.number > notice.said.last_trusted_entry
-    return day_of(claim.time) > notice.said.since[:10]
+    return show_time(claim.time) >= notice.said.since
