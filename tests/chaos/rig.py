@@ -192,6 +192,10 @@ class Load:
         """From now on a few batches a second."""
         self._batch, self._pause = 10, 0.5
 
+    def speed_up(self) -> None:
+        """From now on some thousand statements a second."""
+        self._batch, self._pause = 100, 0.05
+
     async def wait_for(self, more: int) -> None:
         """Wait until that many more statements are acknowledged."""
         goal = len(self.acknowledged) + more

@@ -1,4 +1,4 @@
-"""Runs every runbook of ``deploy/drills/`` as it stands, on a validator of a real network under load.
+"""Runs every runbook of ``deploy/drills/`` as it stands, on the machines of a real network under load.
 
 What has to hold after each: the node votes, every acknowledged entry is on every replica once, and no key is convicted.
 """
@@ -10,23 +10,28 @@ import shutil
 import sys
 import tempfile
 import time
+from collections.abc import Mapping
 from pathlib import Path
 
 import trio
 
 from chaos.campaign import write_report
-from chaos.rig import PATIENCE, Load, check_exactly_once, found, log_of, settle, until, until_declared, wait_for_growth
-from chaos.test_clocks import running, unpack_release
-from chaos.world import ROOT, MixedFleet, copy_sources, faketime
-from drills.machine import NEW, OLD, Machine
-from drills.runbook import list_drills, read_script
+from chaos.rig import PATIENCE, Load, check_exactly_once, log_of, settle, until, until_declared, wait_for_growth
+from chaos.test_clocks import DAY, running, unpack_release
+from chaos.world import ROOT, MixedFleet, copy_sources, faketime, set_clock
+from drills.machine import NEW, OLD
+from drills.plots import DAYS_AWAY, PLOTS, follow_alone
+from drills.runbook import list_drills
+from drills.stage import Stage
 from glasslog_node.store.store import Store
-from glasslog_trials.testnet import Testnet, load_testnet
+from glasslog_trials.testnet import Testnet, load_testnet, new_testnet
 
-DRILL_SECONDS = 5 * PATIENCE
-OUTPUT_LINES = 30
+WITH_CLOCKS = ("away", "wrong-clock")
 # What the node or a command says only if the drill did its work: a network may get well without it, by luck.
 SAID = {
+    "away": "policy: the policy of epoch 2",
+    "stolen-keys": "shred --remove /srv/glasslog/keys/network.key",
+    "two-disks": "Light clients will not follow by themselves",
     "lost-disk": "The audit found the copy intact",
     "machine-image": "no high-water mark",
     "twin": "TWIN-01 another process runs with this node's keys",
@@ -35,25 +40,27 @@ SAID = {
 }
 
 
-def prepare(folder: Path) -> Testnet:
-    """A network whose first validator has all that is its own in its own folder, as on a machine of its own."""
-    testnet = found(folder / "net")
-    config = testnet.validators[0].config_path
-    shutil.copy2(testnet.folder / "genesis", config.with_name("genesis"))
-    config.write_text(config.read_text().replace('genesis = "../genesis"', 'genesis = "genesis"'))
+def prepare(folder: Path, days_ago: int) -> Testnet:
+    """A network whose validators have all that is their own in their own folders, as on machines of their own."""
+    testnet = new_testnet(folder / "net", validators=4, labs=1, time_ms=int(time.time() - days_ago * DAY) * 1000)
+    for node in testnet.validators:
+        for name in ("genesis", "policy"):
+            shutil.copy2(testnet.folder / name, node.folder)
+        node.config_path.write_text(node.config_path.read_text().replace('"../genesis"', '"genesis"'))
+    for node in testnet.nodes if days_ago else testnet.validators[:1]:
+        set_clock(node, -days_ago * DAY)
     return load_testnet(testnet.folder)
 
 
-async def run_drill(drill: Path, folder: Path, releases: dict[str, Path]) -> None:
-    """Run one drill.
+async def run_drill(drill: Path, folder: Path, releases: dict[str, Path]) -> Mapping[str, object]:
+    """Run one drill; return its figures.
 
     Raises:
         AssertionError: a command failed, or afterwards something does not hold.
     """
-    testnet = prepare(folder)
+    testnet = prepare(folder, DAYS_AWAY if drill.stem == "away" else 0)
     fleet, load, node = MixedFleet(testnet, releases[NEW]), Load(testnet.labs[0], batch=10), testnet.validators[0]
-    machine = Machine(folder / "machine", fleet, node, releases)
-    machine.install(OLD if drill.stem == "upgrade" else NEW)
+    stage = Stage(folder, fleet, load, releases, OLD if drill.stem == "upgrade" else NEW)
     if drill.stem == "upgrade":
         fleet._sources_of = {node.name: releases[OLD]}
     async with running(fleet):
@@ -61,10 +68,8 @@ async def run_drill(drill: Path, folder: Path, releases: dict[str, Path]) -> Non
             await until_declared(testnet)
         async with load.running():
             await wait_for_growth(fleet, testnet.nodes)
-            with trio.fail_after(DRILL_SECONDS):
-                status, output = await machine.run(read_script(drill))
-            assert status == 0, "\n".join(output.splitlines()[-OUTPUT_LINES:])
-            assert SAID[drill.stem] in output + log_of(node), "the drill did nothing"
+            figures = await PLOTS.get(drill.stem, follow_alone)(stage, drill)
+            assert SAID[drill.stem] in stage.transcript.read_text() + log_of(node), "the drill did nothing"
             await wait_for_growth(fleet, testnet.nodes)
         others = [one for one in testnet.validators if one is not node]
         await settle(fleet)
@@ -84,11 +89,13 @@ async def run_drill(drill: Path, folder: Path, releases: dict[str, Path]) -> Non
     check_exactly_once(testnet, load)
     with Store.open(testnet.labs[0].config.data, readonly=True) as store:
         assert not store.evidence(), "a key is convicted"
+    return figures
 
 
 def run_all(folder: Path, only: str | None) -> dict[str, object]:
     """Run the drills one after another; return the report."""
     begun, failures, rows = time.monotonic(), list[str](), [["drill", "seconds", "outcome"]]
+    figures = dict[str, object]()
     releases = {NEW: copy_sources(ROOT, folder / "new")}
     released = unpack_release(folder / "old")
     releases |= {} if released is None else {OLD: released}
@@ -96,19 +103,20 @@ def run_all(folder: Path, only: str | None) -> dict[str, object]:
         if only not in (None, drill.stem):
             continue
         lacks = "this checkout has no released commit" if drill.stem == "upgrade" and released is None else None
-        lacks = "libfaketime is not installed" if drill.stem == "wrong-clock" and faketime() is None else lacks
+        lacks = "libfaketime is not installed" if drill.stem in WITH_CLOCKS and faketime() is None else lacks
         if lacks is not None:
             rows.append([drill.stem, "0", f"not run: {lacks}"])
             continue
         sys.stderr.write(f"drills: {drill.stem}\n")
         at, outcome = time.monotonic(), "held"
         try:
-            trio.run(run_drill, drill, folder / drill.stem, releases)
+            found = trio.run(run_drill, drill, folder / drill.stem, releases)
+            figures |= {f"{drill.stem}: {name}": value for name, value in found.items()}
         except Exception as error:  # noqa: BLE001 - whatever it is, it is this drill's, and the next one is run
             failures.append(f"{drill.stem}: {_tell(error)}")
             outcome = "FAILED"
         rows.append([drill.stem, f"{time.monotonic() - at:.0f}", outcome])
-    figures = {"drills that held": sum(row[2] == "held" for row in rows)}
+    figures = {"drills that held": sum(row[2] == "held" for row in rows), **figures}
     return {
         "part": "drills", "passed": not failures, "seconds": time.monotonic() - begun, "figures": figures,
         "tables": {"drills": rows}, "failures": failures,
@@ -125,15 +133,18 @@ def main() -> int:
     parser = argparse.ArgumentParser(prog="drills.campaign", description=__doc__)
     parser.add_argument("--minutes", type=float, help="taken and ignored: a drill takes as long as it takes")
     parser.add_argument("--only", help="one drill, by its file's name without .md")
+    parser.add_argument("--keep", action="store_true", help="keep each drill's transcript and folders, also if it held")
     parser.add_argument("--json", type=Path, required=True)
     arguments = parser.parse_args()
     folder = Path(tempfile.mkdtemp(prefix="glasslog-drills-"))
     report = run_all(folder, arguments.only)
     write_report(arguments.json, report)
-    if report["passed"]:
+    if not report["passed"]:
+        sys.stderr.write(f"drills: failed, see {arguments.json}\n")
+    if report["passed"] and not arguments.keep:
         shutil.rmtree(folder, ignore_errors=True)
     else:
-        sys.stderr.write(f"drills: failed, see {arguments.json}; the nodes' folders are in {folder}\n")
+        sys.stderr.write(f"drills: transcripts and the nodes' folders are in {folder}\n")
     return 0 if report["passed"] else 1
 
 

@@ -1,13 +1,27 @@
-"""A runbook of ``deploy/drills/`` as a shell takes it: every ``sh`` block, in order, in one shell."""
+"""A runbook of ``deploy/drills/`` as a shell takes it: every ``sh`` block, in order.
+
+Where several act, a block's first line is a comment that says who runs it. The page's first block is then what each
+types first on a node's machine.
+"""
 
 from __future__ import annotations
 
 import re
+from dataclasses import dataclass
 from pathlib import Path
 from textwrap import dedent
 
 DRILLS = Path(__file__).parents[2] / "deploy" / "drills"
+STRICT = "set -eux"  # the shell ends at the first command that fails, and says which it runs
 _BLOCK = re.compile(r"^( *)```sh\n(.*?)^\1```$", re.DOTALL | re.MULTILINE)
+
+
+@dataclass(frozen=True)
+class Step:
+    """One block. ``who`` is empty where the page is for one machine."""
+
+    who: str
+    commands: str
 
 
 def list_drills() -> list[Path]:
@@ -15,6 +29,22 @@ def list_drills() -> list[Path]:
 
 
 def read_script(drill: Path) -> str:
-    """Its commands; the shell ends at the first that fails, and says which it runs."""
-    blocks = [dedent(block) for _, block in _BLOCK.findall(drill.read_text())]
-    return "\n".join(["set -eux", *blocks])
+    """All its commands, for one shell."""
+    return "\n".join([STRICT, *_read_blocks(drill.read_text())])
+
+
+def read_beginning(drill: Path) -> str:
+    """What is typed first on a node's machine."""
+    return _read_blocks(drill.read_text())[0]
+
+
+def read_steps(drill: Path, heading: str) -> list[Step]:
+    """The blocks under one heading."""
+    section = drill.read_text().partition(f"\n## {heading}\n")[2].partition("\n## ")[0]
+    blocks = _read_blocks(section)
+    assert blocks, f"{drill.name} has no commands under {heading}"
+    return [Step(block[2 : block.index("\n")] if block.startswith("# ") else "", block) for block in blocks]
+
+
+def _read_blocks(text: str) -> list[str]:
+    return [dedent(block) for _, block in _BLOCK.findall(text)]

@@ -13,14 +13,15 @@ from drills.campaign import SAID
 from drills.runbook import DRILLS, list_drills, read_script
 from surface.test_next_steps import find_fault
 
-CALL = re.compile(r"(?:^|until |while |/bin/)glasslog ([a-z][^;|&\n]+)", re.MULTILINE)
+CALL = re.compile(r"(?:^ *|until |while |/bin/|\$\()glasslog ([a-z][^;|&\n]+)", re.MULTILINE)
+INNER = re.compile(r"\$\((?!glasslog)[^)]*\)|\\\n")  # what another program fills in, and breaks of a line
 
 
 @pytest.mark.parametrize("drill", list_drills(), ids=lambda drill: drill.stem)
 def test_commands_of_a_drill_are_whole(drill: Path) -> None:
     script = read_script(drill)
     subprocess.run(["sh", "-n"], input=script.encode(), check=True)
-    calls = [shlex.split(call.partition(" 2>")[0]) for call in CALL.findall(script)]
+    calls = [shlex.split(call.partition(" 2>")[0]) for call in CALL.findall(INNER.sub("", script))]
     assert len(calls) > 1
     assert [(words, fault) for words in calls if (fault := find_fault(words, whole=True))] == []
 
