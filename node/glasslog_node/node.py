@@ -35,7 +35,7 @@ from glasslog_node.desk import Desk
 from glasslog_node.network.libp2p import Libp2pTransport
 from glasslog_node.network.transport import Endpoint, PeerAddress, Transport
 from glasslog_node.reader import StoreReader
-from glasslog_node.runtime import Runtime, ValidatorKeys
+from glasslog_node.runtime import Forgotten, Runtime, ValidatorKeys
 from glasslog_node.scitt.issuers import Issuers
 from glasslog_node.scitt.keys import read_signers
 from glasslog_node.scitt.service import SigningService, TransparencyService
@@ -213,8 +213,9 @@ async def run_node(config: NodeConfig, *, task_status: trio.TaskStatus[None] = t
     with ExitStack() as stack:
         listener = stack.enter_context(open_listener(config.http.bind))
         stack.callback(remove_unix, listener.getsockname())
+        forgotten = None
         while True:
-            await _run_epoch(config, network, listener, task_status)
+            forgotten = await _run_replica(config, network, listener, forgotten, task_status)
             task_status = trio.TASK_STATUS_IGNORED
 
 
@@ -231,10 +232,14 @@ def _prepare(config: NodeConfig, network: NetworkGenesis) -> tuple[Libp2pTranspo
     return make_transport(config, member, network, epochs), door, token
 
 
-async def _run_epoch(
-    config: NodeConfig, network: NetworkGenesis, listener: socket.socket, task_status: trio.TaskStatus[None]
-) -> None:
-    """Run a node until its epoch has ended, and the next one has begun on its disk."""
+async def _run_replica(
+    config: NodeConfig,
+    network: NetworkGenesis,
+    listener: socket.socket,
+    forgotten: Forgotten | None,
+    task_status: trio.TaskStatus[None],
+) -> Forgotten | None:
+    """Run a node until the next epoch has begun on its disk, or its state is found lost; return what it forgot last."""
     log: structlog.typing.FilteringBoundLogger = structlog.get_logger("node")
     transport, door, token = _prepare(config, network)
     metrics = Metrics()
@@ -248,7 +253,7 @@ async def _run_epoch(
         member = find_member(config, store.epochs())
         epoch = runtime.replica.membership.epoch
         runtime.wishes, runtime.last_line = wishes.list(epoch), wishes.last_line(epoch)
-        runtime.keep_line = wishes.keep_line
+        runtime.keep_line, runtime.forgotten = wishes.keep_line, forgotten
         runtime.index = stack.enter_context(closing(Index(config.data.with_name(config.data.name + INDEX_SUFFIX))))
         limits = BodyLimits(config.http.body_bytes_max, config.http.body_timeout_ms / 1000)
         wait_max = config.http.wait_timeout_ms_max / 1000
@@ -275,3 +280,4 @@ async def _run_epoch(
                 log.info("node runs", name=config.name, role=member.role.name.lower(), height=height)
                 task_status.started()
             nursery.cancel_scope.cancel()
+    return runtime.forgotten

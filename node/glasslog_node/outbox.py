@@ -26,6 +26,7 @@ from glasslog.agreement.effects import (
     Effect,
     EpochEnded,
     Finalized,
+    Forgot,
     Gossip,
     Halt,
     Misbehaved,
@@ -93,6 +94,10 @@ class Shell(Protocol):
         """The next epoch has begun, durably: this replica is finished."""
         ...
 
+    def forgot(self, vote: Forgot) -> None:
+        """The store says now that state was lost: this replica is finished."""
+        ...
+
 
 class Outbox:
     """Carries effects out, in order."""
@@ -145,7 +150,7 @@ class Outbox:
                 self._metrics.commit_seconds.observe(time.perf_counter() - begun)
             for effect in effects:
                 self._carry_out(effect)
-                if isinstance(effect, EpochEnded):
+                if isinstance(effect, EpochEnded | Forgot):
                     return
             self._emptied.set()
             self._emptied = trio.Event()
@@ -161,7 +166,7 @@ class Outbox:
             return (AdoptTip(self._shell.name, effect.tip),)
         return effect.records if isinstance(effect, Persist) else ()
 
-    def _carry_out(self, effect: Effect) -> None:  # noqa: PLR0912 - one branch for each
+    def _carry_out(self, effect: Effect) -> None:  # noqa: C901, PLR0912 - one branch for each
         match effect:
             case Persist():
                 pass
@@ -188,6 +193,8 @@ class Outbox:
                 self._log.warning("peer broke a rule", peer=peer, code=code, fact=fact)
             case Halt():
                 self._shell.halted(effect)
+            case Forgot():
+                self._shell.forgot(effect)
             case Closed() | EpochEnded() | Refused():
                 self._tell_of_epoch(effect)
 

@@ -27,6 +27,7 @@ from glasslog.agreement.effects import (
     EpochEnded,
     Event,
     Finalized,
+    Forgot,
     Halt,
     HeldBlock,
     Misbehaved,
@@ -84,6 +85,14 @@ class ValidatorKeys:
     cosigner: CosignerKeys
 
 
+@dataclass(frozen=True, slots=True)
+class Forgotten:
+    """The view of an own vote that the store did not have, and when that was found, by trio's clock (A20)."""
+
+    view: int
+    at: float
+
+
 def now() -> Now:
     """Return both clocks, in milliseconds."""
     return Now(int(trio.current_time() * 1000), time.time_ns() // 1_000_000)
@@ -114,7 +123,9 @@ class Runtime:
         self.refusal: Refused | None = None  # of what a person asked for some time ago
         self._answered: Refused | None = None  # this one was told at once
         self._is_last = False  # what is queued is the replica's last word
-        self.over = trio.Event()  # the epoch has ended, and this runtime with it
+        self.over = trio.Event()  # the replica is finished, and this runtime with it
+        self.forgotten: Forgotten | None = None
+        self._has_listened = trio.Event()
         self.author: Author | None = None
         self.index: Index | None = None
         self._keys = keys
@@ -133,6 +144,7 @@ class Runtime:
             boot_nonce=secrets.token_bytes(16),
             timing=timing,
             cosigners_before=schemes[0] if len(schemes) > 1 else None,
+            is_wary=True,
         )
         self.replica = Replica(config, durable)
         self._old_evidence = frozenset(durable.evidence)  # which the replica reports again at every start
@@ -175,8 +187,13 @@ class Runtime:
                 nursery.start_soon(self._index_when_idle, self.index)
             if self.author is not None:
                 self.author.on_progress(self._published)
-                nursery.start_soon(self.author.run)
+                nursery.start_soon(self._run_author, self.author)
             task_status.started()
+
+    async def _run_author(self, author: Author) -> None:
+        """A store that is older than it seems would close a second block of one number, too (A21)."""
+        await self._has_listened.wait()
+        await author.run()
 
     # --- stepping ---------------------------------------------------------------------------------
 
@@ -190,10 +207,11 @@ class Runtime:
     def _put(self, effects: Sequence[Effect]) -> None:
         for effect in effects:
             self._allowances.note_asked(effect)
-            if isinstance(effect, EpochEnded):
-                self._is_last = True
-                if self.author is not None:
-                    self.author.leave()  # before the record is queued: no block of this epoch is closed behind it
+            self._is_last |= isinstance(effect, EpochEnded)
+            if isinstance(effect, EpochEnded | Forgot) and self.author is not None:
+                self.author.leave()  # before the record is queued: no block is closed behind it
+        if not self.replica.recall.is_listening:
+            self._has_listened.set()
         self.outbox.put(effects)
 
     def ask(self, wish: Wish) -> None:
@@ -382,6 +400,13 @@ class Runtime:
         if refusal is not self._answered:
             self._log.warning("what a person asked for is not done", code=refusal.code, fact=refusal.fact)
             self.refusal = refusal
+
+    def forgot(self, vote: Forgot) -> None:
+        """Tell people, and let whoever runs this make the next runtime, which recovers (A20)."""
+        fact = "TWIN-02 this node's key signed a vote that its store does not have: an older disk, or a twin"
+        self._log.error(fact, epoch=vote.epoch, view=vote.view)
+        self.forgotten = Forgotten(vote.view, trio.current_time())
+        self.over.set()
 
     def epoch_ended(self) -> None:
         """Let whoever runs this make the next runtime, from what is durable."""

@@ -29,6 +29,7 @@ STANDSTILL_SECONDS = 60.0  # then clients, too: more than the longest timers of 
 LAGGING_HEIGHTS = 64
 STUCK_SECONDS = 10.0  # fewer heights are missing, but they do not come
 TWIN_SECONDS = 600.0  # told for so long after a second process with a member's keys was refused
+FORGOTTEN_SECONDS = 86_400.0
 NO_MEMBER = "none"  # the role of who follows before it joins, or after it left
 _STARTING_SECONDS = 5.0  # others are usually heard within one
 # How the last error begins of a peer that runs, but with other software or another genesis.
@@ -155,6 +156,7 @@ class RuntimeView:
             yield from self._quorum()
             yield from self._lagging()
             yield from self._stalled()
+        yield from self._forgotten()
         yield from self._clocks()
         yield from self._twins_of_others()
 
@@ -175,6 +177,13 @@ class RuntimeView:
         fact = f"another process runs with this node's keys: {_names(witnesses)} are linked to it, not to this one"
         step = "stop one of the two; if you run only one, your keys were copied: call the other institutes"
         return [Cause("TWIN-01", fact, step, State.REFUSED if is_believed else None, blocks=is_believed)]
+
+    def _forgotten(self) -> Iterator[Cause]:
+        """Told for longer than the recovery takes, so that somebody sees it."""
+        found = self._runtime.forgotten
+        if found is not None and trio.current_time() - found.at < FORGOTTEN_SECONDS:
+            fact = f"this node's key voted in view {found.view}, and its store did not have that vote"
+            yield Cause("TWIN-02", fact, find_next_step("TWIN-02"), blocks=False)
 
     def _twins_of_others(self) -> Iterator[Cause]:
         for name, peer in self._runtime.transport.peers().items():

@@ -28,7 +28,7 @@ OUTPUT_LINES = 30
 # What the node or a command says only if the drill did its work: a network may get well without it, by luck.
 SAID = {
     "lost-disk": "The audit found the copy intact",
-    "machine-image": "no high-water mark",
+    "machine-image": "TWIN-02 this node's key voted in view ",
     "twin": "TWIN-01 another process runs with this node's keys",
     "upgrade": "no longer says that it votes by the clock rule",
     "wrong-clock": "CLOCK-01 this machine's clock is ",

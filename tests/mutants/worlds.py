@@ -31,7 +31,7 @@ class World:
 
     def swarm(self, seed: int) -> Swarm:
         """The configuration of one seed."""
-        swarm = self.adapt(DRAWS[self.about](self.validators, seed))
+        swarm = self.adapt(replace(DRAWS[self.about](self.validators, seed), wary=False))  # it would hide faults
         if self.liar is None:
             return swarm
         return replace(swarm, behaviours=(self.liar.carrier,) * (swarm.faults - (self.about == "lost")))

@@ -14,12 +14,14 @@ from glasslog.agreement.messages import Participation, Status
 from glasslog_cli.app import build_app
 from glasslog_cli.node.recover import describe
 from glasslog_host.errors import OperatingError
+from glasslog_node.batches import read_json_batch
 from glasslog_node.condition import status_value
 from glasslog_node.store import Store, backup_replica, default_mark_path
+from glasslog_node.store.spool import Stage
 from glasslog_node.view import RuntimeView
 from glasslog_trials import testnet as testnets
 from node.memory_transport import MemoryHub
-from node.test_runtime import PATIENCE, publish, reach, running
+from node.test_runtime import PATIENCE, batch, publish, reach, running
 
 pytestmark = pytest.mark.trio
 
@@ -100,3 +102,37 @@ async def test_copy_of_another_log_is_not_put_in_place(testnet: testnets.Testnet
     assert json.loads(restore(testnet.validators[0].config.data, victim, "--json"))["size"] == size
     with Store.open(victim.config.data, readonly=True) as store:
         assert not store.load().votes
+
+
+async def test_machine_from_an_image_notices_it_and_forks_nothing(testnet: testnets.Testnet, tmp_path: Path) -> None:
+    """A20, A21: its author has closed a block since the image, and is given something else at once."""
+    names, victim = [node.name for node in testnet.nodes], testnet.validators[0]
+    others = [name for name in names if name != victim.name]
+    async with running(testnet, names, MemoryHub()) as nodes:
+        await reach(nodes.values(), await publish(nodes[victim.name], 1))
+    shutil.copytree(victim.folder, tmp_path / "image")
+    hub = MemoryHub()
+    async with running(testnet, others[:2], hub) as needing:  # no height is final without the victim's vote
+        async with running(testnet, [victim.name], hub) as nodes:
+            await reach(needing.values(), await publish(nodes[victim.name], 2))
+        shutil.rmtree(victim.folder)
+        shutil.copytree(tmp_path / "image", victim.folder)
+
+        async with running(testnet, [victim.name], MemoryHub()) as nodes:  # its network is not up yet
+            runtime = nodes[victim.name]
+            assert runtime.author is not None
+            assert not runtime.store.state_lost
+            await runtime.author.submit(read_json_batch(batch(3)), key="meanwhile")
+            await trio.sleep(0.2)
+            assert not runtime.store.unfinal_blocks()
+        async with running(testnet, [victim.name], hub) as nodes:
+            with trio.fail_after(PATIENCE):
+                await nodes[victim.name].over.wait()
+            assert "TWIN-02" in [cause.code for cause in RuntimeView(nodes[victim.name]).status().causes]
+        async with running(testnet, [victim.name, *others[2:]], hub) as nodes:
+            runtime = nodes[victim.name]
+            assert "the store does not have that vote" in say(RuntimeView(runtime))
+            assert runtime.author is not None
+            with trio.fail_after(PATIENCE):
+                await runtime.author.wait("meanwhile", Stage.PUBLISHED)
+            assert not any(node.replica.accused for node in (*nodes.values(), *needing.values()))

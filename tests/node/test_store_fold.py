@@ -23,6 +23,7 @@ from glasslog.agreement.effects import (
     Record,
     SavedCertificate,
     SavedProposal,
+    StateLost,
     StateRecovered,
 )
 from glasslog.agreement.messages import VoteKind
@@ -106,7 +107,7 @@ class History:
             case "evidence":
                 return [EvidenceFound(b"evidence %d" % number)]
             case _:
-                return [StateRecovered(number)]
+                return [StateLost(1, number) if number % 3 == 0 else StateRecovered(number)]
 
 
 @given(STEPS)

@@ -23,6 +23,7 @@ from glasslog.agreement.effects import (
     Effect,
     Event,
     EvidenceFound,
+    Forgot,
     Now,
     PeerDown,
     PeerUp,
@@ -89,6 +90,8 @@ class Cluster:
             for seat, node in self.nodes.items()
             if node.member in faulty
         }
+        for seat, node in self.nodes.items():
+            node.is_wary = swarm.wary and seat not in self.byzantine  # a twin would give way to the other (A20)
         self.labs = [Lab(self, "lab")]
         if swarm.authoring_validator and not swarm.lost:
             self.labs.append(Lab(self, self.network.validators[0]))
@@ -227,7 +230,7 @@ class Cluster:
         if boundary is not None:
             self.crash(node)
 
-    def _carry_out(self, node: Node, effect: Effect) -> None:
+    def _carry_out(self, node: Node, effect: Effect) -> None:  # noqa: PLR0912 - one arm for each effect
         if self.transcript is not None:
             self.transcript.effect(self.now, node.name, effect)
         is_honest = node.name not in self.byzantine
@@ -250,6 +253,9 @@ class Cluster:
             case Cosign():
                 line = self.cosign(node, effect)
                 self.later(self.random.randint(1, 5), partial(self._deliver, node, node.life, Cosigned(line)))
+            case Forgot():
+                self.faults["own vote shown that the disk lacks"] += 1
+                self.take_down(node, 0)
             case _:
                 pass
         if is_honest:

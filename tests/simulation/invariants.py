@@ -26,6 +26,7 @@ from glasslog.agreement.effects import (
     Record,
     SavedCertificate,
     SavedProposal,
+    StateLost,
     StateRecovered,
 )
 from glasslog.agreement.effects import Halt as HaltEffect
@@ -173,6 +174,8 @@ class Oracle:
                 self._publication.judge(witness, record)
             case EvidenceFound(evidence):
                 self._evidence(witness, evidence)
+            case StateLost():
+                self._found_lost(witness)
             case StateRecovered(view):
                 self._recovered(witness, view)
             case _:
@@ -321,6 +324,12 @@ class Oracle:
         if found in witness.accused:
             raise Violation(f"A14 {witness.name} keeps the same evidence twice")
         witness.accused.add(found)
+
+    def _found_lost(self, witness: Witness) -> None:
+        """A20: nothing that anybody says makes a validator with its whole disk stop voting."""
+        if not witness.is_image:
+            raise Violation(f"A20 {witness.name} takes its state for lost, and has kept it")
+        witness.is_image, witness.recovering_from = False, max(witness.by_view, default=0)
 
     def _recovered(self, witness: Witness, view: int) -> None:
         """A10: it has seen a view end that lies no lower than any that it can have signed in."""

@@ -165,6 +165,7 @@ class Node:
     backlog: list[Callable[[], None]] | None = None  # what waits while the node is stopped
     peers: set[str] = field(default_factory=set[str])
     notes_before: CheapNotes | None = None
+    is_wary: bool = False
     wishes: list[Wish] = field(default_factory=list[Wish])  # what a person asked for and is not done yet
 
     @property
@@ -199,6 +200,7 @@ class Node:
             sha256(start.encode()).digest()[:16],
             self.timing,
             self.notes_before,
+            self.is_wary,
         )
         self.replica = self.make_replica(config, copy_durable(self.disk.durable))
 

@@ -167,7 +167,7 @@ class PlantedFault:
 
     def swarm(self, seed: int) -> Swarm:
         """The seed's own configuration, with what the fault needs to show at all."""
-        return self.adapt(DRAWS[self.about](self.validators, seed))
+        return self.adapt(replace(DRAWS[self.about](self.validators, seed), wary=False))  # A20 would hide some
 
     @contextmanager
     def planted(self) -> Generator[None]:

@@ -14,6 +14,7 @@ from simulation.links import DISTRIBUTIONS, SPLITS
 BEHAVIOURS = tuple(registry.BEHAVIOURS)
 FORKERS = ("forking", "one-copy", "misnumbering")
 LOSSES = ("wiped", "rolled back", "without its mark")
+IMAGE = "rolled back with its mark"
 REST = 25_000  # ms without a height: a leader that dates back has all of it before it
 RESTFUL = ("silent", "withholding", "replaying", "flooding", "dating", "asking")  # leave no evidence to be entered
 
@@ -70,6 +71,7 @@ class Swarm:
     changes: int = 0  # so many epochs end before healing (changes.py)
     newcomers: int = 0  # observers that may become validators
     repair: bool = False  # one of the changes mends a network of which more than f validators lost their disks
+    wary: bool = False  # honest validators look for own votes that their disks lack, as nodes do (A20, A21)
     quorum_judged: int = 0  # certificates are judged by this quorum instead; only a planted fault changes it
     timing: Timing = field(default_factory=Timing)
 
@@ -146,6 +148,7 @@ def draw(validators: int, seed: int, *, lost: bool = False) -> Swarm:
         tail=rng.choice((0, 1, 1, 2)),
         authoring_validator=rng.random() < 0.2,
         observer=rng.random() < 0.3,
+        wary=rng.random() < 0.7,
     )
 
 
@@ -206,6 +209,7 @@ def draw_behind(validators: int, seed: int) -> Swarm:
         blocks=cut_off // 100,
         tail=2,
         tail_gap=8_000,
+        wary=swarm.wary,
     )
 
 

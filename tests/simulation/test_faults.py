@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import replace
-from itertools import pairwise
+from itertools import islice, pairwise
 
 import pytest
 
@@ -12,9 +12,9 @@ from glasslog.agreement.messages import BlockBody, Have, Message, RunRequest, St
 from simulation.cluster import Cluster
 from simulation.links import FRAME, LATE_MAX, QUEUE_MAX, SPLITS, size_of
 from simulation.node import BACKLOG_MAX
-from simulation.replay import find_violation
+from simulation.replay import find_violation, run_to_end
 from simulation.suite import make_block
-from simulation.swarm import Swarm
+from simulation.swarm import IMAGE, Swarm
 from simulation.transcript import Transcript
 from simulation.weather import SLOW_SYNC_MAX
 
@@ -302,14 +302,19 @@ def lose(how: str, persists_between: int) -> tuple[bool, bool]:
         ("rolled back", 1, True),
         ("rolled back", 0, False),  # the copy is no older
         ("without its mark", 0, True),
-        ("rolled back with its mark", 1, False),  # specs/storage.md, crash matrix: not detected
+        (IMAGE, 1, False),  # only the others can tell
     ],
 )
 def test_loss_of_state_is_seen_by_the_mark_and_not_forgotten(how: str, persists_between: int, is_seen: bool) -> None:
     assert lose(how, persists_between) == (is_seen, is_seen)
 
 
-def test_loss_that_nothing_shows_is_found_by_the_oracle() -> None:
-    """The one case the documentation excludes: whoever restores folder and mark together signs against itself."""
-    found = (find_violation(Swarm(4, seed, lost="rolled back with its mark", delay=60.0)) for seed in range(40))
-    assert any(violation is not None and violation.startswith(("A1 ", "A3 ", "A4 ", "A8 ")) for violation in found)
+def test_machine_from_an_image_signs_against_itself_unless_it_is_wary() -> None:
+    """A20, A21: store and mark went back together, and only the others can tell."""
+    swarms = (Swarm(4, seed, lost=IMAGE, delay=60.0, blocks=12) for seed in range(40))
+    harmed = [*islice((swarm for swarm in swarms if (find_violation(swarm) or "").startswith(("A1 ", "A8 "))), 2)]
+    assert len(harmed) == 2
+    for swarm in harmed:
+        cluster = Cluster(replace(swarm, wary=True))
+        assert run_to_end(cluster) is None
+        assert cluster.faults["own vote shown that the disk lacks"] == 1

@@ -34,6 +34,7 @@ from glasslog.agreement.effects import (
     SavedProposal,
     Send,
     Serve,
+    StateLost,
     StateRecovered,
     Tick,
 )
@@ -167,7 +168,7 @@ class Transcript:
                 refs = tuple(ref_of(decode_header_leaf(header)[0], header) for header in headers)
                 return f"announces {self.refs(refs)}"
 
-    def say_record(self, record: Record) -> str:  # noqa: PLR0911, PLR0912 - one arm for each record
+    def say_record(self, record: Record) -> str:  # noqa: C901, PLR0911, PLR0912 - one arm for each record
         match record:
             case HeldBlock(ref):
                 return f"block {self.ref(ref)}"
@@ -187,6 +188,8 @@ class Transcript:
                 return f"note of size {size}"
             case EvidenceFound():
                 return "evidence"
+            case StateLost(_, view):
+                return f"state lost: an own vote of view {view} is not here"
             case StateRecovered(view):
                 return f"state recovered at view {view}"
             case OwnClosing(statement):

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 from glasslog.agreement.effects import Effect, Persist
 from simulation.links import SPLITS
 from simulation.node import Disk, Node, fresh_disk
+from simulation.swarm import IMAGE
 
 if TYPE_CHECKING:
     from simulation.cluster import Cluster
@@ -185,13 +186,16 @@ class Weather:
                 node.disk = old
             case "without its mark":
                 node.mark = None
-            case _:  # the one loss that nothing shows (specs/storage.md): only to see that this simulation would
+            case _:  # an image of the machine: only the others can tell (A20)
                 node.disk, node.mark = old, mark_then
         witness, floor = cluster.oracle.witnesses[name], node.disk.durable.floor
         if node.is_lost:
             witness.lose()
         else:
-            witness.recovering_from = None  # it came back to what it had when it last signed
+            witness.recovering_from = None  # it came back to what it had when it last signed, or it seems so
+        if self._swarm.lost == IMAGE:
+            witness.go_back()
+            witness.is_image = True
         witness.height, witness.floor_view = floor.height, floor.view
         self._note(name, f"loses its state ({self._swarm.lost})")
         cluster.later(self.random.expovariate(1 / 300), partial(cluster.boot, name))

@@ -24,6 +24,7 @@ from glasslog.agreement.effects import (
     Record,
     SavedCertificate,
     SavedProposal,
+    StateLost,
     StateRecovered,
 )
 from glasslog.agreement.messages import (
@@ -59,7 +60,7 @@ def apply_records(txn: WriteTxn, db: Databases, records: Iterable[Record | Spool
         _apply(txn, db, record)
 
 
-def _apply(txn: WriteTxn, db: Databases, record: Record | SpoolRecord) -> None:  # noqa: PLR0912 - one branch for each
+def _apply(txn: WriteTxn, db: Databases, record: Record | SpoolRecord) -> None:  # noqa: C901, PLR0912 - one branch for each
     match record:
         case CloseBlock():
             closing.close(txn, db, record)
@@ -85,6 +86,9 @@ def _apply(txn: WriteTxn, db: Databases, record: Record | SpoolRecord) -> None: 
             _keep_note(txn, db, size, note)
         case EvidenceFound(evidence):
             txn.put(_next_number(txn, db.evidence), evidence, append=True, db=db.evidence)
+        case StateLost(epoch, view):
+            reason = f"TWIN-02 its key voted in view {view} of epoch {epoch}, and the store does not have that vote"
+            txn.put(schema.META_LOST, reason.encode(), db=db.meta)
         case StateRecovered(view):
             txn.delete(schema.META_LOST, db=db.meta)
             txn.put(schema.META_CLOSED, schema.u64(view), db=db.meta)

@@ -67,6 +67,7 @@ class ReplicaConfig:
     """A replica's identity and tools in one epoch. ``sign_vote`` is None on a replica that does not vote.
 
     ``cosigners_before`` are those of the epoch before, where there was one: they close the hand-over (epochs.md, Y11).
+    ``is_wary`` turns on A20 and A21. Nodes are; tests also go without, since safety must not rest on these rules.
     """
 
     name: str
@@ -76,3 +77,4 @@ class ReplicaConfig:
     boot_nonce: bytes  # 16 bytes, new at every start: replies to an earlier life are not replies to this one
     timing: Timing = Timing()
     cosigners_before: NoteScheme | None = None
+    is_wary: bool = False

@@ -24,6 +24,7 @@ from glasslog.agreement.effects import (
     Record,
     SavedCertificate,
     SavedProposal,
+    StateLost,
     StateRecovered,
 )
 from glasslog.agreement.messages import Certificate, SignedProposal, Vote, VoteKind
@@ -135,6 +136,8 @@ class Durable:
                 self.published = record
             case EvidenceFound(evidence):
                 self.evidence.append(evidence)
+            case StateLost():
+                self.lost = True
             case StateRecovered(view):
                 self.lost, self.closed = False, view
             case OwnClosing(statement):

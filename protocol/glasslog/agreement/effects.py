@@ -215,6 +215,14 @@ class EvidenceFound:
 
 
 @dataclass(frozen=True, slots=True)
+class StateLost:
+    """The validator was shown a vote of its own in this view that its store does not have (A20)."""
+
+    epoch: int
+    view: int
+
+
+@dataclass(frozen=True, slots=True)
 class StateRecovered:
     """A member that had lost state votes again, above ``view``: what it can have signed lies up to there (A10)."""
 
@@ -272,6 +280,7 @@ Record: TypeAlias = (
     | CosignIntent
     | PublishedNote
     | EvidenceFound
+    | StateLost
     | StateRecovered
     | OwnClosing
     | EpochBegun
@@ -408,6 +417,14 @@ class EpochEnded:
     epoch: int
 
 
+@dataclass(frozen=True, slots=True)
+class Forgot:
+    """The replica is finished, for its store lacks an own vote of this view: make the next one from it (A20)."""
+
+    epoch: int
+    view: int
+
+
 Effect: TypeAlias = (
     Persist
     | Send
@@ -424,4 +441,5 @@ Effect: TypeAlias = (
     | Closed
     | Refused
     | EpochEnded
+    | Forgot
 )

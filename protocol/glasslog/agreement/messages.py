@@ -272,7 +272,7 @@ class RecoveryReply:
     """The answer, of things that can be checked: the asker must not have to believe anybody (A10).
 
     ``certificate`` is the highest held, ``final`` the highest finalize certificate, ``tip`` the header leaf of the
-    asking author's last block that is held and not final here. ``own``: the asker's highest vote held here.
+    asking author's last block that is held and not final here. ``own`` is read, and not used.
     """
 
     nonce: bytes

@@ -1,6 +1,6 @@
 """One replica of the agreement, as a pure state machine: ``step(now, event) -> effects``.
 
-The protocol is Simplex (Chan & Pass 2023) by the rules A1 to A18 of specs/agreement.md. In each view one leader
+The protocol is Simplex (Chan & Pass 2023) by the rules A1 to A21 of specs/agreement.md. In each view one leader
 proposes the next height on top of a notarized parent. Upon the proposal, validators that hold its blocks and can
 recompute its root sign *notarize*. Upon q notarize votes, everybody enters the next view and signs *finalize*. Upon
 q finalize votes the height and all its ancestors are final. A validator whose timer ends first signs *nullify*;
@@ -11,6 +11,8 @@ came to know it:
 
 1. ``_take_in`` one event. ``_take_message`` has an arm for each message: what is sent is verified, then learnt.
 2. ``_drive``: act on the first rule that applies, until none does. In this order:
+   ``recall.take_state_for_lost`` when this validator was shown an own vote that it does not know (A20);
+   ``recall.stop_listening`` when it has heard since its start whether there is such a vote (A21);
    ``_enter_view`` when a certificate lets everybody leave the view (A6);
    ``healing.end`` when this validator had lost its state, and may vote again (A10);
    ``_execute`` what is final and held (A8, A18);
@@ -100,6 +102,7 @@ from glasslog.agreement.messages import (
 )
 from glasslog.agreement.others import Clocks, Presence
 from glasslog.agreement.publication import Checkpoints, Publication
+from glasslog.agreement.recall import Recall
 from glasslog.agreement.recovery import Healing, Recovery
 from glasslog.agreement.shelf import Shelf, Support
 from glasslog.agreement.tally import Round, Tally
@@ -160,6 +163,7 @@ class Replica:
         self.wants = Wants(self)
         self.pursuit = Pursuit(self)
         self.healing = Healing(self)
+        self.recall = Recall(self, max([durable.floor.view, *[view for view, _ in durable.votes]]))
         self.ending = Ending(self, durable.closing)
         self.handover = Handover(self, durable)
         self.checkpoints = Checkpoints(self)
@@ -180,6 +184,9 @@ class Replica:
             self.tally.round(vote.view).own[vote.kind] = vote
             completed, _ = self.tally.add_vote(vote)
             assert completed is None, "a quorum of one"
+        for known_certificate in (*durable.certificates.values(), durable.finalize_certificate):
+            if known_certificate is not None:
+                self.recall.note_all(known_certificate)
         for data in durable.evidence:
             known = decode_evidence(data)
             self.accused.add((known.accused, known.fault.value, known.epoch))
@@ -197,14 +204,15 @@ class Replica:
         self._entered_at = self.progress_at = self.finalized_at = self._resent_at = now.mono
         self._status_at = now.mono + self.config.timing.status  # peers are told when they connect
         self.ending.begin(wishes)
+        self.recall.begin()
         self._note_haves()
         self._drive()
         return self._take()
 
     def step(self, now: Now, event: Event) -> list[Effect]:
         """Take in one event and return what the caller must now do, in order (effects.py has the contract)."""
-        if self.ending.is_over:
-            return []  # the next epoch's replica takes it from here
+        if self._is_over:
+            return []  # the next replica takes it from here
         self.now = now
         try:
             is_news = self._take_in(event)
@@ -222,6 +230,10 @@ class Replica:
     def deadline(self) -> int | None:
         """When to step with ``Tick`` at the latest, in monotonic milliseconds; None: only on an event."""
         return self._deadline
+
+    @property
+    def _is_over(self) -> bool:
+        return self.ending.is_over or self.recall.is_over
 
     @property
     def may_sign(self) -> bool:
@@ -387,6 +399,8 @@ class Replica:
         return True
 
     def _take_vote(self, peer: str, vote: Vote) -> bool:
+        if vote.epoch == self.membership.epoch and vote.voter == self.index:
+            return self._take_own_vote(vote)
         if vote.epoch == self.membership.epoch and vote.view <= self.tally.floor_view:
             if self.finalize_certificate is not None and self.catchup.may_answer_stale(peer, self.now.mono):
                 self.send(peer, self.finalize_certificate)
@@ -395,6 +409,14 @@ class Replica:
             return False
         self.tally.verify_vote(vote)
         self.count_vote(vote)
+        return True
+
+    def _take_own_vote(self, vote: Vote) -> bool:
+        """An own vote counts from the store alone; one that is shown tells whether the store is whole (A20)."""
+        if not self.recall.is_unknown(vote):
+            return False
+        self.tally.verify_vote(vote)
+        self.recall.note(vote)
         return True
 
     def _take_certificate(self, peer: str, certificate: Certificate) -> bool:
@@ -519,6 +541,8 @@ class Replica:
         if index is not None:
             self.presence.heard(index, self.now.mono)
             self.shelf.forget_haves(index)
+            if (vote := self.recall.highest_of(index)) is not None:
+                self.send(peer, vote)  # before the status, which ends its listening (A21)
         self.send(peer, self.status())
         for cosignature in self.handover.lines():
             self.send(peer, cosignature)
@@ -553,6 +577,8 @@ class Replica:
             is_news |= self.presence.says(index, standing) | self.ending.heard(index, is_closed=is_closed)
         if status.epoch != epoch:
             return is_news
+        if index is not None:
+            is_news |= self.recall.heard(index)
         if epoch > 1 and (before is None or before.epoch != epoch):
             self._greet(peer)  # what it was told before it took for another epoch's (epochs.md, Y13)
         if status.floor_view < self.branches.floor.view and self.finalize_certificate is not None:
@@ -611,6 +637,7 @@ class Replica:
 
     def count_vote(self, vote: Vote) -> None:
         """Count a verified or own vote and learn what it completes."""
+        self.recall.note(vote)
         certificate, evidence = self.tally.add_vote(vote)
         if evidence is not None:
             self.accuse(evidence)
@@ -622,6 +649,7 @@ class Replica:
         is_final = certificate.kind is VoteKind.FINALIZE
         if certificate.view <= self.tally.floor_view:
             return
+        self.recall.note_all(certificate)
         for evidence in self.tally.evidence_in(certificate):
             self.accuse(evidence)
         is_new, contradiction = self.tally.add_certificate(certificate)
@@ -669,17 +697,16 @@ class Replica:
         self._deadline = None
         if self.halted is None:
             while (
-                self._enter_view()
+                self.recall.take_state_for_lost()
+                or self.recall.stop_listening()
+                or self._enter_view()
                 or self.healing.end()
                 or self._execute()
                 or self.ending.cross()
-                or self._sign_finalize()
-                or self._propose()
-                or self._sign_notarize()
-                or self._sign_nullify()
+                or (not self.recall.is_listening and self._vote())
                 or self.ending.close()
             ):
-                if self.ending.is_over:
+                if self._is_over:
                     self._deadline = None
                     return
             self.checkpoints.publish()
@@ -688,6 +715,9 @@ class Replica:
             self.wants.collect()
             self._resend()
             self._keep_in_touch()
+
+    def _vote(self) -> bool:
+        return self._sign_finalize() or self._propose() or self._sign_notarize() or self._sign_nullify()
 
     def _enter_view(self) -> bool:
         """A6: enter the view after the highest one with a certificate."""
@@ -714,6 +744,7 @@ class Replica:
         message = vote_bytes(self.membership.genesis_hash, epoch, view, kind, digest)
         vote = Vote(epoch, view, kind, digest, self.index, self.config.sign_vote(message))
         round_.own[kind] = vote
+        self.recall.signed(vote)
         return vote
 
     def _cast(self, vote: Vote, *records: Record) -> None:

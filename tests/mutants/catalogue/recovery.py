@@ -170,4 +170,20 @@ MUTANTS = (
         test="tests/protocol/test_lost_state.py::test_author_that_lost_state_goes_on_after_the_last_block_that_anybody_shows",
         needs="authors of the simulation keep what they sealed outside the node",
     ),
+    Mutant(
+        "believes an own vote whose signature it has not checked",
+        "A20",
+        (Edit(REPLICA, "self.tally.verify_vote(vote)\n        self.recall.note(vote)", "self.recall.note(vote)"),),
+        ("failed",),
+        test="tests/protocol/test_recall.py::test_a_forged_vote_silences_nobody",
+        needs="a liar that forges the votes of the one it talks to",
+    ),
+    Mutant(
+        "votes before it has heard whether its store is whole",
+        "A21",
+        (Edit(REPLICA, "(not self.recall.is_listening and self._vote())", "self._vote()"),),
+        ("failed",),
+        test="tests/protocol/test_recall.py::test_after_a_start_it_signs_nothing_until_it_could_be_of_a_quorum",
+        needs="a machine that was restored from an image, which is more than the threat model bears",
+    ),
 )

@@ -37,12 +37,18 @@ class Witness:
     intent_size: int = 0
     intent_time: int = 0
     recovering_from: int | None = None  # highest view it may have signed in when it lost its state
+    is_image: bool = False  # disk and mark went back together, and it has not found out
     closed: int = 0  # where it signs nothing any more: up to the view at which it last recovered
     accused: set[tuple[str, str]] = field(default_factory=set[tuple[str, str]])  # (who, of what)
 
     def lose(self) -> None:
         """Its disk is gone or older: positions start again, what was signed stays signed."""
         self.recovering_from = max((view for view, _, _ in self.votes), default=0)
+        self.is_image = False
+        self.go_back()
+
+    def go_back(self) -> None:
+        """Its disk is older, whether or not it knows."""
         self.floor_view = self.height = self.published = self.intent_size = self.intent_time = 0
         self.noted = set()
         self.accused.clear()  # it may find and keep the same evidence again
