@@ -33,7 +33,7 @@ SAID = {
     "stolen-keys": "shred --remove /srv/glasslog/keys/network.key",
     "two-disks": "Light clients will not follow by themselves",
     "lost-disk": "The audit found the copy intact",
-    "machine-image": "no high-water mark",
+    "machine-image": "TWIN-02 this node's key voted in view ",
     "twin": "TWIN-01 another process runs with this node's keys",
     "upgrade": "no longer says that it votes by the clock rule",
     "wrong-clock": "CLOCK-01 this machine's clock is ",
