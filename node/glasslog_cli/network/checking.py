@@ -13,6 +13,7 @@ import typer
 from glasslog.agreement.change_file import ChangeFile
 from glasslog.agreement.closing import decode_closing
 from glasslog.agreement.durable import Epoch
+from glasslog.change.deciding import list_new_keys
 from glasslog.entry import Member
 from glasslog.rules import Rules
 from glasslog_cli.network.describing import describe_file, spell_fingerprint
@@ -20,10 +21,10 @@ from glasslog_cli.network.proposing import CONFIG_HELP
 from glasslog_cli.node.connection import connect
 from glasslog_cli.node.status import describe_peer
 from glasslog_cli.output import print_json, print_line
-from glasslog_host.candidates import MEMBER_KEYS, list_folders, signing_key
+from glasslog_host.candidates import MEMBER_KEYS, find_key, list_folders, signing_key
 from glasslog_host.change_file import load_change
 from glasslog_host.errors import OperatingError, as_operating
-from glasslog_host.keys import key_path, read_key
+from glasslog_host.keys import Purpose, key_path, read_key
 from glasslog_node.changing import open_log
 from glasslog_node.config import NodeConfig, load_config
 
@@ -72,13 +73,15 @@ def check(
     config: Annotated[Path, typer.Option(help=CONFIG_HELP)] = Path("config.toml"),
 ) -> None:
     """Ask your own node whether a change can be: who must follow does, and nothing lies above its last height."""
-    change, here = load_change(file), _look(config, load_config(config))
+    settings = load_config(config)
+    change, here = load_change(file), _look(config, settings)
     with as_operating():
         if change.change is not None:
             change.decided()
         Rules.of(change.version)
         problems = [*_find_strangeness(change, here)] or [
-            *_find_missing(change, here), *_find_old_rules(change, here), *_find_open_ends(change, here)
+            *_find_foreign_keys(change, settings),
+            *_find_missing(change, here), *_find_old_rules(change, here), *_find_open_ends(change, here),
         ]  # fmt: skip
         if not (here.is_whole or after_repair):
             problems.append("the last hand-over is not whole yet: light clients could not follow two")
@@ -87,6 +90,18 @@ def check(
         for line in describe_file(change):
             print_line(line)
     print_line("Ready, as this node sees it")
+
+
+def _find_foreign_keys(change: ChangeFile, settings: NodeConfig) -> Iterator[str]:
+    """Y3: anybody can ask for keys in a member's name, and only its own node can tell that it has not."""
+    name, folder = settings.name, settings.keys
+    member = change.following.member(name)
+    if member is None:
+        return
+    new = {MEMBER_KEYS[place]: member.key_fields[place] for place in list_new_keys(member, change.present.member(name))}
+    new.pop(Purpose.GOVERNANCE, None)  # it lies offline
+    if foreign := [purpose.value for purpose, key in new.items() if find_key(folder, purpose, name, key) is None]:
+        yield f"it gives {name} keys that are not in {folder} ({', '.join(foreign)}): tell all not to approve it"
 
 
 def _find_strangeness(change: ChangeFile, here: _Here) -> Iterator[str]:
