@@ -76,6 +76,7 @@ async def lose_two_disks(stage: Stage, drill: Path) -> Figures:
     begun = time.monotonic()
     await stage.follow(drill, MEND, cast)
     seconds = time.monotonic() - begun
+    assert "closes once a quorum" not in stage.transcript.read_text(), "`close --now` says that it waits for others"
 
     for node in stage.testnet.nodes:
         with Store.open(node.config.data, readonly=True) as store:

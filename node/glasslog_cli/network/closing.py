@@ -52,7 +52,7 @@ def close(
             return
         state = node.post(f"/v1/epoch/close{'-now' if now else ''}", b"", {}).json()
         epoch = state["epoch"]
-        if state["closing"] is None:
+        if state["closing"] is None and not now:
             print_line(f"{settings.name} appends nothing more, and closes once a quorum of validators does so")
         while state["closing"] is None and state["epoch"] == epoch:
             time.sleep(_PAUSE)

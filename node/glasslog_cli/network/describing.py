@@ -45,7 +45,7 @@ def _describe_readers(file: ChangeFile) -> Iterator[str]:
         yield "Auditors with software of release 0c148d4 will call the log broken: tell them to upgrade before it"
     lost = {closing.name for closing in file.closings} - _list_kept(file)  # who is only off signs when it comes back
     if file.change is not None and (file.change.by_copies or len(lost) > file.present.faults):
-        yield "Light clients will not follow by themselves (LIGHT-14): publish the new policy where people find it"
+        yield "Light clients will not follow by themselves: tell people to begin anew, and publish the new policy"
 
 
 def _describe_progress(file: ChangeFile) -> Iterator[str]:
