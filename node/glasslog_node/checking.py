@@ -15,6 +15,7 @@ from typing import Any
 import trio
 
 from glasslog.agreement.durable import Epoch
+from glasslog.codes import find_next_step
 from glasslog.entry import Member
 from glasslog.limits import CLOCK_SKEW_MS_MAX
 from glasslog_host.commands import spell_command
@@ -33,6 +34,7 @@ from glasslog_node.scitt.keys import read_signers
 from glasslog_node.store.environment import LOW_BYTES, check_room, free_bytes
 
 _TIME_ERROR = 5  # what adjtimex returns where nothing keeps the clock
+_RENEWED = "if a change has renewed its keys or yours, put a copy from after it in place with `glasslog node restore`"
 _OPEN_CODES = ("CLOCK-05", "NET-05")  # nothing here has to be mended first: others or a running node will tell
 
 
@@ -221,5 +223,5 @@ async def _greet(seed: bytes, name: str, key: bytes, endpoint: Endpoint, waits: 
         if str(error).startswith("cannot reach"):
             return _as_finding(name, OperatingError("NET-05", str(error)))
         fact = f"whoever answers at {endpoint} is not {name}, or does not know this node"
-        return _as_finding(name, OperatingError("NET-06", fact))
+        return _as_finding(name, OperatingError("NET-06", fact, f"{find_next_step('NET-06')}; {_RENEWED}"))
     return Finding(name, f"answers at {endpoint} with its key, and takes ours")

@@ -337,5 +337,6 @@ def test_check_names_what_is_wrong_and_changes_nothing(node: testnets.TestnetNod
     assert status == 2
     codes = {what: each.get("code") for what, each in found.items() if each["well"] is False}
     assert codes == {"keys": "KEY-02", "token": "FILE-01", name: "NET-06"}
+    assert "if a change has renewed its keys or yours" in str(found[name]["next"])
     assert [found[peer]["code"] for peer, _ in silent] == ["NET-05", "NET-05"]
     assert sorted(node.folder.rglob("*")) == before
