@@ -32,7 +32,7 @@ from glasslog_host.errors import RequestError, StoreError
 from glasslog_node.batches import Batch, HeldBackError, StatementRefusedError
 from glasslog_node.desk import Acknowledgement, Desk, Run, SubmissionState
 from glasslog_node.outbox import durably
-from glasslog_node.store.spool import CloseBlock, SpoolBatch, Stage
+from glasslog_node.store.spool import AdoptTip, CloseBlock, SpoolBatch, Stage
 from glasslog_node.store.store import Store
 from glasslog_node.telemetry import Metrics
 
@@ -206,6 +206,10 @@ class Author(Desk):
         Raises:
             StoreError: a block could not be made durable.
         """
+        final = self._store.tip(self._signer.name)
+        if not self._lost and final is not None and final.seq > self._store.own_tip().seq:
+            # A change gave this store the author's place, and none of its blocks was closed here (Y10, Y14).
+            await durably(self._store.submit((AdoptTip(self._signer.name, final),)))
         while True:
             changed = self._changed
             if not self._lost:

@@ -27,7 +27,7 @@ from glasslog_node.store.spool import Stage
 from glasslog_node.store.wishes import Wishes
 from glasslog_trials import testnet as testnets
 from node.memory_transport import MemoryHub
-from node.test_runtime import PATIENCE, batch, leaves, publish, running
+from node.test_runtime import PATIENCE, batch, leaves, publish, reach, running
 
 pytestmark = pytest.mark.trio
 
@@ -107,7 +107,8 @@ async def test_network_goes_on_after_two_of_four_lost_their_disks(
     testnet = testnets.new_testnet(tmp_path / "net", validators=4, labs=0, time_ms=1_000)
     names, (first, second, third, _) = [node.name for node in testnet.nodes], testnet.validators
     async with running(testnet, names, MemoryHub()) as nodes:
-        size = await publish(nodes[third.name], 1)
+        size = await publish(nodes[first.name], 1)  # so its chain of blocks has begun, and it has to go on with that
+        await reach(nodes.values(), size)
         before = leaves(nodes[third.name])[:size]
     for lost in (first, second):
         rmtree(lost.config.data)
