@@ -35,7 +35,7 @@ def command(
     verifies what was signed in its epoch.
     """
     whole = Policy.parse(read_policy_file(policy))
-    epochs, ended = _follow(log, select_validators(whole))
+    epochs, ended, unreached = _follow(log, select_validators(whole))
     caution = warn_of_past_keys(ended, int(time())) if ended else ""
     steps = [_compare(*each) for each in pairwise(epochs)]
     kept = policy.with_name(f"{policy.name}.epoch-{epochs[0].number}") if steps and output is None else None
@@ -47,7 +47,8 @@ def command(
         write_whole(output, whole.format())
     if json:
         paths = {"policy": str(output or policy), "kept": None if kept is None else str(kept)}
-        print_json({"epoch": epochs[-1].number or None, "steps": steps, **paths, "caution": caution or None})
+        notes = {"caution": caution or None, "unreached": unreached}
+        print_json({"epoch": epochs[-1].number or None, "steps": steps, **paths, **notes})
         return
     for step in steps:
         print_line(f"epoch {step['epoch']}, from size {step['begins']} on: {_describe(step)}")
@@ -57,22 +58,29 @@ def command(
         print_line(f"{policy} is the newest policy that {log} leads to")
     if kept is not None:
         print_line(f"{kept}: your policy until now, for what was signed in epoch {epochs[0].number}")
+    if unreached is not None:
+        fact = f"{log} is in epoch {unreached}, and has no hand-over into it, as after a repair"
+        print_line(f"{fact}: compare your policy with what two institutes publish")
     if caution:
         print_line(f"Your policy's epoch ended over a year ago: {caution}")
 
 
-def _follow(log: str, policy: Policy) -> tuple[list[Epoch], int]:
-    """Return the epochs from the policy's on, and when that ended. The last one's validators have to sign the log."""
+def _follow(log: str, policy: Policy) -> tuple[list[Epoch], int, int | None]:
+    """Return the epochs from the policy's on, when that ended, and the log's epoch if no hand-over leads into it.
+
+    The last one's validators have to sign the log.
+    """
     try:
         with open_source(log) as source:
             present = SourceReader(source).read_epoch()
             epochs, ended = follow_policy(policy, source, present, source.checkpoint())
             _require_present(log, source, epochs)
+            unreached = present if present > 1 and source.hand_over(present - 1) is None else None
     except LightError as error:
         raise OperatingError(error.code, f"{log}: {error.fact}", error.next_step) from error
     except ProtocolError as error:
         raise OperatingError(error.code, error.fact, error.next_step) from error
-    return epochs, ended
+    return epochs, ended, unreached
 
 
 def _require_present(log: str, source: Upstream, epochs: list[Epoch]) -> None:
