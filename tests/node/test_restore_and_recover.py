@@ -95,7 +95,7 @@ async def test_copy_of_another_log_is_not_put_in_place(testnet: testnets.Testnet
             await reach(nodes.values(), size)
     victim = testnet.labs[0]
     shutil.rmtree(victim.config.data)
-    with pytest.raises(OperatingError, match=r"^STORE-11 .* is not put in place: .*Next: take another copy"):
+    with pytest.raises(OperatingError, match=r"^STORE-11 .* is not put in place: .*[^.]\. Next: take another copy"):
         restore(other.validators[0].config.data, victim)
     assert not victim.config.data.exists()
     # A folder that was copied as it is holds that validator's own votes: none of them comes along.

@@ -99,4 +99,4 @@ def _require_intact(report: Report, copy: Path, policy: Path | None) -> None:
         step = f"take another copy, or start the node without one; {more} says more"
         if report.outdated and policy is None:
             step = "name the newest policy of the network, with --policy FILE: after a repair, nothing else leads to it"
-        raise OperatingError("STORE-11", f"{copy} is not put in place: {report.sentence}", step)
+        raise OperatingError("STORE-11", f"{copy} is not put in place: {report.sentence.removesuffix('.')}", step)
