@@ -1,6 +1,7 @@
 """Runs every runbook of ``deploy/drills/`` as it stands, on the machines of a real network under load.
 
-What has to hold after each: the node votes, every acknowledged entry is on every replica once, and no key is convicted.
+What has to hold after each: the node votes, every validator's own entries are published, every acknowledged entry is
+on every replica once, and no key is convicted.
 """
 
 from __future__ import annotations
@@ -16,7 +17,7 @@ from pathlib import Path
 import trio
 
 from chaos.campaign import write_report
-from chaos.rig import PATIENCE, Load, check_exactly_once, log_of, settle, until, until_declared, wait_for_growth
+from chaos.rig import PATIENCE, Load, Node, check_exactly_once, log_of, settle, until, until_declared, wait_for_growth
 from chaos.test_clocks import DAY, running, unpack_release
 from chaos.world import ROOT, MixedFleet, copy_sources, faketime, set_clock
 from drills.machine import NEW, OLD
@@ -52,6 +53,15 @@ def prepare(folder: Path, days_ago: int) -> Testnet:
     return load_testnet(testnet.folder)
 
 
+async def submit_through(node: Node, load: Load) -> None:
+    """Let a node take some statements of its own, which count as part of the load."""
+    own = Load(node, clients=1, batch=1)
+    async with own.running():
+        await own.wait_for(1)
+    load.sent |= own.sent
+    load.acknowledged |= own.acknowledged
+
+
 async def run_drill(drill: Path, folder: Path, releases: dict[str, Path]) -> Mapping[str, object]:
     """Run one drill; return its figures.
 
@@ -71,6 +81,8 @@ async def run_drill(drill: Path, folder: Path, releases: dict[str, Path]) -> Map
             figures = await PLOTS.get(drill.stem, follow_alone)(stage, drill)
             assert SAID[drill.stem] in stage.transcript.read_text() + log_of(node), "the drill did nothing"
             await wait_for_growth(fleet, testnet.nodes)
+        for one in testnet.validators:
+            await submit_through(one, load)
         others = [one for one in testnet.validators if one is not node]
         await settle(fleet)
         await fleet.kill(others[0].name)  # from now on nothing becomes final without the drilled node
