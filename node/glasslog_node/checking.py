@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import ctypes
+import logging
 import os
 from collections.abc import AsyncIterator, Callable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, closing
@@ -213,6 +214,8 @@ async def _greet(seed: bytes, name: str, key: bytes, endpoint: Endpoint, waits: 
     no_fastecdsa.install()
     from glasslog_node.network.host import MemberHost
     from glasslog_node.network.noise import RefusedError, peer_id_of
+
+    logging.getLogger("libp2p").setLevel(logging.CRITICAL)  # it would say a refusal too, in words of its own
 
     async def leave(_: object) -> None:
         """Open no link."""
