@@ -73,6 +73,10 @@ async def test_validator_comes_back_from_another_ones_copy(testnet: testnets.Tes
         assert "restored from a backup" in said
         assert f"{helper.name} ({helper.jurisdiction}): answered" in said
         assert said.count(": absent (") == 2
+        assert "Next: start those that are absent" in said
+        status = json.loads(json.dumps(status_value(view.status())))
+        linked = status | {"peers": [peer | {"connected": True} for peer in status["peers"]]}
+        assert describe(linked)[-1].startswith("Next: wait. ")
         for other in testnet.validators[2:]:
             lost = Status(1, 1, 0, 0, 6, 0, None, Participation.LOST)
             nodes[victim.name].replica.catchup.heard(other.name, lost)

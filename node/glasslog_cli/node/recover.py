@@ -21,12 +21,14 @@ def command(
     """After lost state: who has to answer this node, who has, and for how long it has asked."""
     with connect(config, None, None) as node:
         status = _ask(node, is_starting=wait)
-        if wait and status["recovery"] is not None:
+        if waits := wait and status["recovery"] is not None:
             if not json:
                 _print(status)
             status = _wait(node)
     if json:
         print_json({"name": status["name"], "state": status["state"], "recovery": status["recovery"]})
+    elif waits:
+        print_line(f"{status['name']} has recovered, and takes part again")
     else:
         _print(status)
 
@@ -72,7 +74,9 @@ def describe(status: dict[str, Any]) -> list[str]:
     ]
     if not recovery["is_possible"]:
         return [*lines, str(_beyond_repair(status))]
-    if recovery["goal"] is None:
+    if recovery["goal"] is None and all(peer["connected"] for peer in peers):
+        step = "Next: wait. If one does not answer within a minute, call its institute."
+    elif recovery["goal"] is None:
         step = "Next: start those that are absent, or call their institutes. It waits for them as long as that takes."
     else:
         step = f"It takes part again once view {recovery['goal']} has passed: seconds, if enough validators vote."
