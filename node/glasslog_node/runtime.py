@@ -40,6 +40,7 @@ from glasslog.agreement.effects import (
     Serve,
     Tick,
     Wish,
+    find_last_line,
 )
 from glasslog.agreement.evidence import decode_evidence
 from glasslog.agreement.messages import LINK_VERSION, BlockBody, Cosignature, Message, decode_message
@@ -122,7 +123,6 @@ class Runtime:
         self.closing: ClosingStatement | None = None
         self.refusal: Refused | None = None  # of what a person asked for some time ago
         self._answered: Refused | None = None  # this one was told at once
-        self._is_last = False  # what is queued is the replica's last word
         self.over = trio.Event()  # the replica is finished, and this runtime with it
         self.forgotten: Forgotten | None = None
         self._has_listened = trio.Event()
@@ -207,9 +207,10 @@ class Runtime:
     def _put(self, effects: Sequence[Effect]) -> None:
         for effect in effects:
             self._allowances.note_asked(effect)
-            self._is_last |= isinstance(effect, EpochEnded)
             if isinstance(effect, EpochEnded | Forgot) and self.author is not None:
                 self.author.leave()  # before the record is queued: no block is closed behind it
+        if (intent := find_last_line(effects)) is not None:
+            self.keep_line(self._sign(intent))  # only the next epoch's replica tells it, once the intent is durable
         if not self.replica.recall.is_listening:
             self._has_listened.set()
         self.outbox.put(effects)
@@ -325,17 +326,16 @@ class Runtime:
 
     def cosign(self, intent: Cosign) -> None:
         """Sign with all three keys; the intent is durable by now (specs/log.md, L9)."""
+        self.step(self._sign(intent))
+
+    def _sign(self, intent: Cosign) -> Cosigned:
         index = self.replica.index
         assert self._keys is not None
         assert index is not None
         checkpoint = Checkpoint(self.cosigners.origin, intent.size, intent.root)
         log, ed25519, mldsa44 = self._keys.cosigner.sign(checkpoint, intent.time)
         place = intent.size, intent.root, intent.time
-        line = Cosigned(Cosignature(*place, log, ed25519, mldsa44, index, intent.epoch))
-        if self._is_last:
-            self.keep_line(line)  # the next epoch's replica tells it
-        else:
-            self.step(line)
+        return Cosigned(Cosignature(*place, log, ed25519, mldsa44, index, intent.epoch))
 
     def finalized(self, height: Finalized) -> None:
         """Tell readers and the author."""

@@ -200,8 +200,10 @@ class RuntimeView:
             fact = f"state was lost: {missing} more validators must answer"
             yield Cause("VOTE-11", fact, "wait, or start them", State.RECOVERING)
             return
-        silent = "closing no block" if replica.index is None else "not voting"
-        fact = f"restored at view {replica.branches.floor.view}; {silent} before view {recovery.goal} has passed"
+        until = f"not voting before view {recovery.goal} has passed"
+        if replica.index is None:
+            until = "closing no block before what the others have of its own is here"
+        fact = f"restored at view {replica.branches.floor.view}; {until}"
         yield Cause("VOTE-10", fact, "wait", State.RECOVERING)
 
     def _clocks(self) -> Iterator[Cause]:

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from itertools import pairwise
 
+import pytest
+
 from glasslog.agreement.effects import AuthorRecovered, Cosign, Effect, Misbehaved, StateRecovered
 from glasslog.agreement.messages import (
     BlockRequest,
@@ -219,6 +221,16 @@ def test_author_that_lost_state_goes_on_after_the_last_block_that_anybody_shows(
     assert BlockRequest("lab", 2, 2, TWO.hash) in sent(effects)
     effects = bench.hear("v3", body(TWO)) + bench.wait(TIMING.status)
     assert [effect.tip for effect in effects if isinstance(effect, AuthorRecovered)] == [Tip(2, TWO.hash, 2)]
+
+
+@pytest.mark.parametrize("is_author", [True, False])
+def test_who_does_not_vote_recovers_on_a_quiet_log(is_author: bool) -> None:
+    """A10: no view passes for its sake."""
+    bench = Bench("lab" if is_author else "watch", lost=True)
+    for voter in (1, 2, 3):
+        assert bench.durable.lost
+        bench.hear(f"v{voter}", RecoveryReply(b"n" * 16, None, None, 0, None))
+    assert not bench.durable.lost
 
 
 def test_no_liar_can_make_an_author_wait_for_a_block_it_never_signed() -> None:

@@ -30,6 +30,7 @@ SHARES = {
     (4, "lost"): 0.04, (5, "lost"): 0.005, (7, "lost"): 0.007, (10, "lost"): 0.002, (13, "lost"): 0.001,
 }  # fmt: skip
 SHARES_ABOUT = {4: 0.7, 5: 0.05, 7: 0.2, 10: 0.05}  # where all are about one thing: by validators
+SHARES_CHANGING = {4: 0.92, 5: 0.05, 7: 0.03}  # by the validators at first: changes lead to any number from 4 to 7
 CHUNK_SEEDS = 80  # of a network of one, so to speak: larger networks have smaller chunks
 FAILURES_MAX = 20
 SHRINK_RUNS = 150
@@ -204,7 +205,8 @@ class Plan:
     """Deals chunks so that at any time the groups stand to one another as their shares do."""
 
     def __init__(self, results: Results, first_seed: int, *, about: str | None, seeds: int | None) -> None:
-        self._shares = SHARES if about is None else {(n, about): share for n, share in SHARES_ABOUT.items()}
+        sizes = SHARES_CHANGING if about == "changes" else SHARES_ABOUT
+        self._shares = SHARES if about is None else {(n, about): share for n, share in sizes.items()}
         self._dealt = {group: list(results.spans.get(group, [])) for group in self._shares}
         self._first = first_seed
         self._left = seeds

@@ -6,6 +6,7 @@ faulty validators go on voting after they closed, and faulty institutes approve 
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from functools import partial
 from hashlib import sha256
@@ -16,12 +17,14 @@ from glasslog.agreement.effects import (
     ApplyChange,
     CloseNow,
     Cosign,
+    Cosigned,
     Drain,
     Effect,
     EpochBegun,
     EpochEnded,
     Misbehaved,
     OwnClosing,
+    OwnVote,
     PeerUp,
     Persist,
     Received,
@@ -29,6 +32,7 @@ from glasslog.agreement.effects import (
     Refused,
     Undrain,
     Wish,
+    find_last_line,
 )
 from glasslog.agreement.messages import (
     Certificate,
@@ -48,6 +52,7 @@ from glasslog.entry import Member, Role
 from glasslog.membership import Membership
 from simulation.cluster import JUDGE_EVERY, WALL_AT_START, Cluster, MakeReplica
 from simulation.invariants import Oracle, Violation
+from simulation.links import SPLITS
 from simulation.node import Node, fresh_disk
 from simulation.oracles.epochs import Epochs
 from simulation.oracles.heights import Start
@@ -55,7 +60,7 @@ from simulation.suite import CheapNotes, Network, make_member, public_key, sign
 from simulation.swarm import Swarm
 from simulation.transcript import Transcript
 
-ROUND = 1_000  # ms between two looks of the institutes
+ROUND = 250  # ms between two looks of the institutes
 STRANGERS = ("HAVE-01", "BLOCK-02", "BLOCK-04", "BLOCK-05", "BLOCK-09")  # authors that only one of two epochs knows
 SETTLED = 90_000  # ms after the last change until all is final and published, and everybody votes
 
@@ -75,6 +80,7 @@ class Changing(Cluster):
         super().__init__(swarm, make_replica, transcript)
         self.epochs = Epochs(self.oracle, self._make_oracle)
         self.institutes = Institutes(self)
+        self._lines: dict[str, Cosignature] = {}  # what each keeps beside its mark for the hand-over (Y11)
 
     def _make_oracle(self, network: Network, start: Start) -> Oracle:
         swarm = replace(self.swarm, validators=len(network.validators))
@@ -110,7 +116,21 @@ class Changing(Cluster):
             self.settle(node)
             self.institutes.forget_token(node)
             node.wishes = self.institutes.wishes_of(node)
-        super().boot(name)
+            super().boot(name)
+            self._tell_line(node)
+
+    def _tell_line(self, node: Node) -> None:
+        line = self._lines.get(node.name)
+        if node.alive and line is not None and line.epoch == node.replica.membership.epoch - 1:
+            self.step(node.name, Cosigned(line))
+
+    def _take(self, node: Node, effects: Sequence[Effect]) -> None:
+        intent = find_last_line(effects)
+        if intent is not None:
+            self._lines[node.name] = self.cosign(node, intent)
+            witness = self.epochs.oracles[intent.epoch].witnesses[node.member]
+            witness.intents.setdefault(intent.size, (intent.root, 0))  # the file outlasts the disk, as the mark does
+        super()._take(node, effects)
 
     def _carry_out(self, node: Node, effect: Effect) -> None:
         super()._carry_out(node, effect)
@@ -133,6 +153,7 @@ class Changing(Cluster):
         if self.transcript is not None:
             self.transcript.note(self.now, node.name, f"is in epoch {self.epoch_of(node)}")
         self._take(node, node.replica.start(self._clock(node), node.wishes))
+        self._tell_line(node)
         for peer in sorted(node.peers):
             if (node.alive, node.life) == (True, life):
                 self._take(node, node.replica.step(self._clock(node), PeerUp(peer)))
@@ -149,6 +170,30 @@ class Changing(Cluster):
             self.faults["epoch begun"] += 1
             self.institutes.judge_members(record)
         self.epochs.judge(node.name, epoch, record, is_lost=node.disk.durable.lost)
+        is_first_vote = isinstance(record, OwnVote) and epoch > 1 and record.vote.view <= 2
+        if self.swarm.aimed and self.is_chaos and (is_first_vote or isinstance(record, OwnClosing | EpochBegun)):
+            self._aim(node)
+
+    def _aim(self, node: Node) -> None:
+        """Trouble is likeliest to do harm in the moments after a closing, a crossing or an epoch's first votes."""
+        if self.random.random() < self.swarm.aimed:
+            self.later(self.random.choice((0, 0, 1, 3, 10, 40, 150)), partial(self._strike, node))
+
+    def _strike(self, node: Node) -> None:
+        if not self.is_chaos:
+            return
+        first = self.network.validators[0]
+        what = self.random.choice(("partition", "crash", "pause") + ("lost disk",) * (self.swarm.disks > 0))
+        self.faults[f"aimed at an epoch's end: {what}"] += 1
+        if what == "partition":
+            self.links.split(self.random.choice(tuple(SPLITS)))
+            self.later(self.random.randint(100, 5_000), self.links.join)
+        elif what == "crash":
+            self.crash(node)
+        elif what == "pause":
+            self.weather.pause(node)
+        else:
+            self.institutes.lose_disk(first)
 
     def judge_effect(self, node: Node, effect: Effect) -> None:
         """Who is behind cannot know the next epoch's authors."""
@@ -162,12 +207,15 @@ class Changing(Cluster):
 
     def judge_message(self, node: Node, message: Message) -> None:
         match message:
-            case Vote(epoch) | Certificate(epoch) | Cosignature(epoch=epoch):
-                pass
-            case SignedProposal(Proposal(epoch)) | FinalizedRun((Proposal(epoch), *_)):
-                pass
-            case Chain((*_, Proposal(epoch)) as heights):  # it may begin in an earlier epoch: who asks passes that over
-                message = Chain(tuple(height for height in heights if height.epoch == epoch))
+            case Vote() | Certificate() | Cosignature():
+                epoch = message.epoch
+            case SignedProposal():
+                epoch = message.proposal.epoch
+            case FinalizedRun():
+                epoch = message.proposals[0].epoch
+            case Chain():  # it may begin in an earlier epoch: who asks passes that over
+                epoch = message.proposals[-1].epoch
+                message = Chain(tuple([height for height in message.proposals if height.epoch == epoch]))
             case EndingRun():
                 return
             case _:
@@ -237,13 +285,16 @@ class Institutes:
     def start(self) -> None:
         swarm, later = self._swarm, self._cluster.later
         if self._left:
-            later(self.random.randrange(500, swarm.heal_at), self._end_epoch)
+            later(self.random.randrange(250, swarm.heal_at // 2), self._end_epoch)
         if swarm.absent:
             later(self.random.randrange(500, swarm.heal_at), self._send_away)
         for _ in range(swarm.disks):
             later(
                 self.random.randrange(500, swarm.heal_at), partial(self.lose_disk, self._cluster.network.validators[0])
             )
+
+    def _hesitate(self) -> int:
+        return self.random.randrange(self._swarm.hesitation)
 
     def _send_away(self) -> None:
         """One validator is off for so long that it misses a change, or two."""
@@ -286,7 +337,7 @@ class Institutes:
                 self.lose_disk(name)
             round_.is_repair = sum(cluster.nodes[name].is_lost for name in lost) > members.faults  # else they vote on
         for name in names:
-            cluster.later(self.random.randrange(10_000), partial(self._ask_to_close, round_, name))
+            cluster.later(self._hesitate(), partial(self._ask_to_close, round_, name))
         cluster.later(ROUND, partial(self._meet, round_))
 
     def draw_lost(self, names: list[str], faults: int) -> list[str]:
@@ -343,7 +394,7 @@ class Institutes:
             return
         self._left -= 1
         if self._left:
-            cluster.later(self.random.randrange(2_000, 15_000), self._end_epoch)
+            cluster.later(self._swarm.hesitation // 5 + self._hesitate(), self._end_epoch)
 
     def _propose(self, round_: Round, closings: list[ClosingStatement]) -> None:
         """Two proposals at once, of which one at most comes through."""
@@ -410,7 +461,7 @@ class Institutes:
         names = sorted(name for name in nodes if name not in cluster.byzantine)
         chosen = self.random.sample(names, self.random.randint(1, len(names)))
         for name in [*chosen, *(round_.tokens if round_.is_repair else ())]:
-            cluster.later(self.random.randrange(10_000), partial(self._apply, round_, name))
+            cluster.later(self._hesitate(), partial(self._apply, round_, name))
 
     def _apply(self, round_: Round, name: str) -> None:
         round_.appliers.add(name)

@@ -169,7 +169,7 @@ class Cluster:
     def _clock(self, node: Node) -> Now:
         return Now((self.now - node.booted_at) * node.rate // 1_000, WALL_AT_START + self.now + node.skew)
 
-    def _take(self, node: Node, effects: Iterable[Effect]) -> None:
+    def _take(self, node: Node, effects: Sequence[Effect]) -> None:
         node.outbox.extend(effects)
         self._flush(node)
         if not node.alive or node.replica.deadline is None:

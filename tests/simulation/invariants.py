@@ -336,7 +336,7 @@ class Oracle:
         lost = witness.recovering_from
         if lost is None or view < lost:
             raise Violation(f"A10 {witness.name} recovers at view {view}, but had signed in view {lost}")
-        if view not in witness.left:
+        if view not in witness.left and witness.index is not None:
             raise Violation(f"A10 {witness.name} recovers at view {view}, of which it has no certificate")
         witness.recovering_from, witness.closed = None, max(witness.closed, view)
         if not self.dates.are_bound:  # then it may have stated a time of the future, and nobody can tell it (O7)

@@ -71,6 +71,8 @@ class Swarm:
     changes: int = 0  # so many epochs end before healing (changes.py)
     newcomers: int = 0  # observers that may become validators
     repair: bool = False  # one of the changes mends a network of which more than f validators lost their disks
+    hesitation: int = 10_000  # people take up to this to close or to apply
+    aimed: float = 0.0  # of a fault right after a node closed, crossed or first voted in an epoch
     wary: bool = False  # honest validators look for own votes that their disks lack, as nodes do (A20, A21)
     quorum_judged: int = 0  # certificates are judged by this quorum instead; only a planted fault changes it
     timing: Timing = field(default_factory=Timing)
@@ -216,24 +218,31 @@ def draw_behind(validators: int, seed: int) -> Swarm:
 def draw_changes(validators: int, seed: int) -> Swarm:
     """Draw a network whose members change under load (specs/epochs.md).
 
-    Its faulty validators close and go on voting, or one loses its disk, or a change has to mend more than f lost ones.
+    Its faulty validators close and go on voting, or one loses its disk, comes late or has a wrong clock, or a change
+    has to mend more than f lost disks. In most seeds people are brisk: then the weather meets the epoch's end, and a
+    seed costs little else. In every tenth they are slow, and there are more changes, members and blocks.
     """
     swarm, rng = draw(validators, seed), Random(f"changes {validators} {seed}")
-    trouble = rng.choice(("liars", "liars", "disks", "repair", "late", "none"))
-    heal_at = rng.randrange(8_000, 40_000)
+    trouble = rng.choice(("liars", "liars", "disks", "repair", "late", "clocks", "none"))
+    is_slow = seed % 10 == 9
+    heal_at = rng.randrange(8_000, 40_000) if is_slow else rng.randrange(2_000, 6_000)
     return replace(
         swarm,
         heal_at=heal_at,
         clock_jump=False,
-        changes=rng.choice((1, 2, 2, 3)),
-        newcomers=rng.randrange(4),
+        astray=swarm.faults if trouble == "clocks" else 0,
+        changes=rng.choice((1, 2, 2, 3) if is_slow else (1, 1, 1, 2)),
+        hesitation=10_000 if is_slow else rng.choice((20, 300, 1_000)),
+        aimed=rng.choice((0.0, 0.1, 0.35)),
+        newcomers=rng.randrange(4) if is_slow else rng.choice((0, 0, 1)),
+        observer=swarm.observer and is_slow,
         repair=trouble == "repair",
         disks=rng.randint(1, 3) if trouble == "disks" else 0,
-        absent=60_000 if trouble == "late" else 0,
+        absent=(60_000 if is_slow else 8_000) * (trouble == "late"),
         behaviours=tuple(rng.choice(CLOSING_LIARS) for _ in range(swarm.faults)) if trouble == "liars" else (),
         forker=None,
-        blocks=heal_at // rng.choice((500, 2_000, 8_000)),
-        tail=3,
+        blocks=heal_at // rng.choice((500, 2_000, 8_000)) if is_slow else rng.randint(1, 3),
+        tail=3 if is_slow else 1,
         tail_gap=rng.choice((400, 4_000)),
         authoring_validator=False,
     )

@@ -9,7 +9,7 @@ from unittest.mock import patch
 import pytest
 
 from glasslog.agreement.durable import Durable
-from glasslog.agreement.effects import OwnVote, Record
+from glasslog.agreement.effects import Effect, EpochBegun, OwnVote, Persist, Record, StateRecovered
 from glasslog.agreement.ending import Ending
 from glasslog.agreement.messages import Certificate, FinalizedRun, Message, Status, Vote, VoteKind
 from simulation.changes import Changing, Institutes
@@ -96,3 +96,52 @@ def test_a_validator_that_was_off_for_two_changes_crosses_twice() -> None:
         assert run_to_end(cluster) is None
     assert seen == [3]
     assert [epoch.members.epoch for epoch in cluster.nodes["v3"].disk.durable.epochs] == [1, 2, 3]
+
+
+class LosesDisksInTurn(Changing):
+    """As an epoch begins one validator loses its disk, and another as soon as the first has recovered."""
+
+    def judge_record(self, node: Node, record: Record) -> None:
+        super().judge_record(node, record)
+        is_first = isinstance(record, EpochBegun) and node.name == "v1" and not self.faults["in turn"]
+        is_second = isinstance(record, StateRecovered) and self.faults["in turn"] == 1
+        if is_first or is_second:
+            self.faults["in turn"] += 1
+            self.later(1, partial(self.institutes.lose_disk, "v1" if is_first else "v2"))
+
+
+def test_disks_lost_in_turn_as_an_epoch_begins_leave_it_its_opening_note() -> None:
+    """Y11: who crosses as lost cosigns the size at which the epoch began once it has recovered."""
+    with patch.object(Institutes, "draw_members", Institutes.keep_members):
+        cluster = LosesDisksInTurn(replace(CALM, blocks=1, hesitation=20))
+        assert run_to_end(cluster) is None
+    assert cluster.faults["disk lost"] == 2
+    assert (2, 2) in cluster.epochs.notes
+
+
+def test_who_was_cut_off_crosses_although_a_liar_finalizes_nothing() -> None:
+    """Y4, Y13: the last heights stay without a finalize certificate for as long as it is away."""
+    swarm = replace(CALM, cut_off=19_000, blocks=2, hesitation=300, behaviours=("never-final",))
+    with patch.object(Institutes, "draw_members", Institutes.keep_members):
+        cluster = Changing(swarm)
+        assert run_to_end(cluster) is None
+    assert cluster.faults["cut off"]
+    assert cluster.epoch_of(cluster.nodes["v0"]) == 2
+
+
+class CrashesAsItCrosses(Changing):
+    """Every validator dies with the epoch's last record on its disk, and nothing said after it."""
+
+    def _carry_out(self, node: Node, effect: Effect) -> None:
+        super()._carry_out(node, effect)
+        if isinstance(effect, Persist) and isinstance(effect.records[0], EpochBegun):
+            self.crash(node)
+
+
+def test_a_crash_of_all_as_they_cross_does_not_cost_the_closing_note() -> None:
+    """Y11: each has kept its line before."""
+    with patch.object(Institutes, "draw_members", Institutes.keep_members):
+        cluster = CrashesAsItCrosses(replace(CALM, blocks=1, hesitation=20))
+        assert run_to_end(cluster) is None
+    assert cluster.faults["crash"] >= 4
+    assert (2, 1) in cluster.epochs.notes

@@ -68,7 +68,7 @@ class Weather:
             if befalls(swarm.crash):
                 cluster.crash(node)
             if befalls(swarm.pause):
-                self._pause(node)
+                self.pause(node)
             if befalls(swarm.slow_disk):
                 self._note(node.name, "has a slow disk")
                 node.slow_until = cluster.now + random.randint(100, 6_000)
@@ -121,7 +121,7 @@ class Weather:
 
     # --- pauses -----------------------------------------------------------------------------------
 
-    def _pause(self, node: Node) -> None:
+    def pause(self, node: Node) -> None:
         """Stopped as by SIGSTOP: its clocks go on, its connections stay, what is sent to it waits."""
         if node.alive and node.backlog is None:
             node.backlog = []

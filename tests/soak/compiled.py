@@ -29,13 +29,13 @@ SEEDS_COMPARED = SAME_SEEDS * len(SAME_VALIDATORS)
 _WHICH = ("glasslog.agreement.replica", "simulation.cluster")
 _ENDS = """
 import sys
-from simulation.cluster import Cluster
-from simulation.swarm import draw
+from simulation.changes import make_cluster
+from simulation.swarm import DRAWS
 for name in {which}:
     sys.stdout.write(sys.modules[name].__file__ + chr(10))
 for seed in range({seeds}):
     for validators in {validators}:
-        cluster = Cluster(draw(validators, seed, lost=seed % 4 == 3))
+        cluster = make_cluster(DRAWS[("any", "changes", "any", "lost")[seed % 4]](validators, seed))
         cluster.run()
         sys.stdout.write(cluster.state_hash() + chr(10))
 """

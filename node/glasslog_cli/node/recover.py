@@ -74,6 +74,8 @@ def describe(status: dict[str, Any]) -> list[str]:
         return [*lines, str(_beyond_repair(status))]
     if recovery["goal"] is None:
         step = "Next: start those that are absent, or call their institutes. It waits for them as long as that takes."
+    elif status["role"] != "validator":
+        step = "It goes on once it has fetched what is final, and its own last blocks."
     else:
         step = f"It takes part again once view {recovery['goal']} has passed: seconds, if enough validators vote."
     return [*lines, step]

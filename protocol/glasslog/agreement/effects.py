@@ -9,6 +9,7 @@ crash is safe.
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import dataclass
 from enum import Enum
 from typing import TypeAlias
@@ -443,3 +444,12 @@ Effect: TypeAlias = (
     | EpochEnded
     | Forgot
 )
+
+
+def find_last_line(effects: Sequence[Effect]) -> Cosign | None:
+    """Return what a step that ends an epoch cosigns for the hand-over, if it does (Y11).
+
+    The shell keeps that line before the step's record: afterwards nothing says any more that it was to be made.
+    """
+    last = effects[-2] if len(effects) > 1 and isinstance(effects[-1], EpochEnded) else None
+    return last if isinstance(last, Cosign) else None

@@ -219,7 +219,7 @@ class Ending:
             r.wake_at(self._heard_from)
             if r.now.mono >= self._heard_from and self._token is not None:
                 self.ask(CloseNow(self._token))
-                return self.closing is not None
+                return not self.is_open
         if not self.is_draining:
             return False
         was_due = self.is_height_due

@@ -190,6 +190,8 @@ class Healing:
         r = self._r
         goal = None if r.recovery is None else r.recovery.goal
         left = r.tally.highest_left
+        if r.index is None and goal is not None:
+            goal = 0  # it signed in no view, and on a quiet log none passes for it
         if r.recovery is None or goal is None or left < goal or not self.tell_tip():
             return False
         r.publication.least = r.recovery.published
