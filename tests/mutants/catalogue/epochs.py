@@ -9,6 +9,9 @@ ENDING, CLOSING, REPLICA = "agreement/ending.py", "agreement/closing.py", "agree
 DURABLE, PUBLICATION, HEALING = "agreement/durable.py", "agreement/publication.py", "agreement/recovery.py"
 DECIDING = "change/deciding.py"
 TESTS = "tests/protocol/test_ending.py::test_"
+CHANGE = "tests/protocol/test_change.py::test_"
+RULES = "tests/protocol/test_rules.py::test_"
+AUDITS = "tests/protocol/test_audit_epochs.py::test_"
 TIPS = "tests/protocol/test_closing.py::test_"
 
 MUTANTS = (
@@ -162,5 +165,83 @@ MUTANTS = (
         ("failed",),
         test=TESTS + "who_comes_to_the_epoch_is_told_again_what_it_took_for_another_epochs",
         needs="links that lose nothing, and nothing that is said again with time",
+    ),
+    Mutant(
+        "counts votes of another epoch",
+        "Y1",
+        (Edit("agreement/tally.py", "vote.epoch == self._membership.epoch and ", ""),),
+        ("VOTE-02 ",),
+        CHANGES,
+    ),
+    Mutant(
+        "takes a key that did not sign for its place",
+        "Y2",
+        (Edit(DECIDING, "if key is None or not verify(key, message, proof):", "if key is None:"),),
+        ("failed",),
+        test=CHANGE + "key_has_to_sign_for_this_network_epoch_and_member",
+        needs="an institute that asks with another's key",
+    ),
+    Mutant(
+        "takes members that could never change again",
+        "Y2",
+        (Edit(DECIDING, "if keys < members.quorum:", "if False:"),),
+        ("failed",),
+        test=CHANGE + "a_network_keeps_a_quorum_that_can_change_it",
+        needs="validators without governance keys",
+    ),
+    Mutant(
+        "takes one that leaves and asks for a place",
+        "Y2",
+        (Edit(DECIDING, "if name in drop:", "if False:"),),
+        ("failed",),
+        test=CHANGE + "lists_that_contradict_are_refused",
+        needs="a person's mistake",
+    ),
+    Mutant(
+        "ends the change's height with the hash of the old members",
+        "Y8",
+        (Edit("agreement/crossing.py", "time, following.membership_hash, 0)", "time, present.membership_hash, 0)"),),
+        ("Y8 ",),
+        CHANGES,
+    ),
+    Mutant(
+        "follows a hand-over to members that nobody signed for",
+        "Y12",
+        (Edit("light/epochs.py", "if membership.membership_hash != ending.membership_hash:", "if False:"),),
+        ("failed",),
+        test="tests/protocol/test_light.py::test_hand_over_to_members_that_the_seal_does_not_name_is_refused",
+        needs="a reader, and a mirror that lies to it",
+    ),
+    Mutant(
+        "takes a block of another epoch",
+        "Y14",
+        (Edit("block.py", "if header.epoch not in (None, term.epoch):", "if False:"),),
+        ("failed",),
+        test=RULES + "block_counts_in_its_own_epoch_only",
+        needs="an author that sends old blocks again after two changes",
+    ),
+    Mutant(
+        "judges evidence by the newest members",
+        "Y15",
+        (Edit("audit/finality.py", "tenure_of(tenures, evidence.epoch) or tenures[-1]", "tenures[-1]"),),
+        ("failed",),
+        test=AUDITS + "evidence_is_judged_by_the_epoch_that_it_names",
+        needs="an audit",
+    ),
+    Mutant(
+        "audits no approvals",
+        "Y16",
+        (Edit("audit/epochs.py", "check_approvals(approved.change, approved.approvals, before.members)", "pass"),),
+        ("failed",),
+        test=AUDITS + "approvals_are_a_quorums_and_of_this_change",
+        needs="an audit",
+    ),
+    Mutant(
+        "takes any statement under version 1",
+        "Y17",
+        (Edit("rules.py", "Rules(1, any_statement=False", "Rules(1, any_statement=True"),),
+        ("failed",),
+        test=RULES + "statement_about_an_unnamed_subject_is_taken_by_version_2_alone",
+        needs="a statement that only version 2 takes",
     ),
 )
