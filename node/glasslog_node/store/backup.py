@@ -4,6 +4,8 @@ A *replica copy* is ledger data only, for auditors: it is written row by row int
 LMDB's own copy would carry the node's votes and its clients' spooled content along, deleted or not. A *full
 copy* moves a node to another disk. Both say for good that they are copies: whoever boots one may have said
 things since that it does not hold.
+
+Entries that were moved to an archive (S15) are in a replica copy again. A full copy only names the archive.
 """
 
 from __future__ import annotations
@@ -16,6 +18,7 @@ from pathlib import Path
 
 from glasslog.agreement.messages import decode_proposal
 from glasslog.block import Ref
+from glasslog.tiles import join_entries, split_entries
 from glasslog_host.errors import StoreError
 from glasslog_node.store import schema
 from glasslog_node.store.environment import (
@@ -59,14 +62,13 @@ def backup_replica(store: Ledger, target: Path) -> int:
     number of leaves copied.
 
     Raises:
-        StoreError: STORE-10 *target* exists, STORE-05 it cannot be written.
+        StoreError: STORE-10 *target* exists, STORE-05 it cannot be written, ARCHIVE-nn old entries cannot be read.
     """
-    source = store.environment
     with _new_folder(target) as partial:
         copy = open_environment(partial, create=True)
         try:
             with store_errors("writing", partial):
-                snapshot = _copy(source, copy)
+                snapshot = _copy(store, copy)
                 copy.env.sync(force=True)
         finally:
             copy.close()
@@ -137,7 +139,8 @@ def _new_folder(target: Path) -> Generator[Path]:
             partial.rmdir()
 
 
-def _copy(source: Environment, copy: Environment) -> _Snapshot:
+def _copy(store: Ledger, copy: Environment) -> _Snapshot:
+    source = store.environment
     with source.read() as txn:
         snapshot = _take(txn, source)
     with copy.env.begin(write=True) as txn:
@@ -162,7 +165,23 @@ def _copy(source: Environment, copy: Environment) -> _Snapshot:
         after: bytes | None = b"" if getattr(source.db, name) is not None else None
         while after is not None:
             after = _copy_chunk(source, copy, name, after, wanted)
+    _bring_back(store, copy)
     return snapshot
+
+
+def _bring_back(store: Ledger, copy: Environment) -> None:
+    """Give old blocks their entries again, in the order of the log: so each tile of the archive is read once."""
+    spans = store.spans(0, store.archived_size)
+    taken = CHUNK_BYTES if store.archived_size else 0
+    while taken >= CHUNK_BYTES:
+        taken = 0
+        with copy.env.begin(write=True) as txn:
+            while taken < CHUNK_BYTES and (span := next(spans, None)) is not None:
+                if span.ref is not None and store.is_archived(span.first_index):
+                    *entries, header = split_entries(span.bundle)
+                    body = schema.body_value(header, join_entries(entries))
+                    txn.put(schema.block_key(span.ref), body, db=copy.db.blocks)
+                    taken += len(body)
 
 
 def _take(txn: ReadTxn, source: Environment) -> _Snapshot:
@@ -173,8 +192,10 @@ def _take(txn: ReadTxn, source: Environment) -> _Snapshot:
     if schema.META_FLOOR in meta:
         proposal = decode_proposal(schema.read_height(meta[schema.META_FLOOR])[2])
         view = schema.view_key(proposal.epoch, proposal.view)
-    ended = schema.u64(len(read_epochs(txn, source.db)) - 1)
-    return _Snapshot(meta, tips, schema.read_u64(meta[schema.META_EDGE][:8]), view, ended)
+    ended = len(read_epochs(txn, source.db)) - 1
+    if txn.get(schema.META_ARCHIVE, db=source.db.meta) is not None:  # the copy is whole: older software may read it
+        meta[schema.META_SCHEMA] = schema.u64(schema.SCHEMA_CHANGED if ended else schema.SCHEMA_FIRST)
+    return _Snapshot(meta, tips, schema.read_u64(meta[schema.META_EDGE][:8]), view, schema.u64(ended))
 
 
 def _copy_chunk(

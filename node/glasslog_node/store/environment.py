@@ -9,7 +9,7 @@ from __future__ import annotations
 import os
 import struct
 from collections.abc import Generator
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass, fields
 from pathlib import Path
 from typing import TypeAlias
@@ -130,10 +130,14 @@ def open_environment(path: Path, *, create: bool = False, readonly: bool = False
     with store_errors("opening", path):
         if create:
             path.mkdir(mode=0o700, parents=True, exist_ok=True)
-        env = lmdb.open(
-            str(path), map_size=MAP_BYTES, max_dbs=len(ALL_NAMES), max_readers=READERS_MAX, mode=0o600,
-            readonly=readonly, create=create, lock=_needs_lock(path, readonly=readonly), readahead=False, lib_version=0,
-        )  # fmt: skip
+        with ExitStack() as stack:
+            with suppress(OSError, ImportError):  # where folders cannot be locked, no store is written anew
+                stack.enter_context(_hold_folder(path, is_shared=True))
+            env = lmdb.open(
+                str(path), map_size=MAP_BYTES, max_dbs=len(ALL_NAMES), max_readers=READERS_MAX, mode=0o600,
+                create=create, readonly=readonly, lock=_needs_lock(path, readonly=readonly), readahead=False,
+                lib_version=0,
+            )  # fmt: skip
     try:
         with store_errors("opening", path):
             _check_whole(path, env)
@@ -145,6 +149,42 @@ def open_environment(path: Path, *, create: bool = False, readonly: bool = False
         env.close()
         raise
     return Environment(path, env, db)
+
+
+@contextmanager
+def hold_unopened(path: Path) -> Generator[None]:
+    """Hold a store that no process has open, this one neither; who opens it meanwhile waits (S15).
+
+    Its file may be replaced then. Under a reader it must not: that would keep the old file, and LMDB's table of
+    transactions with it, by which the next writer would misread the new one.
+
+    Raises:
+        StoreError: STORE-08 another process has it open, STORE-05 the system says no.
+    """
+    import fcntl
+
+    with ExitStack() as stack:
+        with store_errors("locking", path):
+            stack.enter_context(_hold_folder(path, is_shared=False))
+            try:
+                with suppress(FileNotFoundError), (path / LOCK_FILE).open("r+b") as file:
+                    fcntl.lockf(file, fcntl.LOCK_EX | fcntl.LOCK_NB, 1)  # whoever has it open shares this byte
+            except BlockingIOError:
+                step = "stop all that reads it: `glasslog node serve-public`, `glasslog witness feed`, audits, backups"
+                raise StoreError("STORE-08", f"another process has {path} open", step) from None
+        yield
+
+
+@contextmanager
+def _hold_folder(path: Path, *, is_shared: bool) -> Generator[None]:
+    import fcntl  # nodes run on Unix alone; their stores are read anywhere
+
+    descriptor = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
+    try:
+        fcntl.flock(descriptor, fcntl.LOCK_SH if is_shared else fcntl.LOCK_EX)
+        yield
+    finally:
+        os.close(descriptor)
 
 
 def _open_databases(env: lmdb.Environment, *, readonly: bool) -> Databases:

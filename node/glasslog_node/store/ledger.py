@@ -2,6 +2,7 @@
 
 Everything here is final and durable, for it comes from committed transactions, each under a second: long
 iterations take a new one every few megabytes, which is sound because what is final never changes.
+Old entries may lie in an archive (S15). Whatever returns them may be slow then, and raise ``ArchiveError``.
 Absent things are None; the caller knows what an absence means to its client.
 """
 
@@ -9,7 +10,7 @@ from __future__ import annotations
 
 from bisect import bisect_left
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import cached_property
 from typing import TypeAlias
 
@@ -35,12 +36,13 @@ from glasslog.bundle.making import read_tenures
 from glasslog.change.tenure import Tenures
 from glasslog.dating import DateList, read_said
 from glasslog.ledger import Tip
-from glasslog.limits import MESSAGE_BYTES_MAX, RUN_HEIGHTS_MAX
+from glasslog.limits import BLOCK_ENTRIES_MAX, MESSAGE_BYTES_MAX, RUN_HEIGHTS_MAX
 from glasslog.membership import list_validators
-from glasslog.tiles import TILE_WIDTH, Edge, HashReader, split_entries
+from glasslog.tiles import TILE_WIDTH, Edge, HashReader, join_entries, split_entries
 from glasslog_host.errors import StoreError
 from glasslog_node.store import schema
-from glasslog_node.store.environment import Database, Environment
+from glasslog_node.store.archive import Archive
+from glasslog_node.store.environment import Database, Environment, LedgerDatabases
 from glasslog_node.store.epochs import find_ending, read_decision, read_epochs, read_handover
 
 CHUNK_BYTES = 4 << 20  # copied out in one read transaction: a few milliseconds
@@ -120,7 +122,12 @@ class Ledger:
             if found is None:
                 return None
             first, span = found
-            return schema.bundle_slice(self._bundle(txn, span), index - first, index - first + 1)[2:]
+            bundle = self._bundle(txn, span)
+            if not self._lacks_entries(first, span.leaves, bundle):
+                return schema.bundle_slice(bundle, index - first, index - first + 1)[2:]
+            if index == first + span.leaves - 1:
+                return bytes(bundle[2:])
+        return self._read_archive(index, index + 1)[0]
 
     def spans(self, start: int, end: int) -> Iterator[Span]:
         """Yield the spans that hold leaves ``start`` to ``end - 1``: the first and the last may reach beyond."""
@@ -128,7 +135,8 @@ class Ledger:
             chunk = self._chunk(start, end)
             if not chunk:
                 return
-            yield from chunk
+            for span in chunk:
+                yield replace(span, bundle=self.complete(span.first_index, span.leaves, span.bundle))
             start = chunk[-1].first_index + chunk[-1].leaves
 
     def leaves(self, start: int, end: int) -> Iterator[bytes]:
@@ -141,6 +149,8 @@ class Ledger:
         """Return the tlog-tiles entry bundle of leaves ``256 * index`` and the following, ``width`` in all."""
         start, parts = index * TILE_WIDTH, list[bytes]()
         end = start + width
+        if start < self.archived_size:
+            return join_entries(self._read_archive(start, end))
         with self.environment.read() as txn:
             while start < end:
                 found = self._span_at(txn, start)
@@ -182,6 +192,48 @@ class Ledger:
         if value is None:
             raise self._damaged("a final block's body is missing")
         return schema.body_bundle(value)
+
+    # --- the archive (S15) ------------------------------------------------------------------------
+
+    @cached_property
+    def archived(self) -> schema.ArchiveValue | None:
+        """What was moved out of this store, and where to. That does not change while it is open."""
+        with self.environment.read() as txn:
+            value = txn.get(schema.META_ARCHIVE, db=self._db.meta)
+            return None if value is None else schema.ArchiveValue.decode(bytes(value))
+
+    @property
+    def archived_size(self) -> int:
+        """From this leaf on nothing is read from an archive."""
+        return 0 if self.archived is None else self.archived.size
+
+    @cached_property
+    def archive(self) -> Archive | None:
+        """What reads the entries that were moved out. Making it touches no file."""
+        return None if self.archived is None else Archive(self.archived.folder, self.archived.size, self.leaf_hashes)
+
+    def is_archived(self, index: int) -> bool:
+        """Say whether a leaf's block is without its entries here. None is that says how a validator votes."""
+        if index >= self.archived_size:
+            return False
+        with self.environment.read() as txn:
+            found = self._span_at(txn, index)
+            return found is not None and self._lacks_entries(found[0], found[1].leaves, self._bundle(txn, found[1]))
+
+    def complete(self, first: int, leaves: int, bundle: bytes) -> bytes:
+        """Return all leaves of a span, of which the store holds ``bundle``. Call it outside a transaction (S8)."""
+        if not self._lacks_entries(first, leaves, bundle):
+            return bundle
+        return join_entries(self._read_archive(first, first + leaves - 1)) + bundle
+
+    def _lacks_entries(self, first: int, leaves: int, bundle: bytes | memoryview) -> bool:
+        """Say whether of an old block only the header is left."""
+        is_old = 1 < leaves <= BLOCK_ENTRIES_MAX + 1 and first + leaves <= self.archived_size
+        return is_old and len(bundle) == 2 + int.from_bytes(bundle[:2])
+
+    def _read_archive(self, start: int, end: int) -> list[bytes]:
+        assert self.archive is not None, "without one no leaf is below its size"
+        return self.archive.leaves(start, end)
 
     # --- heights ----------------------------------------------------------------------------------
 
@@ -290,6 +342,10 @@ class Ledger:
         """Return a reader of subtree hashes and proofs for the log's first ``size`` leaves. Make one for each use."""
         return HashReader(size, self._tile_or_damage)
 
+    def leaf_hashes(self, index: int) -> bytes:
+        """Return the hashes of the leaves of a full tile."""
+        return self._tile_or_damage(0, index, TILE_WIDTH)
+
     def _tile_or_damage(self, level: int, index: int, width: int) -> bytes:
         tile = self.tile(level, index, width)
         if tile is None:
@@ -323,7 +379,7 @@ class Ledger:
         later = {one.name for tenure in self._tenures for one in tenure.members.validators}
         for name in later | {*self._validators}:
             self._read_on(name)
-        return sorted(item for item in self._said.items() if item[0] < end)
+        return sorted(item for item in self._said.copy().items() if item[0] < end)  # other threads add to it
 
     def _read_on(self, author: str) -> None:
         """Look through the author's blocks since the last time."""
@@ -334,7 +390,8 @@ class Ledger:
             place = None if index is None else self.locate(index)
             if index is None or place is None:
                 return
-            for at, leaf in enumerate(self.leaves(index, place.first_index + place.leaves - 1), index):
+            entries = () if self.is_archived(index) else self.leaves(index, place.first_index + place.leaves - 1)
+            for at, leaf in enumerate(entries, index):
                 if read_said(leaf) is not None:
                     self._said[at] = leaf
             self._read[author] = number + place.first_index + place.leaves - 1 - index
@@ -378,9 +435,16 @@ class Ledger:
 
     def block(self, ref: Ref) -> BlockBody | None:
         """Return a held block, final or not."""
+        key = schema.block_key(ref)
         with self.environment.read() as txn:
-            value = txn.get(schema.block_key(ref), db=self._db.blocks)
-            return None if value is None else BlockBody(*schema.read_body(value))
+            value = txn.get(key, db=self._db.blocks)
+            if value is None:
+                return None
+            header, entries = schema.read_body(value)
+            chain = None if entries or self.archived is None else find_final(txn, self._db, key, header)
+        if chain is not None:
+            entries = join_entries(self._read_archive(chain.first_index, chain.first_index + chain.entries))
+        return BlockBody(header, entries)
 
     def blocks(self, author: str, first_seq: int, last_seq: int, last_hash: bytes) -> Iterator[BlockBody]:
         """Yield the held blocks ``first_seq..last_seq`` on the chain that ends in ``last_hash``, oldest first.
@@ -480,6 +544,14 @@ class Ledger:
 
     def _damaged(self, fact: str) -> StoreError:
         return StoreError("STORE-03", f"{self.environment.path}: {fact}")
+
+
+def find_final(txn: ReadTxn, db: LedgerDatabases, key: bytes, header: bytes) -> schema.ChainValue | None:
+    """Return where the block with this key and header leaf lies in the log; None where it is not final."""
+    ref, (said, _, _) = schema.read_block_key(key), decode_header_leaf(header)
+    value = txn.get(schema.chain_key(ref.author, said.first), db=db.chains)
+    chain = None if value is None else schema.ChainValue.decode(bytes(value))
+    return chain if chain is not None and chain.hash == ref.hash else None
 
 
 def seek(cursor: lmdb.Cursor[memoryview], key: bytes) -> bool:

@@ -150,7 +150,8 @@ def _finalize(txn: WriteTxn, db: Databases, record: FinalHeight) -> None:
 
 def _end_epoch(txn: WriteTxn, db: Databases, record: OwnClosing | EpochBegun | HandoverNote) -> None:
     """From here on older software refuses the store (S2): it would vote in an epoch that is closed."""
-    txn.put(schema.META_SCHEMA, schema.u64(schema.SCHEMA_VERSION), db=db.meta)
+    if txn.get(schema.META_ARCHIVE, db=db.meta) is None:  # else its number is higher already
+        txn.put(schema.META_SCHEMA, schema.u64(schema.SCHEMA_CHANGED), db=db.meta)
     match record:
         case OwnClosing(statement):
             txn.put(schema.META_CLOSING, statement.encode(), db=db.meta)

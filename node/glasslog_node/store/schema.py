@@ -6,15 +6,19 @@ Integers are big-endian, so that byte order is number order. Anything with a can
 
 from __future__ import annotations
 
+import os
 import struct
 from dataclasses import dataclass
+from pathlib import Path
 
 from glasslog import codec
 from glasslog.block import Ref
 from glasslog.ledger import Tip
 
-SCHEMA_VERSION = 2
 SCHEMA_FIRST = 1  # of a store that never closed an epoch: older software reads it too
+SCHEMA_CHANGED = 2
+SCHEMA_ARCHIVED = 3  # old blocks are without their entries (S15)
+SCHEMA_VERSION = SCHEMA_ARCHIVED
 
 VIEW_MAX = (1 << 64) - 1
 
@@ -31,6 +35,7 @@ META_CLOSING = b"closing"  # the statement by which this validator closed the pr
 META_CLOSED = b"closed"  # the view up to which nothing is signed after lost state (A10); absent when none was lost
 META_SPOOL = b"spool"
 META_SEAL = b"seal"
+META_ARCHIVE = b"archive"  # ArchiveValue; absent where no entry was ever moved out (S15)
 
 _U64 = struct.Struct(">Q")
 _VIEW_KIND = struct.Struct(">QQB")
@@ -41,6 +46,7 @@ _SPAN = struct.Struct(">BI")
 _CHAIN = struct.Struct(">QIQ32s")
 _COSIGN = struct.Struct(">Q32sQ")
 _HEIGHT = struct.Struct(">Q32s")
+_ARCHIVE = struct.Struct(">QQ")
 _BODY = struct.Struct(">I")
 _LENGTH = struct.Struct(">H")
 
@@ -193,6 +199,28 @@ class ChainValue:
     def decode(cls, value: bytes) -> ChainValue:
         """Return what ``encode`` wrote."""
         return cls(*_CHAIN.unpack(value))
+
+
+@dataclass(frozen=True, slots=True)
+class ArchiveValue:
+    """The entry tiles below ``size`` lie in ``folder``; ``moved_bytes`` of entries have left the store."""
+
+    size: int
+    moved_bytes: int
+    folder: Path
+
+    def encode(self) -> bytes:
+        """Return both numbers, then the path."""
+        return _ARCHIVE.pack(self.size, self.moved_bytes) + os.fsencode(self.folder)
+
+    @classmethod
+    def decode(cls, value: bytes) -> ArchiveValue:
+        """Return what ``encode`` wrote; raises ``struct.error`` where it is something else."""
+        size, moved = _ARCHIVE.unpack_from(value)
+        folder = value[_ARCHIVE.size :]
+        if size % 256 or b"\0" in folder:
+            raise struct.error("an archive that ends within a tile, or has no path")
+        return cls(size, moved, Path(os.fsdecode(folder)))
 
 
 def cosign_value(size: int, root: bytes, time: int) -> bytes:

@@ -79,7 +79,7 @@ class Store(Ledger):
         else:
             if genesis is None and create and not store_exists(path):
                 raise StoreError("STORE-02", f"there is no store at {path}, nor a genesis to begin it", "give both")
-            owner = _own(path, create=create)
+            owner = own_store(path, create=create)
             try:
                 store = cls._open_owned(path, owner, genesis if create else None, mark)
             except BaseException:
@@ -304,7 +304,7 @@ class Store(Ledger):
         self.close()
 
 
-def _own(path: Path, *, create: bool) -> int:
+def own_store(path: Path, *, create: bool) -> int:
     """Take the lock that keeps a second process from speaking with this store's keys; the kernel frees it."""
     if create:
         with store_errors("making", path):

@@ -90,17 +90,21 @@ class ReplicaFolder:
         """Yield the leaves by the block, from the one with leaf ``start`` on, up to the first that is missing."""
         following: int | None = start and self._first_of(start)
         while following is not None:
-            runs, following = self._chunk(following)
-            yield from runs
+            spans, following = self._chunk(following)
+            for first, leaves, bundle in spans:
+                yield LeafRun(first, self._ledger.complete(first, leaves, bundle))
 
     def _first_of(self, index: int) -> int:
         """Return the first leaf of the block that has this one."""
         with self._read() as txn, txn.cursor(self._db.spans) as cursor:
             return schema.read_u64(bytes(cursor.key())) if seek(cursor, schema.u64(index)) else index
 
-    def _chunk(self, start: int) -> tuple[list[LeafRun], int | None]:
-        """Return some runs from ``start`` on, and where to go on; None at the end or a missing body."""
-        runs: list[LeafRun] = []
+    def _chunk(self, start: int) -> tuple[list[tuple[int, int, bytes]], int | None]:
+        """Return some spans from ``start`` on, and where to go on; None at the end or a missing body.
+
+        Each is its first leaf, how many it has, and those that the store itself holds (S15).
+        """
+        runs: list[tuple[int, int, bytes]] = []
         taken = 0
         with _forged(self._ledger.environment.path), self._read() as txn, txn.cursor(self._db.spans) as cursor:
             more = cursor.set_range(schema.u64(start))
@@ -110,7 +114,7 @@ class ReplicaFolder:
                 if first >= self.size or (span.key is not None and body is None):
                     return runs, None
                 bundle = span.bundle if body is None else bytes(schema.body_bundle(body))
-                runs.append(LeafRun(first, bundle))
+                runs.append((first, span.leaves, bundle))
                 taken += len(bundle)
                 start = first + 1
                 more = cursor.next()
