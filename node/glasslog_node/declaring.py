@@ -88,7 +88,7 @@ def _look(name: str, about: Iterable[bytes], store: Store, index: Index) -> tupl
     """
     followers, times = Followers({name}, 1), 0
     for place in sorted({place for digest in about for place in _places(index.by_subject, digest)}):
-        said = read_said(store.entry(place) or b"")
+        said = None if store.is_archived(place) else read_said(store.entry(place) or b"")
         if said is not None and said.author == name:
             followers.add(place, said)
             times += said.follows

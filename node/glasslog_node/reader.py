@@ -25,7 +25,7 @@ def make_hand_over(store: Ledger, epoch: int) -> bytes | None:
 class StoreReader:
     """Reads a store, of this process or another's, up to the size of the published checkpoint.
 
-    Reads are of a memory map: short, and made in the calling task.
+    Reads are of a memory map: short, and made in the calling task. Entries below ``archived_size`` may be slow (S16).
     """
 
     def __init__(self, store: Ledger) -> None:
@@ -39,6 +39,10 @@ class StoreReader:
     def published_size(self) -> int:
         """Return how many leaves the published checkpoint covers; 0 before the first."""
         return self._store.published_size
+
+    def archived_size(self) -> int:
+        """Return from which leaf on nothing is read from an archive."""
+        return self._store.archived_size
 
     def entry(self, index: int) -> bytes | None:
         """Return the leaf at this index, None from the published size on."""

@@ -63,7 +63,8 @@ from glasslog_node.network.transport import (
     TwinReported,
 )
 from glasslog_node.outbox import Outbox
-from glasslog_node.serving import Serving
+from glasslog_node.serving import ARCHIVE_SECONDS, Serving
+from glasslog_node.store.archive import ArchiveError
 from glasslog_node.store.index import Index
 from glasslog_node.store.spool import Stage
 from glasslog_node.store.store import Store
@@ -291,7 +292,11 @@ class Runtime:
             leaves = INDEX_LEAVES_BUSY
             while index.size < self.store.size and leaves:
                 until = min(index.size + leaves, self.store.size)
-                await trio.to_thread.run_sync(index.catch_up, self.store, until)
+                try:
+                    await trio.to_thread.run_sync(index.catch_up, self.store, until)
+                except ArchiveError as error:  # votes need none of it (storage.md, S16)
+                    self._log.error("the search index waits", code=error.code, fact=error.fact, next=error.next_step)
+                    await trio.sleep(ARCHIVE_SECONDS)
                 leaves = INDEX_LEAVES if self._rests() else 0
 
     def _rests(self) -> bool:

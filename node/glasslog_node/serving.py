@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator
 
+import structlog
 import trio
 
 from glasslog.agreement.effects import Serve
@@ -25,11 +26,13 @@ from glasslog.agreement.messages import (
     has_form,
 )
 from glasslog_node.network.transport import Lane, Transport
+from glasslog_node.store.archive import ArchiveError
 from glasslog_node.store.store import Store
 
 QUEUED_BYTES_MAX = 4 << 20  # per peer: what is read ahead of its connection
 REQUESTS_MAX = 64  # waiting per peer; a peer that asks for more is asked to be patient by silence
 PATIENCE_SECONDS = 0.02
+ARCHIVE_SECONDS = 60.0  # between two log lines about an archive that cannot be read
 
 
 class Serving:
@@ -40,6 +43,7 @@ class Serving:
         self._transport = transport
         self._lines: dict[str, trio.MemorySendChannel[Serve]] = {}  # one peer's requests, in order
         self._nursery: trio.Nursery | None = None
+        self._silent_until = float("-inf")
 
     async def run(self, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
         """Serve until cancelled."""
@@ -62,11 +66,26 @@ class Serving:
             return
 
     async def _serve_peer(self, requests: trio.MemoryReceiveChannel[Serve]) -> None:
+        thread = trio.CapacityLimiter(1)  # this peer's own: no other one waits for what it asked of an archive
         async for request in requests:
-            for message in self._answer(request):  # lazily: a long answer is read as fast as the peer takes it
+            answer = self._answer(request)  # lazily: a long answer is read as fast as the peer takes it
+            while (message := await self._read_next(answer, request, thread)) is not None:
                 await self._patience(request.peer)
                 send_message(self._transport, (request.peer,), message)
                 await trio.lowlevel.checkpoint()
+
+    async def _read_next(self, answer: Iterator[Message], asked: Serve, thread: trio.CapacityLimiter) -> Message | None:
+        """Return more of an answer. Where old blocks cannot be read it ends, and the peer asks another (S16)."""
+        if self._store.archived is None or not isinstance(asked.request, BlockRequest):
+            return next(answer, None)
+        try:
+            return await trio.to_thread.run_sync(lambda: next(answer, None), limiter=thread)
+        except ArchiveError as error:
+            if trio.current_time() >= self._silent_until:
+                self._silent_until = trio.current_time() + ARCHIVE_SECONDS
+                said = {"code": error.code, "fact": error.fact, "next": error.next_step}
+                structlog.get_logger("node").error("old blocks are not served", peer=asked.peer, **said)
+            return None
 
     def _answer(self, request: Serve) -> Iterator[Message]:
         match request.request:

@@ -39,6 +39,9 @@ class ListLog(StoreReader):
     def published_size(self) -> int:
         return self.size
 
+    def archived_size(self) -> int:
+        return 0
+
     def entry(self, index: int) -> bytes | None:
         return self.leaves[index] if index < self.size else None
 

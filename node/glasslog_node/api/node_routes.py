@@ -81,7 +81,7 @@ def node_routes(writes: Writes, reader: StoreReader) -> list[Route]:
         if position >= state.count:
             fact = f"the submission has {state.count} entries, none at position {position}"
             raise RequestError("HTTP-10", fact, "count from 0", status=404)
-        return bundle_response(request, reader, state.index(position))
+        return await bundle_response(request, reader, state.index(position))
 
     async def status(_request: Request) -> Response:
         return _json(status_value(writes.status()))

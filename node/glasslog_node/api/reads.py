@@ -15,6 +15,7 @@ import re
 import zlib
 from collections import OrderedDict
 from collections.abc import Mapping
+from functools import partial
 from hashlib import sha256
 from pathlib import Path
 
@@ -26,10 +27,11 @@ from starlette.routing import Route
 from glasslog.entry import SealedEntry, StatementEntry, decode_leaf
 from glasslog.errors import DecodeError
 from glasslog.statement import decode_statement, to_json
-from glasslog.tiles import TilePath, parse_tile_path
+from glasslog.tiles import TILE_WIDTH, TilePath, parse_tile_path
 from glasslog_host.errors import RequestError
 from glasslog_host.log_folder import LogFolder
 from glasslog_node.api.requests import read_number
+from glasslog_node.aside import read_aside
 from glasslog_node.reader import StoreReader
 
 IMMUTABLE = {"cache-control": "public, max-age=31536000, immutable", "access-control-allow-origin": "*"}
@@ -75,7 +77,8 @@ def read_routes(reader: StoreReader, witnessed: Path | None = None) -> list[Rout
             path = parse_tile_path(f"tile/{request.path_params['path']}")
         except DecodeError as error:
             raise RequestError(error.code, error.fact, "see C2SP tlog-tiles for the paths", status=404) from None
-        data = reader.tile(path)
+        is_archived = path.level is None and path.index * TILE_WIDTH < reader.archived_size()
+        data = await read_aside(partial(reader.tile, path), is_archived=is_archived)
         if data is None:
             fact = "the published log has no tile of this width there"
             raise RequestError("HTTP-10", fact, "read /checkpoint for the size", status=404)
@@ -85,7 +88,7 @@ def read_routes(reader: StoreReader, witnessed: Path | None = None) -> list[Rout
 
     async def entry(request: Request) -> Response:
         index = read_number(request.path_params["index"], "the index")
-        leaf = reader.entry(index)
+        leaf = await read_aside(partial(reader.entry, index), is_archived=index < reader.archived_size())
         if leaf is None:
             fact = f"entry {index} is not below the published size {reader.published_size()}"
             raise RequestError("HTTP-10", fact, "wait until it is published", status=404)
@@ -97,7 +100,7 @@ def read_routes(reader: StoreReader, witnessed: Path | None = None) -> list[Rout
 
     async def bundle(request: Request) -> Response:
         index = read_number(request.path_params["index"], "the index")
-        return bundle_response(request, reader, index)
+        return await bundle_response(request, reader, index)
 
     async def health(_request: Request) -> Response:
         return Response(b'{"health":"ok"}', headers=_FRESH, media_type="application/json")
@@ -168,7 +171,7 @@ def entry_value(index: int, leaf: bytes) -> dict[str, object]:
     return value
 
 
-def bundle_response(request: Request, reader: StoreReader, index: int | None) -> Response:
+async def bundle_response(request: Request, reader: StoreReader, index: int | None) -> Response:
     """Answer with the bundle of the entry at ``index``, of the version that ``?version=`` names: 1 unless it is 2.
 
     Raises:
@@ -181,7 +184,10 @@ def bundle_response(request: Request, reader: StoreReader, index: int | None) ->
         what = "the entry" if index is None else f"entry {index}"
         fact = f"{what} is not published yet; the published size is {reader.published_size()}"
         raise RequestError("HTTP-14", fact, status=409)
-    return Response(reader.bundle(index, dated=version == "2"), headers=_FRESH, media_type=_BUNDLE)
+    make = partial(reader.bundle, index, dated=version == "2")
+    return Response(
+        await read_aside(make, is_archived=index < reader.archived_size()), headers=_FRESH, media_type=_BUNDLE
+    )
 
 
 def answer_file(request: Request, data: bytes, headers: Mapping[str, str], media_type: str) -> Response:

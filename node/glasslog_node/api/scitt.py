@@ -33,6 +33,7 @@ from glasslog_node.api.requests import (
     read_number,
     refuse_token,
 )
+from glasslog_node.aside import read_entry
 from glasslog_node.batches import CBOR, COSE, read_cose_batch
 from glasslog_node.scitt.issuers import Issuers
 from glasslog_node.scitt.service import (
@@ -65,7 +66,7 @@ def scitt_read_routes(log: Ledger, service: TransparencyService) -> list[Route]:
         size, index = await _find(request, log, service)
         if index is None:
             return _running(302, request.url.path)
-        leaf = log.entry(index) or b""
+        leaf = await read_entry(log, index) or b""
         if not leaf.startswith(SIGNED_START):
             fact = f"entry {index} is no Signed Statement of a third party"
             raise RequestError("SCITT-03", fact, f"GET /v1/entries/{index}, or its bundle", status=404)

@@ -15,6 +15,7 @@ from glasslog.checkpoint import Checkpoint
 from glasslog.scitt.keys import TYPES, ReceiptKey, ReceiptSigner, read_declared, read_stated
 from glasslog.scitt.receipt import CONSISTENCY, INCLUSION, CoseReceipt, sign_root, with_proof
 from glasslog_host.errors import RequestError
+from glasslog_node.aside import read_entry
 from glasslog_node.desk import Desk
 from glasslog_node.store.index import Index
 from glasslog_node.store.ledger import Ledger
@@ -82,16 +83,16 @@ class SigningService(TransparencyService):
         """Look among this node's own submissions, which are there at once, then in the search index (E2)."""
         state = self._desk.state(submission_key(digest))
         index = None if state is None else state.index(0)
-        if index is not None and self._is_at(digest, index):
+        if index is not None and await self._is_at(digest, index):
             return Registration(index)
         if self._search is not None:
             for found in self._search.by_subject(digest, limit=CANDIDATES_MAX):
-                if self._is_at(digest, found):
+                if await self._is_at(digest, found):
                     return Registration(found)
         return Registration(None) if state is not None and index is None else None
 
-    def _is_at(self, digest: bytes, index: int) -> bool:
-        leaf = self._log.entry(index)
+    async def _is_at(self, digest: bytes, index: int) -> bool:
+        leaf = await read_entry(self._log, index)
         return leaf is not None and sha256(leaf).digest() == digest
 
     async def sign(self, size: int) -> CoseReceipt:
@@ -108,16 +109,16 @@ class SigningService(TransparencyService):
     async def keys(self) -> Sequence[ReceiptKey]:
         """Return the keys in the keys folder, then those that this member declared in the log before them (E9)."""
         keys = {signer.public.kid: signer.public for signer in self._signers}
-        keys |= {key.kid: key for key in self._read_declared()}
+        keys |= {key.kid: key for key in await self._read_declared()}
         return tuple(keys.values())
 
-    def _read_declared(self) -> Sequence[ReceiptKey]:
+    async def _read_declared(self) -> Sequence[ReceiptKey]:
         if self._search is None:
             return ()
         found = [self._search.by_predicate(kind, limit=DECLARATIONS_MAX) for kind in TYPES]
         places = tuple(sorted(index for indices in found for index in indices))
         if places != self._declared[0]:
-            stated = [read_stated(self._log.entry(index) or b"") for index in places]
+            stated = [read_stated(await read_entry(self._log, index) or b"") for index in places]
             own = [each for each in stated if each is not None and each[0] == self._issuer]
             self._declared = places, read_declared(own, self._origin).get(self._issuer, ())
         return self._declared[1]
