@@ -10,7 +10,7 @@ DAY_MS = 86_400_000
 def measure_growth(ledger: Ledger, store_bytes: int | None, now_ms: int) -> int | None:
     """Return by how many bytes the log grew a store in the last 24 hours; None if the log is younger, or unreadable.
 
-    Each leaf counts as much as the average of all.
+    Each leaf counts as much as the average of all, with the entries that were moved to an archive.
     """
     height, day_ago = ledger.height, now_ms - DAY_MS
     first = ledger.finalized_height(1)
@@ -25,7 +25,8 @@ def measure_growth(ledger: Ledger, store_bytes: int | None, now_ms: int) -> int 
         else:
             after = middle
     then = ledger.finalized_height(before)
-    return None if then is None else store_bytes * (ledger.size - then.proposal.size) // ledger.size
+    whole = store_bytes + (0 if ledger.archived is None else ledger.archived.moved_bytes)
+    return None if then is None else whole * (ledger.size - then.proposal.size) // ledger.size
 
 
 def forecast_full(free_bytes: int | None, growth: int | None, now_ms: int) -> int | None:
