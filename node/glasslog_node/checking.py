@@ -5,7 +5,7 @@ from __future__ import annotations
 import ctypes
 import os
 from collections.abc import AsyncIterator, Callable, Mapping, Sequence
-from contextlib import ExitStack, closing
+from contextlib import ExitStack, closing, suppress
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
@@ -16,8 +16,9 @@ import trio
 from glasslog.agreement.durable import Epoch
 from glasslog.entry import Member
 from glasslog.limits import CLOCK_SKEW_MS_MAX
+from glasslog.tiles import TILE_WIDTH
 from glasslog_host.commands import spell_command
-from glasslog_host.errors import OperatingError, refuse
+from glasslog_host.errors import OperatingError, StoreError, refuse
 from glasslog_host.genesis import NetworkGenesis, load_genesis
 from glasslog_host.keys import Purpose, key_path, read_token
 from glasslog_host.node_address import UNIX_PREFIX, split_address
@@ -28,8 +29,11 @@ from glasslog_node.network import no_fastecdsa
 from glasslog_node.network.link import DEFAULT_WAITS, Waits
 from glasslog_node.network.transport import Endpoint
 from glasslog_node.node import check_keys, find_member, list_peer_keys, read_seed
+from glasslog_node.store.archive import Archive
 from glasslog_node.store.environment import LOW_BYTES, check_room, free_bytes
+from glasslog_node.store.store import Store
 
+_ARCHIVE_SECONDS = 10.0  # for so long its tiles are read; the others are only looked for
 _TIME_ERROR = 5  # what adjtimex returns where nothing keeps the clock
 _OPEN_CODES = ("CLOCK-05", "NET-05")  # nothing here has to be mended first: others or a running node will tell
 
@@ -67,6 +71,8 @@ async def check_node(path: Path, config: NodeConfig, status: Mapping[str, Any] |
     for finding in _check_ports(config, runs=status is not None):
         yield finding
     yield _look("disk", partial(_check_disk, config.data))
+    for finding in _check_archive(config.data):
+        yield finding
     yield _look("clock", partial(_check_clock, status))
     if member is not None:
         for finding in await _check_peers(config, member, list_peer_keys(config, epochs), status):
@@ -131,6 +137,22 @@ def _check_disk(data: Path) -> str:
     if free < LOW_BYTES:
         refuse("DISK-01", f"{free >> 20} MiB are free for {data}")
     return f"{free / (1 << 30):,.0f} GiB are free for {data}"
+
+
+def _check_archive(data: Path) -> list[Finding]:
+    """Look at old entries, if any were moved. What is wrong with the store itself was said before."""
+    with suppress(StoreError), Store.open(data, readonly=True) as store:
+        if store.archive is not None:
+            return [_look("archive", partial(_read_archive, store.archive, data))]
+    return []
+
+
+def _read_archive(archive: Archive, data: Path) -> str:
+    tiles, read = archive.size // TILE_WIDTH, archive.check(_ARCHIVE_SECONDS)
+    fact = f"{archive.folder} has all {tiles} tiles of the leaves below {archive.size}"
+    if read == tiles:
+        return f"{fact}, and they fit the store's hashes"
+    return f"{fact}. The first {read} fit the store's hashes; the others were not read: {spell_command('audit', data)}"
 
 
 def _check_clock(status: Mapping[str, Any] | None) -> str:
