@@ -67,6 +67,7 @@ COMMANDS: Words = {
             "receipt-key": ("Show, make, replace or declare a node's receipt key.", ".node.receipt_key:keep"),
             "restore": ("Put a copy in the place of a lost store.", ".node.restore"),
             "recover": ("After lost state: who has answered, and what is waited for.", ".node.recover"),
+            "archive": ("Move old entries to cheaper storage.", ".node.archive"),
             "encrypt-keys": ("Encrypt a folder of keys with a passphrase.", ".node.encrypt_keys"),
             "withdraw-rules": (
                 "Before older software: take back what a validator says of its votes.",

@@ -29,8 +29,12 @@ def command(
             size = store.size
         else:
             size = backup_replica(store, target)
+        needed = store.archived if full else None
     if json:
-        print_json({"backup": str(target), "size": size, "full": full})
+        more = {} if needed is None else {"archive": str(needed.folder)}
+        print_json({"backup": str(target), "size": size, "full": full, **more})
     else:
+        if needed is not None:
+            print_line(f"Entries below log index {needed.size} are not in this copy: it reads them in {needed.folder}.")
         step = spell_command("audit", target, policy=find_policy(config))
         print_line(f"{target}: {size} leaves. Next: {step}")
