@@ -7,6 +7,7 @@ import shutil
 import threading
 from collections.abc import Callable
 from contextlib import closing
+from dataclasses import replace
 from hashlib import sha256
 from pathlib import Path
 from typing import Any
@@ -18,6 +19,8 @@ from starlette.applications import Starlette
 
 from glasslog.agreement.effects import OwnVote, PublishedNote, Serve
 from glasslog.agreement.messages import BlockBody, BlockRequest, VoteKind
+from glasslog.bundle.making import read_tenures
+from glasslog.entry import Member, Role
 from glasslog.ledger import Tip
 from glasslog.predicates.keys import state_rules
 from glasslog.statement import encode_statement
@@ -326,7 +329,7 @@ def test_an_archive_that_hangs_costs_one_wait(place: Place, monkeypatch: pytest.
         with monkeypatch.context() as patch:
             patch.setattr(archive, "_read_file", hang)
             patch.setattr(archive, "PATIENCE_SECONDS", 0.05)
-            for index in (10, 300, 10):
+            for index in (30, 300, 30):
                 with pytest.raises(ArchiveError, match=r"ARCHIVE-01 .* has not answered"):
                     store.entry(index)
         answers.set()
@@ -376,16 +379,38 @@ def test_what_validators_say_of_their_votes_needs_no_archive(tmp_path: Path, mon
     monkeypatch.setattr(store_world, "subject_digest", lambda _number: about)  # others speak of its key too
     world, data = World(), tmp_path / "data"
     with Store.open(data, create=True, genesis=world.genesis) as store, closing(Index(tmp_path / "index")) as index:
-        for count in (3, 2, 200, 100):
+        for count in (1, 2, 2, 200, 100):
             store.commit([*world.height(world.block("lab-a", count)), PublishedNote(world.state.size, b"note")])
         index.catch_up(store)
     archive_store(data, tmp_path / "cold")
     shutil.rmtree(tmp_path / "cold")
     with Store.open(data) as store, closing(Index(tmp_path / "index")) as index:
         store._validators = ("lab-a",)
-        assert list(store.votes_said(store.size)) == [(12, world.leaves[12])]
+        assert list(store.votes_said(store.size)) == [(14, world.leaves[14])]
         assert declaring._look("lab-a", [about], store, index) == (1, True)
         assert index.covered(store) == store.size
+
+
+def test_who_was_when_a_member_needs_no_archive(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Each bundle asks that, also of a new entry."""
+    plain = store_world._member
+
+    def governing(name: str, role: Role, jurisdiction: str) -> Member:
+        key = store_world.key(name, "governance") if role is Role.VALIDATOR else None
+        return replace(plain(name, role, jurisdiction), governance_key=key)
+
+    monkeypatch.setattr(store_world, "_member", governing)
+    place = Place(tmp_path)
+    world = place.world
+    with Store.open(place.data) as store:
+        for _ in range(2):
+            store.commit([world.change(), *world.height(world.block("lab-a", 300))])
+        store.commit([PublishedNote(world.state.size, b"note")])
+        tenures = read_tenures(store, store.size)
+    archive_store(place.data, place.cold)
+    shutil.rmtree(place.cold)
+    with Store.open(place.data) as store:
+        assert (read_tenures(store, store.size), len(tenures)) == (tenures, 3)
 
 
 def test_a_check_that_has_no_time_to_read_still_misses_no_file(place: Place) -> None:

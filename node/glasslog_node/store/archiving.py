@@ -182,13 +182,17 @@ def _rewrite(store: Ledger, staging: Path, folder: Path, size: int) -> None:
     """Write every row anew, without the entries of the blocks below ``size``. LMDB's own copy leaves pages sparse."""
     source = store.environment
     moved = 0 if store.archived is None else store.archived.moved_bytes
+    founding = store.locate(0)
+    behind = None if founding is None else store.locate(founding.leaves)
+    first = None if behind is None or behind.ref is None else schema.block_key(behind.ref)
 
     def thin(txn: ReadTxn, key: bytes, body: memoryview) -> bytes | memoryview:
         nonlocal moved
         if not _is_below(txn, source, key, body, size):
             return body
         header, entries = schema.read_body(body)
-        if any(map(read_said, split_entries(entries))):  # every date rests on these (O5)
+        # What proofs of new entries read too: the leaf that ends the founders' list, and what dates rest on (O5).
+        if key == first or any(map(read_said, split_entries(entries))):
             return body
         moved += len(entries)
         return schema.body_value(header, b"")
