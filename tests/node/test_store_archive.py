@@ -345,7 +345,13 @@ async def test_the_loop_goes_on_while_clients_and_peers_wait_for_the_archive(
 ) -> None:
     archive_store(place.data, place.cold)
     answers, read, asked = threading.Event(), archive._read_file, list[Path]()
-    monkeypatch.setattr(archive, "_read_file", lambda path: (asked.append(path), answers.wait(), read(path))[2])
+
+    def hang(path: Path) -> bytes:
+        asked.append(path)
+        answers.wait()
+        return read(path)
+
+    monkeypatch.setattr(archive, "_read_file", hang)
     block = next(block for block in place.world.blocks.values() if block.header.count == 255)
     request, got = Serve("peer", BlockRequest("lab-a", block.ref.seq, block.ref.seq, block.hash)), list[object]()
     monkeypatch.setattr(serving, "send_message", lambda _transport, _peers, message: got.append(message))

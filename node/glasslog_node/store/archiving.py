@@ -200,9 +200,7 @@ def _rewrite(store: Ledger, staging: Path, folder: Path, size: int) -> None:
     with closing(open_environment(staging, create=True)) as copy, source.read() as txn:
         for name, database in _list_databases(source):
             with txn.cursor(database) as cursor:
-                rows = ((bytes(key), value) for key, value in cursor)
-                if name == "blocks":
-                    rows = ((key, thin(txn, key, value)) for key, value in rows)
+                rows = ((bytes(key), thin(txn, bytes(key), row) if name == "blocks" else row) for key, row in cursor)
                 count = _append(copy, getattr(copy.db, name), rows)
             if count != txn.stat(database)["entries"]:
                 raise StoreError("STORE-03", f"{source.path}: not all rows of {name} could be read in their order")
