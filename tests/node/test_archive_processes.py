@@ -150,7 +150,7 @@ def size_of(node: testnets.TestnetNode) -> int:
 
 
 def test_a_mirror_is_an_archive_and_an_archive_gives_a_mirror(tmp_path: Path) -> None:
-    make_replica(tmp_path, 5_000)
+    make_replica(tmp_path, 8_500)  # the second block of 4,096 moves
     data, mirror, policy = tmp_path / "replica", tmp_path / "mirror", tmp_path / "policy"
     run("mirror", "export", mirror, "--from", data)
     files = {path.relative_to(mirror): path.read_bytes() for path in mirror.rglob("*") if path.is_file()}
@@ -164,13 +164,13 @@ def test_a_mirror_is_an_archive_and_an_archive_gives_a_mirror(tmp_path: Path) ->
     for folder in (mirror, tmp_path / "again"):
         assert {path.relative_to(folder): path.read_bytes() for path in folder.rglob("*") if path.is_file()} == files
     run("audit", data, "--policy", policy)
-    (mirror / "tile/entries/001").write_bytes(files[Path("tile/entries/000")])
+    (mirror / "tile/entries/020").write_bytes(files[Path("tile/entries/000")])
     found = json.loads(run("audit", data, "--policy", policy, "--json", status=2))
     assert (found["verdict"], found["code"]) == ("unable", "ARCHIVE-03")
 
 
 def test_no_file_is_replaced_under_a_reader(tmp_path: Path) -> None:
-    make_replica(tmp_path, 5_000)
+    make_replica(tmp_path, 600)
     data = tmp_path / "replica"
     untouched = (data / "data.mdb").read_bytes()
     program = "import lmdb, sys; env = lmdb.open(sys.argv[1], readonly=True); print(flush=True); sys.stdin.read()"
