@@ -73,7 +73,7 @@ async def stop(fleet: Fleet, *nodes: testnets.TestnetNode) -> None:
 
 def test_a_validator_moves_its_old_entries_and_goes_on(tmp_path: Path) -> None:
     made = testnets.new_testnet(tmp_path / "net", validators=4, labs=1, time_ms=1_000)
-    ours, second, third, _ = made.validators
+    ours, second, third, fourth = made.validators
     lab, cold, policy = made.labs[0], tmp_path / "cold", made.folder / "policy"
     data, config = ours.config.data, ("--config", ours.config_path)
     old = ("/tile/entries/000", "/tile/entries/001.p/7", "/v1/entries/300")
@@ -87,10 +87,10 @@ def test_a_validator_moves_its_old_entries_and_goes_on(tmp_path: Path) -> None:
 
     async def test() -> None:
         async with open_fleet(made, start=False) as fleet:
-            for node in (ours, second, third):  # each is needed for a quorum
+            for node in made.validators:
                 await fleet.start(node)
             await fleet.wait_until_connected(PATIENCE)
-            await until(lambda: all(len(declared(node)) == 3 for node in (ours, second, third)))
+            await until(lambda: len(declared(ours)) == 4)
             await publish(ours, 1, 400)
             await publish(ours, 2, 400)
             answers = [(await get(ours, path)).content for path in old]
@@ -105,7 +105,9 @@ def test_a_validator_moves_its_old_entries_and_goes_on(tmp_path: Path) -> None:
             shutil.rmtree(data.with_name("data.index"))
             await fleet.start(ours)
             await fleet.wait_until_connected(PATIENCE)
-            new, size = await publish(ours, 3, 1), size_of(ours)
+            await publish(ours, 3, 1)
+            await stop(fleet, fourth)  # so no quorum is without it
+            new, size = await publish(ours, 4, 1), size_of(ours)
             (tmp_path / "new").write_bytes((await get(ours, f"{new}/bundles/0?version=2")).content)
             assert "within 30 s" in run("verify", tmp_path / "new", "--policy", policy)
             for path in (*old, "/v1/bundles/300"):
