@@ -4,6 +4,8 @@ A governance key approves one change of an epoch, ever. So the hash of what it a
 it signs, in a file named after the network's genesis and the epoch::
 
     governance.key    approved-5b0e2c11-epoch-1
+
+In a token it is a data object of that label, with the first digits of the public key behind it.
 """
 
 from __future__ import annotations
@@ -11,43 +13,59 @@ from __future__ import annotations
 import re
 from dataclasses import replace
 from pathlib import Path
+from shlex import join
+from typing import TYPE_CHECKING
 
 from glasslog.agreement.change_file import ChangeFile
 from glasslog.change.forms import Approval, Stopped, approval_bytes
 from glasslog_host.candidates import find_key, read_owner, signing_key
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.files import write_private
-from glasslog_host.keys import Purpose, SecretKey, read_private_file
+from glasslog_host.governance import Governance
+from glasslog_host.keys import Purpose, SecretKey, check_private_folder, read_private_file
 
-_KEY = "name the folder where your governance key lies, with --governance"
+if TYPE_CHECKING:
+    from glasslog_host.pkcs11_keys import Token, TokenKey
+
+_KEY = "name the folder where your governance key lies, or its token, with --governance"
+_IN_FORCE = "approve with the key of this epoch, not with one that the change brings"
 _OF_EPOCH = re.compile(r"epoch-\d+", re.ASCII)
 
 
-def find_governance_key(file: ChangeFile, folder: Path) -> SecretKey:
-    """Return the key in *folder* by which an institute decides about this change.
+def find_governance_key(file: ChangeFile, place: Governance) -> SecretKey | TokenKey:
+    """Return the key in a folder or token by which an institute decides about this change.
 
     Raises:
-        OperatingError: FILE-01 or KEY-nn it cannot be read; CHANGE-06, it has no say.
+        OperatingError: FILE-01, KEY-nn or PKCS11-nn it cannot be read; CHANGE-06, it has no say.
     """
-    owner = read_owner(folder, Purpose.GOVERNANCE, _KEY)
-    member = file.present.member(owner)
-    known = None if member is None or file.present.index_of(owner) is None else member.governance_key
-    key = find_key(folder, Purpose.GOVERNANCE, owner, known)
+    known = {member.name: member.governance_key for member in file.present.validators}
+    key: SecretKey | TokenKey | None
+    if isinstance(place, Path):
+        owner = read_owner(place, Purpose.GOVERNANCE, _KEY)
+        key = find_key(place, Purpose.GOVERNANCE, owner, known.get(owner))
+        fact, step = f"the key in {place} is not that", _KEY
+    else:
+        key = place.find_key({public: name for name, public in known.items()})
+        fact, step = f"no key that the URI names in {place} is that", place.suggest_all_keys() or _KEY
     if key is None:
-        fact = f"the key in {folder} is not that of a validator in epoch {file.present.epoch}"
-        raise OperatingError("CHANGE-06", fact, _KEY)
+        refuse("CHANGE-06", f"{fact} of a validator in epoch {file.present.epoch}", f"{_IN_FORCE}; {step}")
     return key
 
 
-def approve_change(file: ChangeFile, folder: Path, stopped: Stopped) -> ChangeFile:
+def approve_change(file: ChangeFile, place: Governance, stopped: Stopped) -> ChangeFile:
     """Return the file with this institute's approval, and no other.
 
     Raises:
         ProtocolError: as ``ChangeFile.decided``.
-        OperatingError: CHANGE-09, the key approved another change of this epoch; or as ``find_governance_key``.
+        OperatingError: CHANGE-09, the key approved another change of this epoch; PKCS11-08, its token keeps no record;
+            or as ``find_governance_key``.
     """
-    change, key = file.decided(), find_governance_key(file, folder)
-    _keep(_find_home(folder) / f"approved-{change.genesis_hash.hex()[:8]}-epoch-{change.ends}", change.digest.hex())
+    change, key = file.decided(), find_governance_key(file, place)
+    record, digest = f"approved-{change.genesis_hash.hex()[:8]}-epoch-{change.ends}", change.digest.hex()
+    if isinstance(place, Path):
+        _keep(_find_home(place) / record, digest)
+    else:
+        _keep_in_token(place, f"{record}-{signing_key(key).public.hex()[:8]}", digest)
     signature = signing_key(key).sign(approval_bytes(change, stopped))
     return replace(file, approvals=(Approval(key.owner, stopped, signature),))
 
@@ -68,6 +86,38 @@ def _keep(path: Path, digest: str) -> None:
     except OperatingError as error:
         if error.code != "FILE-10":
             raise
-    approved = read_private_file(path).strip()
+    _check_record(path, read_private_file(path).strip(), digest)
+
+
+def _keep_in_token(token: Token, label: str, digest: str) -> None:
+    """Make durable what is approved: in the token, and in the folder that its URI names.
+
+    A token takes two records of one label. So each looks again after it wrote, and none is ever taken back: of two who
+    approve different changes at the same moment, at most one signs.
+    """
+
+    def is_kept() -> bool:
+        records = token.read_records(label)
+        for record in records:
+            _check_record(token, record.decode("ascii", "replace"), digest)
+        return bool(records)
+
+    was_kept = is_kept()
+    if token.approvals is not None:
+        if not token.approvals.exists():  # an empty one in its place would forget what was approved
+            step = "name the folder that has this key's approvals; if it never had one, make it: "
+            refuse(
+                "PKCS11-08",
+                f"there is no folder {token.approvals}",
+                step + join(["mkdir", "-m", "700", str(token.approvals)]),
+            )
+        check_private_folder(token.approvals)
+        _keep(token.approvals / label, digest)
+    if not was_kept:
+        token.add_record(label, digest.encode("ascii"))
+        is_kept()
+
+
+def _check_record(where: object, approved: str, digest: str) -> None:
     if approved != digest:
-        refuse("CHANGE-09", f"{path} says that this key approved another change, {approved[:16]}…")
+        refuse("CHANGE-09", f"{where} says that this key approved another change, {approved[:16]}…")

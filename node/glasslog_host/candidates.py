@@ -11,6 +11,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 from glasslog.agreement.change_file import ChangeFile
 from glasslog.change.forms import Candidate, candidate_bytes
@@ -19,7 +20,11 @@ from glasslog.identity import Ed25519Key, MlDsa44Key
 from glasslog.limits import BLOCK_BYTES_MAX, BLOCK_ENTRIES_MAX
 from glasslog.membership import Membership
 from glasslog_host.errors import refuse
+from glasslog_host.governance import Governance
 from glasslog_host.keys import Purpose, SecretKey, create_key, decode_key, key_path, read_key, read_private_file
+
+if TYPE_CHECKING:
+    from glasslog_host.pkcs11_keys import TokenKey
 
 MEMBER_KEYS = (
     Purpose.NETWORK, Purpose.VOTE, Purpose.LOG, Purpose.COSIGN_ED25519, Purpose.COSIGN_MLDSA44, Purpose.AUTHOR,
@@ -37,8 +42,10 @@ _NO_KEYS = (None,) * len(MEMBER_KEYS)
 _USUAL_QUOTA = BLOCK_ENTRIES_MAX, BLOCK_BYTES_MAX
 
 
-def signing_key(key: SecretKey) -> Ed25519Key | MlDsa44Key:
-    """Return what signs with a key file of a member."""
+def signing_key(key: SecretKey | TokenKey) -> Ed25519Key | MlDsa44Key | TokenKey:
+    """Return what signs with a key of a member."""
+    if not isinstance(key, SecretKey):
+        return key
     return (MlDsa44Key if key.purpose is Purpose.COSIGN_MLDSA44 else Ed25519Key)(key.seed)
 
 
@@ -68,8 +75,17 @@ def read_owner(keys: Path, purpose: Purpose, next_step: str | None = None) -> st
     return decode_key(read_private_file(path, next_step), path).owner
 
 
-def _take_key(folder: Path, purpose: Purpose, owner: str) -> SecretKey:
-    """Return the key in a folder, made where there is none."""
+def find_new_folder(keys: Path, owner: str, present: Membership) -> Path:
+    """Return where the keys lie that somebody asks with: a newcomer's in *keys*, a member's in the next epoch's."""
+    return keys if present.member(owner) is None else keys / f"epoch-{present.epoch + 1}"
+
+
+def _take_key(place: Governance, purpose: Purpose, owner: str, present: Membership) -> SecretKey | TokenKey:
+    """Return the key to ask with, made where there is none."""
+    if not isinstance(place, Path):
+        before = present.member(owner)
+        return place.take_key(owner, unlike=None if before is None else before.governance_key)
+    folder = find_new_folder(place, owner, present)
     return (read_key if key_path(folder, purpose).exists() else create_key)(folder, purpose, owner)
 
 
@@ -83,14 +99,16 @@ class Wish:
     new_keys: Collection[Purpose] | None = None
 
 
-def ask_for(name: str, wish: Wish, present: Membership, folders: Mapping[Purpose, Path]) -> Candidate:
+def ask_for(name: str, wish: Wish, present: Membership, places: Mapping[Purpose, Governance]) -> Candidate:
     """Return a member's candidate, signed by each key that is new to it.
 
     A newcomer's keys are taken from their folders, or made there. A member's new ones lie in these folders' own folder
-    for the next epoch. Where it wishes for nothing by name, all but its governance key are new.
+    for the next epoch. Where it wishes for nothing by name, all but its governance key are new. That one may have a
+    token for its place.
 
     Raises:
-        OperatingError: CHANGE-12 a newcomer names no jurisdiction; KEY-nn or FILE-nn, a key cannot be read or made.
+        OperatingError: CHANGE-12 a newcomer names no jurisdiction; KEY-nn or FILE-nn, a key cannot be read or made;
+            PKCS11-nn.
     """
     before = present.member(name)
     jurisdiction = wish.jurisdiction or (before.jurisdiction if before else None)
@@ -98,22 +116,20 @@ def ask_for(name: str, wish: Wish, present: Membership, folders: Mapping[Purpose
         refuse("CHANGE-12", f"{name} is no member yet, so nothing says in which country it is")
     role = (before.role if before else Role.VALIDATOR) if wish.role is None else wish.role
     renewed = _ON_NODE if wish == Wish() else wish.new_keys or ()
-    public, signers = list[bytes | None](), list[Ed25519Key | MlDsa44Key]()
-    for purpose, key in zip(MEMBER_KEYS, _NO_KEYS if before is None else before.key_fields, strict=True):
-        is_missing = key is None and (before is None or before.role is not role)
-        if purpose not in KEYS_OF_ROLE[role]:
-            public.append(None)
-        elif is_missing or purpose in renewed:
-            folder = folders[purpose] if before is None else folders[purpose] / f"epoch-{present.epoch + 1}"
-            signers.append(signing_key(_take_key(folder, purpose, name)))
-            public.append(signers[-1].public)
-        else:
-            public.append(key)
+    held = dict(zip(MEMBER_KEYS, _NO_KEYS if before is None else before.key_fields, strict=True))
+    kept = {purpose: held[purpose] for purpose in KEYS_OF_ROLE[role]}
+    is_new_role = before is None or before.role is not role
+    new = [purpose for purpose, key in kept.items() if purpose in renewed or (key is None and is_new_role)]
+    if Purpose.GOVERNANCE not in new and not isinstance(places[Purpose.GOVERNANCE], Path):
+        step = "add --new-key governance, or leave" if Purpose.GOVERNANCE in kept else "only validators have one: leave"
+        refuse("PKCS11-10", f"a token is named, and {name} gets no new governance key", f"{step} --governance out")
+    signers = {purpose: signing_key(_take_key(places[purpose], purpose, name, present)) for purpose in new}
+    public = [signers[purpose].public if purpose in signers else kept.get(purpose) for purpose in MEMBER_KEYS]
     quota = wish.quota or ((before.quota_entries, before.quota_bytes) if before else _USUAL_QUOTA)
     network, vote, log, ed25519, mldsa44, author, governance = public
     member = Member(name, role, jurisdiction, network, vote, log, ed25519, mldsa44, author, governance, *quota)
     message = candidate_bytes(present.genesis_hash, present.epoch, member)
-    return Candidate(member, tuple([signer.sign(message) for signer in signers]))
+    return Candidate(member, tuple([signer.sign(message) for signer in signers.values()]))
 
 
 def alter_quota(file: ChangeFile, name: str, quota: tuple[int, int]) -> Candidate:

@@ -1,4 +1,4 @@
-"""The passphrase that a secret file is encrypted with: where it comes from, and what it encrypts.
+"""The passphrase that a secret file is encrypted with: where it comes from, and what it encrypts. And a token's PIN.
 
 Argon2id makes a key of it, and XChaCha20-Poly1305 encrypts with that; both are libsodium's. What stands in the clear
 beside the secret is authenticated with it. All files with one salt take one derivation in a process.
@@ -24,6 +24,7 @@ from glasslog_host.texts import plain_lines
 
 FILE_VARIABLE = "GLASSLOG_PASSPHRASE_FILE"
 CREDENTIAL = "glasslog-passphrase"
+PIN_CREDENTIAL = "glasslog-pin"
 _CREDENTIALS = "CREDENTIALS_DIRECTORY"  # set by systemd for a service that is given any
 _PASSPHRASE_BYTES_MAX = 1_024
 _SETTING = re.compile(r"argon2id ([0-9]{1,2}) ([0-9]{1,4}) ([0-9a-f]{32})")
@@ -87,12 +88,40 @@ def find_passphrase(what: object) -> bytes:
     """
     if named := os.environ.get(FILE_VARIABLE):
         return read_passphrase(Path(named))
-    given = os.environ.get(_CREDENTIALS)
-    if given and (path := Path(given, CREDENTIAL)).exists():
+    if path := _find_credential(CREDENTIAL):
         return read_passphrase(path)
-    if sys.stdin is None or not sys.stdin.isatty():
+    if not _has_terminal():
         raise OperatingError("PASS-01", f"{what} is encrypted, and nothing here gives the passphrase")
     return _ask_once()
+
+
+def find_pin(source: Path | None, what: str) -> str | None:
+    """Return the PIN of *what*: from the file that is named, from systemd, or from the terminal; else None.
+
+    Raises:
+        OperatingError: PKCS11-04. It does not name the file: somebody may have put the PIN in the place of its name.
+    """
+    path = source or _find_credential(PIN_CREDENTIAL)
+    if path is None:
+        typed = getpass(f"PIN of {what}: ") if _has_terminal() else None
+        if typed == "":
+            raise OperatingError("PKCS11-04", "no PIN was typed, and none was tried", "run this again")
+        return typed
+    try:
+        return read_passphrase(path).decode()
+    except (OperatingError, UnicodeDecodeError):
+        file = "the file that pin-source names" if source else f"the credential {PIN_CREDENTIAL}"
+        step = "name a file that you can read, with the PIN on its first line"
+        raise OperatingError("PKCS11-04", f"{file} cannot be read, or holds no PIN", step) from None
+
+
+def _find_credential(name: str) -> Path | None:
+    given = os.environ.get(_CREDENTIALS)
+    return path if given and (path := Path(given, name)).exists() else None
+
+
+def _has_terminal() -> bool:
+    return sys.stdin is not None and sys.stdin.isatty()
 
 
 def read_passphrase(path: Path) -> bytes:
@@ -112,7 +141,7 @@ def ask_new_passphrase() -> bytes:
     Raises:
         OperatingError: PASS-01 there is no terminal, PASS-03 it is empty, or the two differ.
     """
-    if sys.stdin is None or not sys.stdin.isatty():
+    if not _has_terminal():
         raise OperatingError("PASS-01", "there is no terminal to ask for a new passphrase")
     first = getpass("new passphrase: ")
     if getpass("once more: ") != first:

@@ -12,13 +12,13 @@ import tomllib
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 from glasslog.change.deciding import check_governed, list_new_keys
 from glasslog.change.forms import NO_NETWORK, Candidate, candidate_bytes
 from glasslog.change.founding import NO_EPOCH, Card, founding_bytes
 from glasslog.codec import is_name
 from glasslog.entry import Member, MembershipLeaf, Role, decode_leaf, encode_leaf
-from glasslog.identity import Ed25519Key
 from glasslog.limits import BLOCK_BYTES_MAX, BLOCK_ENTRIES_MAX, CLOCK_SKEW_MS_MAX
 from glasslog.policy import make_policy, write_addresses
 from glasslog_host.candidates import KEYS_OF_ROLE, MEMBER_KEYS, read_owner, signing_key
@@ -26,10 +26,22 @@ from glasslog_host.cards import Signature, check_addresses, check_signatures
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.files import destroy, make_private_folder, write_private, write_whole
 from glasslog_host.genesis import NetworkGenesis, found_network, print_genesis
-from glasslog_host.keys import Purpose, check_private_folder, create_key, key_path, read_key, read_private_file
+from glasslog_host.governance import Governance
+from glasslog_host.keys import (
+    Purpose,
+    SecretKey,
+    check_private_folder,
+    create_key,
+    key_path,
+    read_key,
+    read_private_file,
+)
 from glasslog_host.node_address import split_address
 from glasslog_node.config import InvalidConfigError, parse_config
 from glasslog_node.store.mark import NEW_KEYS, adopt_mark, create_mark, default_mark_path
+
+if TYPE_CHECKING:
+    from glasslog_host.pkcs11_keys import TokenKey
 
 PORT = 7001  # where members reach a node that says nothing else
 BIND = "127.0.0.1:8001"
@@ -52,23 +64,28 @@ class Applicant:
 # --- a member's keys and card ----------------------------------------------------------------------
 
 
-def create_member(folder: Path, governance: Path, who: Applicant, made: int) -> tuple[Card, bytes]:
+def create_member(folder: Path, governance: Governance, who: Applicant, made: int) -> tuple[Card, bytes]:
     """Make a member's keys, and return its card with the signature over it; ``made`` in milliseconds since 1970.
 
-    The governance key of a validator comes into a folder of its own, all others into ``keys`` of the node's folder.
+    The governance key of a validator comes into a folder of its own or a token, all others into ``keys`` of the node's
+    folder. A token may have it already.
 
     Raises:
         ProtocolError: MEMBER-nn, the jurisdiction or a quota cannot be.
         OperatingError: FOUND-09 the name or an address cannot be, FILE-10 a key is there already, KEY-03 a folder is
-            open to others, FILE-08 it cannot be written.
+            open to others, FILE-08 it cannot be written, PKCS11-nn.
     """
     _check(who)
     purposes = [*KEYS_OF_ROLE[who.role], *([] if who.role is Role.OBSERVER else [Purpose.RECEIPT_ES256])]
     homes = {purpose: governance if purpose is Purpose.GOVERNANCE else folder / "keys" for purpose in purposes}
     for purpose, home in homes.items():
-        if key_path(home, purpose).exists():
+        if isinstance(home, Path) and key_path(home, purpose).exists():
             raise OperatingError("FILE-10", f"{key_path(home, purpose)} is there already")
-    keys = {purpose: signing_key(create_key(home, purpose, who.name)) for purpose, home in homes.items()}
+    # The governance key first: where its token or folder refuses, nothing is in the way of the next try.
+    keys = {
+        purpose: signing_key(create_key(home, purpose, who.name) if isinstance(home, Path) else home.take_key(who.name))
+        for purpose, home in sorted(homes.items(), key=lambda each: each[0] is not Purpose.GOVERNANCE)
+    }
     public = {purpose: key.public for purpose, key in keys.items()}
     member = _make_member(who, public)
     asked = candidate_bytes(NO_NETWORK, NO_EPOCH, member)
@@ -166,21 +183,34 @@ def _tell_difference(card: Member, found: Member) -> str:
     return next((fact for differs, fact in facts if differs), "not the same keys")
 
 
-def sign_genesis(genesis: NetworkGenesis, cards: Mapping[str, Card], governance: Path) -> Signature:
+def sign_genesis(genesis: NetworkGenesis, cards: Mapping[str, Card], governance: Governance) -> Signature:
     """Return a founder's signature, once its own card and all others at hand are in the genesis whole.
 
     Raises:
         OperatingError: FOUND-04 a card is not, FOUND-07 its own is not at hand, FOUND-10 the key is another,
-            KEY-nn or FILE-01, the key cannot be read.
+            KEY-nn, FILE-01 or PKCS11-nn, the key cannot be read.
     """
-    name = read_owner(governance, Purpose.GOVERNANCE, _MADE.format("NAME.governance"))
-    key = Ed25519Key(read_key(governance, Purpose.GOVERNANCE, name).seed)
+    found = _find_founder_key(genesis, cards, governance)
+    name, key = found.owner, signing_key(found)
     if name not in cards:
         refuse("FOUND-07", f"the card of {name} is not among the files")
     check_cards(genesis, cards)
     if key.public != cards[name].member.governance_key:
         refuse("FOUND-10", f"the key in {governance} is not the one on the card of {name}")
     return Signature(name, genesis.hash, key.sign(founding_bytes(genesis.hash)))
+
+
+def _find_founder_key(genesis: NetworkGenesis, cards: Mapping[str, Card], place: Governance) -> SecretKey | TokenKey:
+    """Return the key in a folder or token. A token does not say whose its keys are: cards and genesis do."""
+    if isinstance(place, Path):
+        name = read_owner(place, Purpose.GOVERNANCE, _MADE.format("NAME.governance"))
+        return read_key(place, Purpose.GOVERNANCE, name)
+    members = [*genesis.membership.members, *(card.member for card in cards.values())]
+    key = place.find_key({member.governance_key: member.name for member in members})
+    if key is None:
+        fact = f"no key that the URI names in {place} is in the genesis, or on one of these cards"
+        refuse("FOUND-10", fact, place.suggest_all_keys() or "name your own card, and the token that it was made with")
+    return key
 
 
 # --- a node's folder -------------------------------------------------------------------------------

@@ -16,9 +16,10 @@ from glasslog_cli.output import print_line
 from glasslog_host.approving import approve_change, find_governance_key
 from glasslog_host.change_file import load_change, write_change
 from glasslog_host.errors import as_operating, refuse
+from glasslog_host.governance import open_governance
 
 _FINGERPRINT = "The change's fingerprint, as all institutes read it out."
-_GOVERNANCE = "The folder of your governance key."
+_GOVERNANCE = "The folder of your governance key, or its pkcs11: URI in a token."
 _STOPPED = "Say why your validator takes no part any more: it closed, or is off until it applies the change."
 _TIP = "Say that your institute knows of nothing above the change's last height."
 _WAYS = {"closed": Stopped.CLOSED, "off": Stopped.SWITCHED_OFF}
@@ -28,23 +29,23 @@ def approve(
     file: Annotated[Path, typer.Argument(help="The change.")],
     output: Annotated[Path, typer.Option("--output", "-o", help="Write the approval to this file.")],
     fingerprint: Annotated[str, typer.Option(help=_FINGERPRINT)],
-    governance: Annotated[Path, typer.Option(help=_GOVERNANCE)] = Path(),
+    governance: Annotated[str, typer.Option(metavar="FOLDER|URI", help=_GOVERNANCE)] = ".",
     validator: Annotated[Literal["closed", "off"] | None, typer.Option(help=_STOPPED)] = None,
     nothing_above: Annotated[bool, typer.Option("--nothing-above", help=_TIP)] = False,
 ) -> None:
     """Approve a change with your governance key, which approves one change of an epoch, ever. No node is needed."""
     change = load_change(file)
-    with as_operating():
+    with as_operating(), open_governance(governance) as place:
         digest = change.decided().digest
         if re.sub(r"[\s-]", "", fingerprint).lower() != digest.hex():
             refuse("CHANGE-10", f"{file} has another fingerprint: {spell_fingerprint(digest)}")
-        name = find_governance_key(change, governance).owner
+        name = find_governance_key(change, place).owner
         for line in describe_file(change):
             print_line(line)
         stopped = _ask_stopped(change, name, validator)
         if not nothing_above and not _ask(_describe_tip(change)):
             refuse("CHANGE-11", "nobody says that nothing is certified or published above the change's last height")
-        approved = approve_change(change, governance, stopped)
+        approved = approve_change(change, place, stopped)
     write_change(output, approved)
     print_line(f"{output}: {name} approves. Next: send it to the others")
 

@@ -16,9 +16,10 @@ from glasslog.membership import Membership
 from glasslog.rules import Rules
 from glasslog_cli.network.describing import describe_file
 from glasslog_cli.output import print_line
-from glasslog_host.candidates import MEMBER_KEYS, Wish, alter_quota, ask_for
+from glasslog_host.candidates import MEMBER_KEYS, Wish, alter_quota, ask_for, find_new_folder
 from glasslog_host.change_file import load_change, write_change
 from glasslog_host.errors import OperatingError, as_operating
+from glasslog_host.governance import Governance, describe_token_key, open_governance
 from glasslog_host.keys import Purpose, key_path
 from glasslog_node.changing import begin_change, decide_change, open_log
 from glasslog_node.config import NodeConfig, load_config
@@ -28,7 +29,7 @@ CONFIG_HELP = "Your node's configuration file."
 _FILES = "Files to join; the first is written again where no --output is named."
 _SELF = "Ask for your own institute's place, with new keys."
 _NEW_KEY = "With --self: only this key is new. May be repeated."
-_GOVERNANCE = "With --self: the folder of your governance key."
+_GOVERNANCE = "With --self: the folder of your governance key, or the pkcs11: URI of a new one in a token."
 _JURISDICTION = "With --self: the code of your country, such as DE."
 _QUOTA = "What a member may submit in one height: NAME=ENTRIES,BYTES. May be repeated."
 _QUOTA_FORM = re.compile(r"([^=]+)=(\d{1,10}),(\d{1,10})")
@@ -40,7 +41,7 @@ def propose(  # noqa: PLR0913, PLR0917 - a command's options
     output: Annotated[Path | None, typer.Option("--output", "-o", help="Write the change to this file.")] = None,
     own: Annotated[bool, typer.Option("--self", help=_SELF)] = False,
     new_key: Annotated[list[Purpose] | None, typer.Option(help=_NEW_KEY)] = None,
-    governance: Annotated[Path | None, typer.Option(help=_GOVERNANCE)] = None,
+    governance: Annotated[str | None, typer.Option(metavar="FOLDER|URI", help=_GOVERNANCE)] = None,
     role: Annotated[str | None, typer.Option(help="With --self: validator, author or observer.")] = None,
     jurisdiction: Annotated[str | None, typer.Option(help=_JURISDICTION)] = None,
     quota: Annotated[list[str] | None, typer.Option(help=_QUOTA)] = None,
@@ -70,7 +71,10 @@ def propose(  # noqa: PLR0913, PLR0917 - a command's options
             settings = load_config(config)
             home = governance or _find_governance(settings.keys, config.absolute().parent, settings.name)
             wish = Wish(_ROLES.get(role or ""), jurisdiction, quotas.pop(settings.name, None), new_key)
-            file = file.ask(_ask_for_own(settings, wish, file.present, home))
+            with open_governance(home) as place:
+                asked = _ask_for_own(settings, wish, file.present, place)
+                _tell_new_key(asked, file.present, place)
+            file = file.ask(asked)
         file = file.ask(*[alter_quota(file, *each) for each in quotas.items()], drop=drop or [], version=rules)
         if file.closings and file.change is None:
             with open_log(load_config(config)) as store:
@@ -83,20 +87,32 @@ def propose(  # noqa: PLR0913, PLR0917 - a command's options
         print_line(line)
 
 
-def _ask_for_own(settings: NodeConfig, wish: Wish, present: Membership, governance: Path) -> Candidate:
+def _ask_for_own(settings: NodeConfig, wish: Wish, present: Membership, governance: Governance) -> Candidate:
     """Return the candidate of this node's institute.
 
     Keys that a newcomer makes here were never used, and have lost no state. The mark says so from the first key on,
     also where another one could not be made.
     """
-    folders = dict.fromkeys(MEMBER_KEYS, settings.keys) | {Purpose.GOVERNANCE: governance}
+    places = {purpose: governance if purpose is Purpose.GOVERNANCE else settings.keys for purpose in MEMBER_KEYS}
     mark, first = default_mark_path(settings.data), key_path(settings.keys, Purpose.NETWORK)
     is_new = present.member(settings.name) is None and not first.exists()
     try:
-        return ask_for(settings.name, wish, present, folders)
+        return ask_for(settings.name, wish, present, places)
     finally:
         if not adopt_mark(mark, present.genesis_hash) and is_new and first.exists():
             create_mark(mark, present.genesis_hash)
+
+
+def _tell_new_key(asked: Candidate, present: Membership, place: Governance) -> None:
+    """Say where a new governance key lies: who forgot to name its token has one in a file now."""
+    name = asked.member.name
+    before = present.member(name)
+    if asked.member.governance_key in (None, before and before.governance_key):
+        return
+    if isinstance(place, Path):
+        print_line(f"{find_new_folder(place, name, present)}: the governance key, in a file. Take it offline")
+    else:
+        print_line(describe_token_key(place))
 
 
 def _find_governance(keys: Path, node: Path, name: str) -> Path:

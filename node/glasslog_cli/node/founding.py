@@ -20,6 +20,8 @@ from glasslog_host.commands import spell_command
 from glasslog_host.errors import OperatingError, as_operating, refuse
 from glasslog_host.files import write_whole
 from glasslog_host.genesis import NetworkGenesis, print_genesis
+from glasslog_host.governance import describe_token_key, open_governance
+from glasslog_host.pkcs11_uri import is_uri
 from glasslog_node.config import load_config
 from glasslog_node.founding import (
     BIND,
@@ -35,7 +37,8 @@ from glasslog_node.founding import (
 
 _ADDRESS = "Where other members reach its node, as HOST:PORT. Validators need one."
 _PUBLIC = "Where anybody will read the log from it, as https://HOST."
-_GOVERNANCE = "The folder of the governance key; by default NAME.governance."
+_GOVERNANCE = "The folder of the governance key, by default NAME.governance; or its pkcs11: URI in a token."
+_OWN_KEY = "The folder of your governance key, or its pkcs11: URI in a token."
 _FILES = "Cards, the genesis and signatures, in any order."
 _RESTORED = "The keys are from a backup, and were in use: the node asks the others before it votes."
 _JSON = "Print one JSON object."
@@ -51,15 +54,15 @@ def new_member(  # noqa: PLR0913, PLR0917 - a command's options
     ] = "validator",
     quota_entries: Annotated[int, typer.Option(min=0, help="The most entries a height.")] = BLOCK_ENTRIES_MAX,
     quota_bytes: Annotated[int, typer.Option(min=0, help="The most bytes a height.")] = BLOCK_BYTES_MAX,
-    governance: Annotated[Path | None, typer.Option(help=_GOVERNANCE)] = None,
+    governance: Annotated[str | None, typer.Option(metavar="FOLDER|URI", help=_GOVERNANCE)] = None,
     json: Annotated[bool, typer.Option("--json", help=_JSON)] = False,
 ) -> None:
     """Make a member's keys here, and a card that proves who holds them. The card goes to the other members."""
-    home, offline, target = Path(name), governance or Path(f"{name}.governance"), Path(f"{name}.card")
+    home, target = Path(name), Path(f"{name}.card")
     if target.exists():
         raise OperatingError("FILE-10", f"{target} is there already")
     who = Applicant(name, Role[role.upper()], jurisdiction, address, public, quota_entries, quota_bytes)
-    with as_operating():
+    with as_operating(), open_governance(governance or Path(f"{name}.governance")) as offline:
         card, signature = create_member(home, offline, who, time.time_ns() // 1_000_000)
     text = print_card(card, signature)
     write_whole(target, text.encode("ascii"), replace=False)
@@ -67,11 +70,19 @@ def new_member(  # noqa: PLR0913, PLR0917 - a command's options
     has_governance = card.member.governance_key is not None
     if json:
         made = {"name": name, "card": str(target), "digest": digest, "keys": str(home / "keys")}
-        print_json(made | ({"governance": str(offline)} if has_governance else {}))
+        print_json(
+            made
+            | ({"governance": str(offline if isinstance(offline, Path) else offline.uri)} if has_governance else {})
+        )
         return
     print_line(f"{target}: the card, {digest[:16]}…")
     print_line(f"{home / 'keys'}: the node's keys. Keep a copy offline: nothing replaces them")
-    if has_governance:
+    if has_governance and not isinstance(offline, Path):
+        print_line(describe_token_key(offline))
+        print_line(
+            "  By it the institute decides about the network. Keep the token and its PIN safe: no node needs them."
+        )
+    elif has_governance:
         print_line(f"{offline}: the governance key, by which the institute decides about the network.")
         print_line("  Take this folder offline now, and keep a copy: no node needs it.")
     print_line("Next: send the card to the other members, and get theirs")
@@ -102,13 +113,14 @@ def found(
 
 def sign(
     files: Annotated[list[Path], typer.Argument(metavar="FILE...", help="The genesis and your card, or all cards.")],
-    governance: Annotated[Path, typer.Option(help="The folder of your governance key.")],
+    governance: Annotated[str, typer.Option(metavar="FOLDER|URI", help=_OWN_KEY)],
     output: Annotated[Path | None, typer.Option("--output", "-o", help="By default NAME.signature.")] = None,
     json: Annotated[bool, typer.Option("--json", help=_JSON)] = False,
 ) -> None:
     """Sign a genesis as its founder, where the governance key lies. Your own card has to be in it whole."""
     given, genesis = _read_genesis(files)
-    signed = sign_genesis(genesis, given.cards, governance)
+    with open_governance(governance) as place:
+        signed = sign_genesis(genesis, given.cards, place)
     target = output or Path(f"{signed.name}.signature")
     write_whole(target, print_signature(signed).encode("ascii"))
     if json:
@@ -150,6 +162,9 @@ def move_key(
     json: Annotated[bool, typer.Option("--json", help=_JSON)] = False,
 ) -> None:
     """Take the governance key out of a node's folder, where testnets of earlier releases have it."""
+    if is_uri(str(folder)):
+        step = "name a folder. For a key in a token, ask for a new one in the next change, with --new-key governance"
+        refuse("PKCS11-10", "a key that lay in a file is not moved into a token", step)
     settings = load_config(config)
     path = move_governance_key(settings.keys, folder, settings.name)
     if json:

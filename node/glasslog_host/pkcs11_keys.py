@@ -1,0 +1,326 @@
+"""Governance keys in a PKCS#11 token: made there, signing there, and with the record of what they approved (Y7).
+
+Only ``governance`` imports this module, and only for a URI: it needs the extra ``pkcs11``.
+"""
+
+from __future__ import annotations
+
+import secrets
+import shlex
+from collections.abc import Generator, Mapping, Sequence
+from contextlib import ExitStack, contextmanager, suppress
+from dataclasses import dataclass, field
+from functools import cached_property
+from itertools import count
+from pathlib import Path
+from typing import Any, NoReturn
+
+import pkcs11
+from pkcs11.constants import Attribute, MechanismFlag, ObjectClass, TokenFlag
+from pkcs11.exceptions import (
+    MechanismInvalid,
+    PinExpired,
+    PinIncorrect,
+    PinInvalid,
+    PinLenRange,
+    PinLocked,
+    PKCS11Error,
+)
+from pkcs11.mechanisms import KeyType, Mechanism
+from pkcs11.types import PROTECTED_AUTH, Object, Session, SignMixin
+from pkcs11.types import Token as Device
+
+from glasslog.identity import ED25519_KEY_BYTES, verify_ed25519
+from glasslog_host.errors import OperatingError, refuse
+from glasslog_host.keys import create_keys_folder
+from glasslog_host.passphrases import find_pin
+from glasslog_host.pkcs11_uri import OF_TOKEN, TokenUri
+
+_CURVE = b"\x13\x0cedwards25519"  # its name in DER, as PKCS#11 3.0 has it
+_OCTETS = b"\x04\x20"  # of a DER octet string with 32 bytes, which some tokens put around the point
+_TRIAL = "glasslog-trial"  # signed and stored to see that the token can; no message of the protocol begins so
+_UNLOCK = "have the token's security officer set a new PIN"
+
+
+@dataclass(frozen=True, slots=True)
+class TokenKey:
+    """An Ed25519 key that stays in its token."""
+
+    token: Token
+    owner: str
+    public: bytes
+    private: Object = field(repr=False)
+
+    def sign(self, message: bytes) -> bytes:
+        """Return the 64-byte signature; errors as of ``Token.sign``."""
+        return self.token.sign(self, message)
+
+
+class Token:
+    """The token that a URI names. It logs in when it is first needed, once, and out when it is closed."""
+
+    def __init__(self, uri: TokenUri) -> None:
+        self.uri = uri
+        self.has_made_key = False
+        self._opened = ExitStack()
+
+    def __str__(self) -> str:
+        return f"the token {self._device.label}"
+
+    def close(self) -> None:
+        """Log out. A token that was pulled out has done so."""
+        with suppress(PKCS11Error):
+            self._opened.close()
+
+    @property
+    def approvals(self) -> Path | None:
+        """The folder for the record of approvals, which a token that stores no data needs."""
+        return self.uri.path("x-approvals")
+
+    # --- keys ---------------------------------------------------------------------------------------
+
+    def take_key(self, owner: str, *, unlike: bytes | None = None) -> TokenKey:
+        """Return the key that the URI names, made where there is none. It is tried now, not on the day of a change.
+
+        Raises:
+            OperatingError: PKCS11-nn; -10 where it is the key *unlike*, which it is to replace.
+        """
+        if not self._wanted:
+            step = f"give it a label: {self.uri.option({'object': 'governance'})}"
+            refuse("PKCS11-01", "the URI does not say what the key is called", step)
+        with self._speaking():
+            self._try_record()
+            if not self._list(ObjectClass.PRIVATE_KEY, self._wanted):
+                self._generate()
+            named = self._list(ObjectClass.PRIVATE_KEY, self._wanted)
+            if len(named) > 1:
+                self._refuse_several(named, f"{len(named)} keys in {self} match the URI")
+            publics = self._read_public(named[0])
+            if len(publics) != 1:
+                fact = f"the key in {self} is no Ed25519 key with one public key of its id beside it"
+                refuse("PKCS11-07", fact, self._new_label())
+            if publics[0] == unlike:
+                refuse("PKCS11-10", f"the URI names the governance key that {owner} has now", self._new_label())
+            key = TokenKey(self, owner, publics[0], named[0])
+        key.sign(_TRIAL.encode())
+        return key
+
+    def find_key(self, owners: Mapping[bytes | None, str]) -> TokenKey | None:
+        """Return the one of the keys that the URI names whose public half has an owner; None where all are others.
+
+        Raises:
+            OperatingError: PKCS11-nn.
+        """
+        with self._speaking():
+            named = self._list(ObjectClass.PRIVATE_KEY, self._wanted)
+            if not named and not self._list(ObjectClass.PRIVATE_KEY, {}):
+                refuse("PKCS11-05", f"{self} holds no key", "connect the token that has your key, and name that")
+            if not named:
+                refuse("PKCS11-05", f"no key in {self} matches the URI", self.suggest_all_keys())
+            pairs = [(public, private) for private in named for public in self._read_public(private)]
+            if not pairs:
+                fact = f"what the URI names in {self} is no Ed25519 key with a public key of its id beside it"
+                refuse("PKCS11-07", fact, self.suggest_all_keys())
+            found = [TokenKey(self, owners[public], public, private) for public, private in pairs if public in owners]
+            if len(found) > 1:
+                whose = ", ".join(sorted({key.owner for key in found}))
+                fact = f"{len(found)} keys in {self} match the URI and may be the governance key of {whose}"
+                self._refuse_several([key.private for key in found], fact)
+        return next(iter(found), None)
+
+    def sign(self, key: TokenKey, message: bytes) -> bytes:
+        """Return a key's signature, which is checked: tokens know several kinds of Ed25519.
+
+        Raises:
+            OperatingError: PKCS11-07 it may not sign, or signs otherwise; PKCS11-09.
+        """
+        with self._speaking():
+            again = False
+            with suppress(PKCS11Error):  # not all tokens know this attribute
+                again = key.private[Attribute.ALWAYS_AUTHENTICATE]
+            if not isinstance(key.private, SignMixin):
+                refuse("PKCS11-07", f"{self} does not let this key sign", self._new_label())
+            signature = key.private.sign(message, mechanism=Mechanism.EDDSA, pin=self._pin if again else None)
+            if not verify_ed25519(key.public, message, signature):
+                fact = f"what {self} signs does not hold under the public key beside the key"
+                refuse("PKCS11-07", fact, self._new_label())
+        return signature
+
+    @property
+    def _wanted(self) -> dict[Attribute, Any]:
+        named = {Attribute.LABEL: self.uri.text("object"), Attribute.ID: self.uri.attributes.get("id")}
+        return {attribute: value for attribute, value in named.items() if value is not None}
+
+    def _list(self, kind: ObjectClass, wanted: Mapping[Attribute, Any]) -> list[Object]:
+        return list(self._session.get_objects({Attribute.CLASS: kind, **wanted}))
+
+    def _read_public(self, private: Object) -> list[bytes]:
+        """Return the Ed25519 keys that may be a key's public half: those of its id, and in doubt of its label."""
+        same = {Attribute.KEY_TYPE: KeyType.EC_EDWARDS, Attribute.ID: private[Attribute.ID]}
+        if private not in self._list(ObjectClass.PRIVATE_KEY, same):
+            return []
+        found = self._list(ObjectClass.PUBLIC_KEY, same)
+        if len(found) > 1 or not same[Attribute.ID]:
+            found = [each for each in found if each[Attribute.LABEL] == private[Attribute.LABEL]]
+        points: list[bytes] = [each[Attribute.EC_POINT] for each in found]
+        bare = [point if len(point) == ED25519_KEY_BYTES else point.removeprefix(_OCTETS) for point in points]
+        return sorted({point for point in bare if len(point) == ED25519_KEY_BYTES})
+
+    def _generate(self) -> None:
+        """Make a key that can only sign, and that the token never gives out."""
+        drawn = (secrets.token_bytes(2) for _ in count())  # some tokens take no longer id
+        free = (each for each in drawn if not self._list(ObjectClass.PRIVATE_KEY, {Attribute.ID: each}))
+        try:
+            self._session.generate_keypair(
+                KeyType.EC_EDWARDS,
+                id=self.uri.attributes.get("id") or next(free),
+                label=self.uri.text("object"),
+                store=True,
+                capabilities=MechanismFlag.SIGN | MechanismFlag.VERIFY,
+                mechanism=Mechanism.EC_EDWARDS_KEY_PAIR_GEN,
+                public_template={Attribute.EC_PARAMS: _CURVE},
+                private_template={Attribute.SENSITIVE: True, Attribute.EXTRACTABLE: False},
+            )
+        except PKCS11Error as error:
+            step = "make an Ed25519 key with the token's own tool, and name that; or take a token that knows Ed25519"
+            why = "it knows no such mechanism" if isinstance(error, MechanismInvalid) else f"it says {_tell(error)}"
+            raise OperatingError("PKCS11-09", f"{self} makes no Ed25519 key: {why}", step) from error
+        self.has_made_key = True
+
+    def _refuse_several(self, keys: Sequence[Object], fact: str) -> NoReturn:
+        names = [(key[Attribute.LABEL], key[Attribute.ID]) for key in keys]
+        options = [self.uri.option({"object": label, "id": id_}) for label, id_ in sorted(names) if id_]
+        if len(set(options)) < len(keys):
+            refuse("PKCS11-06", fact, "give each an id of its own with the token's tool, and add id= to the URI")
+        refuse("PKCS11-06", fact, f"name one: {' or '.join(options)}")
+
+    def _new_label(self) -> str:
+        labels = (f"governance-{number}" for number in count(2))
+        free = next(label for label in labels if not self._list(ObjectClass.PRIVATE_KEY, {Attribute.LABEL: label}))
+        return f"for a new key, name a label that is free: {self.uri.option({'object': free, 'id': None})}"
+
+    def suggest_all_keys(self) -> str | None:
+        """Return the next step where the URI may name the wrong key; None where it names all."""
+        option = self.uri.option({"object": None, "id": None})
+        return f"let the command look at all keys of the token: {option}" if self._wanted else None
+
+    # --- what keys approved -------------------------------------------------------------------------
+
+    def read_records(self, label: str) -> list[bytes]:
+        """Return the data of this label in the token; errors as of ``find_key``."""
+        with self._speaking():
+            return [each[Attribute.VALUE] for each in self._list(ObjectClass.DATA, {Attribute.LABEL: label})]
+
+    def add_record(self, label: str, value: bytes) -> None:
+        """Store data in the token, and read it back. A token that cannot needs the folder ``approvals``.
+
+        Raises:
+            OperatingError: PKCS11-08, or as ``find_key``.
+        """
+        why = "it forgets what it was given"
+        try:
+            self._store(label, value)
+        except PKCS11Error as error:
+            why = f"it says {_tell(error)}"
+        if self.approvals is None and value not in self.read_records(label):
+            option = self.uri.option({"x-approvals": str(Path("approvals").absolute())})
+            step = f"if it never stores data, name a folder for that, now and always: {option}"
+            refuse("PKCS11-08", f"{self} does not keep the record of what its key approves: {why}", step)
+
+    def _store(self, label: str, value: bytes) -> None:
+        kept = {Attribute.CLASS: ObjectClass.DATA, Attribute.TOKEN: True, Attribute.PRIVATE: True}
+        self._session.create_object({**kept, Attribute.LABEL: label, Attribute.VALUE: value})
+
+    def _try_record(self) -> None:
+        self._session  # noqa: B018 - logs in: before a folder is made
+        if self.approvals is not None:
+            create_keys_folder(self.approvals)
+            return
+        self.add_record(_TRIAL, _TRIAL.encode())
+        with suppress(PKCS11Error):  # where nothing may be deleted, it stays and does no harm
+            for each in self._list(ObjectClass.DATA, {Attribute.LABEL: _TRIAL}):
+                each.destroy()
+
+    # --- reaching the token -------------------------------------------------------------------------
+
+    @cached_property
+    def _device(self) -> Device:
+        module = str(self.uri.path("module-path"))
+        try:
+            library = pkcs11.lib(module)
+        except PKCS11Error as error:
+            if type(error) is PKCS11Error:  # the system's words; what a module says has a class of its own
+                why = _tell(error).rpartition(f"{module}: ")[2]
+                raise OperatingError("PKCS11-02", f"{module} does not load as a PKCS#11 module: {why}") from error
+            step = "see that this user can read the module's own configuration, as its maker's manual has it"
+            raise OperatingError("PKCS11-02", f"{module} does not start: it says {_tell(error)}", step) from error
+        self._opened.callback(library.finalize)
+        with self._speaking():
+            there = [each for each in library.get_tokens() if each.flags & TokenFlag.TOKEN_INITIALIZED]
+        wanted = {name: text for name in OF_TOKEN if (text := self.uri.text(name)) is not None}
+        named = [each for each in there if wanted.items() <= _describe(each).items()]
+        if len(named) == 1:
+            return named[0]
+        if not there:
+            look = shlex.join(["pkcs11-tool", "--module", module, "--list-slots"])
+            refuse(
+                "PKCS11-03", f"{module} finds no token that is set up", f"connect the token, and look for it: {look}"
+            )
+        blank = dict.fromkeys(OF_TOKEN)
+        names = sorted((each.label, _describe(each)["serial"]) for each in named or there)
+        options = " or ".join(self.uri.option({**blank, "token": label, "serial": serial}) for label, serial in names)
+        if named:
+            refuse("PKCS11-03", f"{len(named)} tokens match the URI", f"name one: {options}")
+        raise OperatingError(
+            "PKCS11-03", "no token matches the URI", f"connect it, or name one that is there: {options}"
+        )
+
+    @cached_property
+    def _pin(self) -> str | None:
+        """None where it is typed on the token's own keys."""
+        source = self.uri.path("pin-source")
+        if source is None and self._device.flags & TokenFlag.PROTECTED_AUTHENTICATION_PATH:
+            return None
+        pin = find_pin(source, f"{self}{self._warn()}")
+        if pin is None:
+            step = f"run this in a terminal, or put the PIN into a file: {self.uri.option({'pin-source': 'FILE'})}"
+            refuse("PKCS11-04", f"nothing here gives the PIN of {self}", step)
+        return pin
+
+    @cached_property
+    def _session(self) -> Session:
+        device = self._device
+        if device.flags & TokenFlag.USER_PIN_LOCKED:
+            refuse("PKCS11-04", f"the PIN of {self} is locked", _UNLOCK)
+        is_writable = not device.flags & TokenFlag.WRITE_PROTECTED
+        with self._speaking():
+            return self._opened.enter_context(device.open(rw=is_writable, user_pin=self._pin or PROTECTED_AUTH))
+
+    def _warn(self) -> str:
+        is_last = self._device.slot.get_token().flags & TokenFlag.USER_PIN_FINAL_TRY
+        return " (one more wrong PIN locks it)" if is_last else ""
+
+    @contextmanager
+    def _speaking(self) -> Generator[None]:
+        """Turn what the token says into a refusal."""
+        try:
+            yield
+        except (PinIncorrect, PinInvalid, PinLenRange) as error:
+            raise OperatingError("PKCS11-04", f"this is not the PIN of {self}{self._warn()}") from error
+        except PinLocked as error:
+            raise OperatingError("PKCS11-04", f"the PIN of {self} is locked", _UNLOCK) from error
+        except PinExpired as error:
+            raise OperatingError(
+                "PKCS11-04", f"the PIN of {self} has expired", "change it with the token's tool"
+            ) from error
+        except PKCS11Error as error:
+            raise OperatingError("PKCS11-09", f"the token says {_tell(error)}") from error
+
+
+def _describe(device: Device) -> dict[str, str]:
+    said = device.label, device.manufacturer_id, device.model, device.serial.decode(errors="replace")
+    return dict(zip(OF_TOKEN, said, strict=True))
+
+
+def _tell(error: PKCS11Error) -> str:
+    return str(error) or type(error).__name__
