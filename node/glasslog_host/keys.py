@@ -29,7 +29,7 @@ from shlex import quote
 
 from glasslog_host.errors import OperatingError
 from glasslog_host.files import HAS_MODES, NONBLOCK, PLAIN, cannot_read, cannot_write, write_private, write_whole
-from glasslog_host.passphrases import Stretching, decrypt, encrypt, find_passphrase
+from glasslog_host.passphrases import Stretching, decrypt, encrypt, find_passphrases
 from glasslog_host.texts import plain_lines
 
 SEED_BYTES = 32
@@ -125,7 +125,7 @@ def _open(text: str, path: Path, *others: bytes) -> tuple[SecretKey, Lock | None
     how = Stretching.parse(lines[1])
     if how is None:
         raise OperatingError("KEY-04", f"{path} does not say how it is encrypted", _DAMAGED)
-    for passphrase in (find_passphrase(path), *others):
+    for passphrase in find_passphrases(path, *others):
         found = decrypt(seed, passphrase, how, f"{lines[0]}\n{lines[1]}\n")
         if found is not None:
             return SecretKey(purpose, words[2], found), Lock(passphrase, how)

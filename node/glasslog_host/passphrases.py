@@ -10,6 +10,7 @@ import os
 import re
 import secrets
 import sys
+from collections.abc import Iterator
 from dataclasses import dataclass
 from functools import lru_cache
 from getpass import getpass
@@ -29,6 +30,7 @@ _CREDENTIALS = "CREDENTIALS_DIRECTORY"  # set by systemd for a service that is g
 _PASSPHRASE_BYTES_MAX = 1_024
 _SETTING = re.compile(r"argon2id ([0-9]{1,2}) ([0-9]{1,4}) ([0-9a-f]{32})")
 _MEMORY_MIB_MAX = 1_024
+_typed = list[bytes]()  # so that nobody is asked for the same one twice
 
 
 @dataclass(frozen=True, slots=True)
@@ -80,19 +82,22 @@ def _stretch(passphrase: bytes, how: Stretching) -> bytes:
     return pwhash.argon2id.kdf(size, passphrase, how.salt, how.passes, how.memory_mib << 20)
 
 
-def find_passphrase(what: object) -> bytes:
-    """Return the passphrase for *what*: from the file that is named, from systemd, or from the terminal.
+def find_passphrases(path: Path, *others: bytes) -> Iterator[bytes]:
+    """Yield what may open a file, *others* too: from the file that is named, from systemd, or from the terminal.
+
+    A person is asked once more where nothing opens it that was typed before: each folder may have its own passphrase.
 
     Raises:
         OperatingError: PASS-01 nobody gives one, PASS-03 it is empty or too long, FILE-nn its file cannot be read.
     """
-    if named := os.environ.get(FILE_VARIABLE):
-        return read_passphrase(Path(named))
-    if path := _find_credential(CREDENTIAL):
-        return read_passphrase(path)
+    if given := os.environ.get(FILE_VARIABLE) or _find_credential(CREDENTIAL):
+        yield from (read_passphrase(Path(given)), *others)
+        return
     if not _has_terminal():
-        raise OperatingError("PASS-01", f"{what} is encrypted, and nothing here gives the passphrase")
-    return _ask_once()
+        raise OperatingError("PASS-01", f"{path} is encrypted, and nothing here gives the passphrase")
+    yield from (*_typed, *others)
+    _typed.append(_check(getpass(f"passphrase of the keys in {path.parent}: ").encode(), "what was typed"))
+    yield _typed[-1]
 
 
 def find_pin(source: Path | None, what: str) -> str | None:
@@ -147,11 +152,6 @@ def ask_new_passphrase() -> bytes:
     if getpass("once more: ") != first:
         raise OperatingError("PASS-03", "the two passphrases differ")
     return _check(first.encode(), "what was typed")
-
-
-@lru_cache(maxsize=1)
-def _ask_once() -> bytes:
-    return _check(getpass("passphrase of the keys: ").encode(), "what was typed")
 
 
 def _check(passphrase: bytes, where: str) -> bytes:

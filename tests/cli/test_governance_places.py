@@ -24,7 +24,8 @@ from glasslog.identity import Ed25519Key
 from glasslog_host import passphrases
 from glasslog_host.cards import read_exchanged
 from glasslog_host.change_file import load_change, write_change
-from glasslog_host.keys import Lock, Purpose, is_encrypted, read_key, relock_keys
+from glasslog_host.errors import OperatingError
+from glasslog_host.keys import Lock, Purpose, decode_key, is_encrypted, key_path, read_key, relock_keys
 from glasslog_host.passphrases import Stretching
 from glasslog_host.pkcs11_keys import Token
 from glasslog_host.pkcs11_uri import TokenUri
@@ -414,3 +415,17 @@ def test_encrypted_key_signs_is_renewed_and_approves(monkeypatch: pytest.MonkeyP
     check_approved("first", approve, "a.governance")
     monkeypatch.delenv(variable)
     refused(f"{approve} {at('a.governance')}", "PASS-01")
+
+
+def test_node_and_governance_key_may_have_a_passphrase_each(monkeypatch: pytest.MonkeyPatch) -> None:
+    found()
+    relock_keys(Path("a/keys"), Lock(b"of the node", QUICK))
+    relock_keys(Path("a.governance"), Lock(b"of the board", QUICK))
+    monkeypatch.setattr(passphrases, "_typed", [])
+    asked = type_in(monkeypatch, "of the node", "of the board", "another")
+    do(ask(f"--new-key vote --new-key log --new-key governance {at('a.governance')}"))
+    assert asked == [f"passphrase of the keys in {folder}: " for folder in (Path.cwd() / "a/keys", "a.governance")]
+    path = key_path(Path("a.governance/epoch-2"), Purpose.GOVERNANCE)
+    monkeypatch.setattr(passphrases, "_typed", [b"of the node"])
+    with pytest.raises(OperatingError, match="PASS-02"):
+        decode_key(path.read_text(), path)
