@@ -10,17 +10,21 @@ In a token it is a data object of that label, with the first digits of the publi
 
 from __future__ import annotations
 
+import os
 import re
+from collections.abc import Generator
+from contextlib import ExitStack, contextmanager
 from dataclasses import replace
 from pathlib import Path
 from shlex import join
+from tempfile import gettempdir
 from typing import TYPE_CHECKING
 
 from glasslog.agreement.change_file import ChangeFile
 from glasslog.change.forms import Approval, Stopped, approval_bytes
 from glasslog_host.candidates import find_key, read_owner, signing_key
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.files import write_private
+from glasslog_host.files import HAS_MODES, cannot_write, hold_lock, write_private
 from glasslog_host.governance import Governance
 from glasslog_host.keys import Purpose, SecretKey, check_private_folder, read_private_file
 
@@ -89,11 +93,24 @@ def _keep(path: Path, digest: str) -> None:
     _check_record(path, read_private_file(path).strip(), digest)
 
 
+@contextmanager
+def _take_turn() -> Generator[None]:
+    path = Path(gettempdir(), f"glasslog-approving-{os.getuid() if HAS_MODES else 'here'}.lock")
+    with ExitStack() as held:
+        try:
+            held.enter_context(hold_lock(path, wait=True))
+        except OSError as error:
+            raise cannot_write(path, error, "name a folder that you can write to: export TMPDIR=FOLDER") from error
+        yield
+
+
+@_take_turn()
 def _keep_in_token(token: Token, label: str, digest: str) -> None:
     """Make durable what is approved: in the token, and in the folder that its URI names.
 
-    A token takes two records of one label. So each looks again after it wrote, and none is ever taken back: of two who
-    approve different changes at the same moment, at most one signs.
+    A token takes two records of one label, and SoftHSM2 may not show one process what another wrote in the same moment.
+    So a user's commands take turns. For a token that several machines share, each also looks again after it wrote, and
+    no record is ever taken back.
     """
 
     def is_kept() -> bool:

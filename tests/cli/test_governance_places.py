@@ -25,6 +25,7 @@ from glasslog_host import passphrases
 from glasslog_host.cards import read_exchanged
 from glasslog_host.change_file import load_change, write_change
 from glasslog_host.errors import OperatingError
+from glasslog_host.files import hold_lock
 from glasslog_host.keys import Lock, Purpose, decode_key, is_encrypted, key_path, read_key, relock_keys
 from glasslog_host.passphrases import Stretching
 from glasslog_host.pkcs11_keys import Token
@@ -241,10 +242,14 @@ def test_keys_of_two_institutes_in_one_token_are_told_apart() -> None:
 
 @pytest.mark.usefixtures("safe")
 def test_approval_that_came_between_looking_and_writing_is_seen(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Y7: a token has no way to write only where nothing is."""
+    """Y7: a token has no way to write only where nothing is. This machine waits meanwhile, and another does not."""
+    monkeypatch.setattr("tempfile.tempdir", str(Path.cwd()))
     approve, store = decide(found(a=uri()), "first"), Token._store
 
     def store_second(token: Token, label: str, value: bytes) -> None:
+        (lock,) = Path().glob("*.lock")
+        with pytest.raises(BlockingIOError), hold_lock(lock, wait=False):
+            pass
         store(token, label, b"00" * 32)
         store(token, label, value)
 
