@@ -116,7 +116,7 @@ def ask_for(name: str, wish: Wish, present: Membership, places: Mapping[Purpose,
         refuse("CHANGE-12", f"{name} is no member yet, so nothing says in which country it is")
     role = (before.role if before else Role.VALIDATOR) if wish.role is None else wish.role
     renewed = _ON_NODE if wish == Wish() else wish.new_keys or ()
-    held = dict(zip(MEMBER_KEYS, _NO_KEYS if before is None else before.key_fields, strict=True))
+    held = dict[Purpose, bytes | None](zip(MEMBER_KEYS, _NO_KEYS if before is None else before.key_fields, strict=True))
     kept = {purpose: held[purpose] for purpose in KEYS_OF_ROLE[role]}
     is_new_role = before is None or before.role is not role
     new = [purpose for purpose, key in kept.items() if purpose in renewed or (key is None and is_new_role)]
