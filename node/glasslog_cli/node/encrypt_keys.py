@@ -34,4 +34,4 @@ def command(
         print_line(f"{folder}: {len(done)} keys are in the clear again.")
         return
     print_line(f"{folder}: {len(done)} keys are encrypted. Whoever loses the passphrase has lost them.")
-    print_line(f"At its next start the node asks for it, or reads it from the file that {FILE_VARIABLE} names.")
+    print_line(f"Whatever needs them asks for it, or reads it from the file that {FILE_VARIABLE} names.")
