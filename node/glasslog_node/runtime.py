@@ -40,6 +40,7 @@ from glasslog.agreement.effects import (
     Serve,
     Tick,
     Wish,
+    find_last_line,
 )
 from glasslog.agreement.evidence import decode_evidence
 from glasslog.agreement.messages import LINK_VERSION, BlockBody, Cosignature, Message, decode_message
@@ -62,7 +63,8 @@ from glasslog_node.network.transport import (
     TwinReported,
 )
 from glasslog_node.outbox import Outbox
-from glasslog_node.serving import Serving
+from glasslog_node.serving import ARCHIVE_SECONDS, Serving
+from glasslog_node.store.archive import ArchiveError
 from glasslog_node.store.index import Index
 from glasslog_node.store.spool import Stage
 from glasslog_node.store.store import Store
@@ -122,7 +124,6 @@ class Runtime:
         self.closing: ClosingStatement | None = None
         self.refusal: Refused | None = None  # of what a person asked for some time ago
         self._answered: Refused | None = None  # this one was told at once
-        self._is_last = False  # what is queued is the replica's last word
         self.over = trio.Event()  # the replica is finished, and this runtime with it
         self.forgotten: Forgotten | None = None
         self._has_listened = trio.Event()
@@ -207,9 +208,10 @@ class Runtime:
     def _put(self, effects: Sequence[Effect]) -> None:
         for effect in effects:
             self._allowances.note_asked(effect)
-            self._is_last |= isinstance(effect, EpochEnded)
             if isinstance(effect, EpochEnded | Forgot) and self.author is not None:
                 self.author.leave()  # before the record is queued: no block is closed behind it
+        if (intent := find_last_line(effects)) is not None:
+            self.keep_line(self._sign(intent))  # only the next epoch's replica tells it, once the intent is durable
         if not self.replica.recall.is_listening:
             self._has_listened.set()
         self.outbox.put(effects)
@@ -290,7 +292,11 @@ class Runtime:
             leaves = INDEX_LEAVES_BUSY
             while index.size < self.store.size and leaves:
                 until = min(index.size + leaves, self.store.size)
-                await trio.to_thread.run_sync(index.catch_up, self.store, until)
+                try:
+                    await trio.to_thread.run_sync(index.catch_up, self.store, until)
+                except ArchiveError as error:  # votes need none of it (storage.md, S16)
+                    self._log.error("the search index waits", code=error.code, fact=error.fact, next=error.next_step)
+                    await trio.sleep(ARCHIVE_SECONDS)
                 leaves = INDEX_LEAVES if self._rests() else 0
 
     def _rests(self) -> bool:
@@ -325,17 +331,16 @@ class Runtime:
 
     def cosign(self, intent: Cosign) -> None:
         """Sign with all three keys; the intent is durable by now (specs/log.md, L9)."""
+        self.step(self._sign(intent))
+
+    def _sign(self, intent: Cosign) -> Cosigned:
         index = self.replica.index
         assert self._keys is not None
         assert index is not None
         checkpoint = Checkpoint(self.cosigners.origin, intent.size, intent.root)
         log, ed25519, mldsa44 = self._keys.cosigner.sign(checkpoint, intent.time)
         place = intent.size, intent.root, intent.time
-        line = Cosigned(Cosignature(*place, log, ed25519, mldsa44, index, intent.epoch))
-        if self._is_last:
-            self.keep_line(line)  # the next epoch's replica tells it
-        else:
-            self.step(line)
+        return Cosigned(Cosignature(*place, log, ed25519, mldsa44, index, intent.epoch))
 
     def finalized(self, height: Finalized) -> None:
         """Tell readers and the author."""
