@@ -284,10 +284,23 @@ class RuntimeView:
             return None
         return max(0, told[-1 - replica.membership.faults] - replica.branches.state.height)
 
+    def _count_unreadable(self) -> int:
+        """Return how many heights here lie above the own checkpoint, if f + 1 validators have a larger one."""
+        replica, own = self._replica, self._replica.publication.published_size
+        statuses = replica.catchup.statuses
+        larger = sum(member.name in statuses and statuses[member.name].published > own for member in self._validators)
+        covered = self._runtime.store.height_of_index(own - 1) if own else 0
+        if larger <= replica.membership.faults or covered is None:
+            return 0
+        return replica.branches.state.height - covered
+
     def _lagging(self) -> Iterator[Cause]:
         lag = self._lag() or 0
         if lag > LAGGING_HEIGHTS:
             yield Cause("LAG-01", f"{lag} heights are still to be fetched", "wait", State.CATCHING_UP)
+        elif (unread := self._count_unreadable()) > LAGGING_HEIGHTS:
+            fact = f"{unread} heights are here, and no checkpoint yet by which they can be read"
+            yield Cause("LAG-01", fact, "wait", State.CATCHING_UP)
         elif lag and self._standstill() > STUCK_SECONDS:
             fact = f"{lag} heights are missing here, and none came for {self._standstill():.0f} s"
             yield Cause("LAG-02", fact, "restart this node; report it if that helps", State.CATCHING_UP)

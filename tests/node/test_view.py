@@ -200,3 +200,18 @@ async def test_a_member_that_runs_other_software_is_not_to_be_started(
         assert cause.next_step == "run software of one release, with the same genesis, everywhere"
         assert (twin.code, twin.blocks) == ("TWIN-01", False)
         assert other in twin.fact
+
+
+async def test_who_has_caught_up_is_not_ready_before_it_has_a_checkpoint_to_read_by(
+    testnet: testnets.Testnet, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("glasslog_node.view.LAGGING_HEIGHTS", 0)
+    async with running(testnet, [node.name for node in testnet.nodes], MemoryHub()) as nodes:
+        runtime = nodes[testnet.labs[0].name]
+        size, view = await publish(runtime, 1), RuntimeView(runtime)
+        height = runtime.replica.branches.state.height
+        for node in testnet.validators:
+            runtime.replica.catchup.heard(node.name, Status(1, 1, 0, height, size, size))
+        assert view.status().unready is None
+        runtime.replica.publication.published = None
+        assert codes(view.status()) == ["LAG-01"]
