@@ -86,6 +86,8 @@ def check(
             raise UnreadyError(file, problems)
         for line in describe_file(change):
             print_line(line)
+        for line in _warn_of_old_followers(change, here):
+            print_line(line)
     print_line("Ready, as this node sees it")
 
 
@@ -97,21 +99,27 @@ def _find_strangeness(change: ChangeFile, here: _Here) -> Iterator[str]:
 
 
 def _find_missing(change: ChangeFile, here: _Here) -> Iterator[str]:
-    """Y3: who is new must follow already; of the others so many may be away as the next epoch bears."""
-    peers = {peer["name"]: peer for peer in here.status["peers"]}
+    """Y3: who is new must follow already; of the others so many may be away as the next epoch bears.
+
+    A newcomer that still recovers counts as away: it has no token, so it crosses as lost (Y10).
+    """
+    own = {"connected": True, "height": here.status["height"], "standing": here.ending["standing"]}
+    peers = {peer["name"]: peer for peer in here.status["peers"]} | {here.status["name"]: own}
     least = here.status["height"] - (0 if change.change else _BEHIND_MAX)
     away = list[str]()
     for member in change.following.validators:
         peer = peers.get(member.name)
-        if member.name == here.status["name"] or (peer and peer["connected"] and (peer["height"] or 0) >= least):
-            continue
-        if _is_new(member, change.present.member(member.name)):
+        if peer and peer["connected"] and (peer["height"] or 0) >= least:
+            if peer["standing"] == "lost" and change.present.index_of(member.name) is None:
+                away.append(member.name)
+        elif _is_new(member, change.present.member(member.name)):
             state = "not linked" if peer is None or not peer["connected"] else f"at height {peer['height']}"
             yield f"{member.name} is new, and {state}: it has to follow the log first"
         else:
             away.append(member.name)
     if len(away) > change.following.faults:
-        yield f"{', '.join(away)} are away, and only {change.following.faults} may be"
+        why = "they are away, behind, or still recover from their copies"
+        yield f"{', '.join(away)} would not vote, and only {change.following.faults} may fail: {why}"
 
 
 def _is_new(member: Member, before: Member | None) -> bool:
@@ -121,13 +129,28 @@ def _is_new(member: Member, before: Member | None) -> bool:
 
 def _find_old_rules(change: ChangeFile, here: _Here) -> Iterator[str]:
     """Y3: a newer version of the rules needs software that knows it, at every next validator."""
+    for name in _list_outdated(change, here):
+        if change.following.index_of(name) is not None:
+            yield f"the software of {name} does not know version {change.version} of the rules: it has to be upgraded"
+
+
+def _warn_of_old_followers(change: ChangeFile, here: _Here) -> Iterator[str]:
+    """Name labs and observers whose nodes will stay behind. They hold up no change."""
+    for name in _list_outdated(change, here):
+        if change.following.index_of(name) is None:
+            fact = f"The software of {name} does not know version {change.version} of the rules"
+            yield f"{fact}: its node stays behind until it is upgraded, and what it submits waits"
+
+
+def _list_outdated(change: ChangeFile, here: _Here) -> Iterator[str]:
+    """Yield the next members that the node has met, and whose software does not know a newer version of the rules."""
     if change.version <= here.epoch.rules:
         return
     peers = {peer["name"]: peer.get("rules") for peer in here.status["peers"]}
-    for member in change.following.validators:
+    for member in change.following.members:
         known = peers.get(member.name)
         if known is not None and not known[0] <= change.version <= known[1]:
-            yield f"the software of {member.name} does not know version {change.version} of the rules"
+            yield member.name
 
 
 def _find_open_ends(change: ChangeFile, here: _Here) -> Iterator[str]:

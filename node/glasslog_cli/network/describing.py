@@ -7,8 +7,9 @@ from typing import Any
 
 from glasslog.agreement.change_file import ChangeFile
 from glasslog.agreement.closing import list_claims
-from glasslog.change.deciding import list_new_keys
+from glasslog.change.deciding import list_new_keys, list_next_members
 from glasslog.entry import Member, Role
+from glasslog.errors import AdmissionError
 from glasslog.membership import Membership
 from glasslog_host.candidates import MEMBER_KEYS
 
@@ -22,18 +23,39 @@ def spell_fingerprint(digest: bytes) -> str:
     return "-".join(text[at : at + 8] for at in range(0, len(text), 8))
 
 
+def _list_next(file: ChangeFile) -> dict[str, Member]:
+    return {member.name: member for member in list_next_members(file.present, file.candidates, file.drop)}
+
+
+def _judge(file: ChangeFile) -> Membership | AdmissionError:
+    """Return the next members, or why what one member asks for cannot be by itself: with others it may.
+
+    Raises:
+        ProtocolError: the file asks for more than that, and the next members break a rule.
+    """
+    try:
+        return file.following
+    except AdmissionError as error:
+        if len(file.candidates) > 1 or file.drop or file.closings:
+            raise
+        return error
+
+
 def describe_file(file: ChangeFile) -> Iterator[str]:
     """Yield what a change file says, as lines for people.
 
     Raises:
         ProtocolError: the next members break a rule.
     """
-    before, after = file.present, file.following
+    before, asked, after = file.present, _list_next(file), _judge(file)
     yield f"A change of {file.founded.network}: it ends epoch {before.epoch}"
-    names = sorted({member.name for member in (*before.members, *after.members)})
-    lines = [line for name in names for line in _describe_member(before.member(name), after.member(name))]
+    names = sorted({member.name for member in before.members} | {*asked})
+    lines = [line for name in names for line in _describe_member(before.member(name), asked.get(name))]
     yield from lines or ["  the members stay as they are"]
     yield f"  the rules are of version {file.version}"
+    if isinstance(after, AdmissionError):
+        yield f"This can be only if other members join or leave by the same change. Alone: {after.code} {after.fact}"
+        return
     yield describe_strength(before, after)
     yield from _describe_readers(file)
     yield from _describe_progress(file)
@@ -119,18 +141,19 @@ def _spell_quota(member: Member) -> str:
 
 def change_value(file: ChangeFile) -> dict[str, Any]:
     """Return what a change file says, for programs."""
-    before, after = file.present, file.following
-    names = [{member.name for member in members.members} for members in (before, after)]
+    before, asked, judged = file.present, _list_next(file), _judge(file)
+    after = judged if isinstance(judged, Membership) else None
+    names = [{member.name for member in before.members}, {*asked}]
     return {
         "network": file.founded.network,
         "ends": before.epoch,
         "rules": file.version,
         "joins": sorted(names[1] - names[0]),
         "leaves": sorted(names[0] - names[1]),
-        "changes": [name for name in sorted(names[0] & names[1]) if before.member(name) != after.member(name)],
-        "validators": len(after.validators),
-        "quorum": after.quorum,
-        "faults": after.faults,
+        "changes": [name for name in sorted(names[0] & names[1]) if before.member(name) != asked[name]],
+        "validators": None if after is None else len(after.validators),
+        "quorum": None if after is None else after.quorum,
+        "faults": None if after is None else after.faults,
         "closed": sorted({closing.name for closing in file.closings}),
         "kept_state": sorted(_list_kept(file)),
         "height": file.run[-1].height if file.run else None,

@@ -9,6 +9,7 @@ from typing import Annotated
 import typer
 
 from glasslog.agreement.change_file import ChangeFile
+from glasslog.change.deciding import decide_members
 from glasslog.change.forms import Candidate
 from glasslog.entry import Role
 from glasslog.errors import ProtocolError
@@ -77,6 +78,8 @@ def propose(  # noqa: PLR0913, PLR0917 - a command's options
                 file = decide_change(store, file)
         Rules.of(file.version)
         file = ChangeFile.decode(file.encode())  # what nobody could read is never written
+        if not own:  # one's own place may need others beside it; who puts a change together hears that it cannot be
+            decide_members(file.present, file.candidates, file.drop, file.version)
         lines = list(describe_file(file))
     write_change(target, file)
     for line in lines:

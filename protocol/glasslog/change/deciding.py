@@ -46,17 +46,14 @@ def check_candidate(candidate: Candidate, before: Member | None, genesis_hash: b
             raise AdmissionError("CHANGE-02", f"a new key of {member.name} has not signed for this place")
 
 
-def decide_members(
-    present: Membership, candidates: Sequence[Candidate], drop: Sequence[str], version: int = RULES_MIN
-) -> Membership:
-    """Return the next epoch's members: the present ones without those dropped, each candidate in its name's place.
+def list_next_members(present: Membership, candidates: Sequence[Candidate], drop: Sequence[str]) -> tuple[Member, ...]:
+    """Return the present members without those dropped, each candidate in its name's place.
 
-    ``version`` is that of the next epoch's rules, unless the present one is higher: it never goes down.
+    Whether they form a membership is not looked at.
 
     Raises:
         DecodeError: CHANGE-01, a list is not sorted by name.
-        AdmissionError: CHANGE-02 a key did not sign, CHANGE-03 who leaves is no member or also a candidate, CHANGE-04
-            too few governance keys for another change, MEMBER-nn the next members break a rule.
+        AdmissionError: CHANGE-02 a key did not sign, CHANGE-03 who leaves is no member or also a candidate.
     """
     check_order([each.member.name for each in candidates], "candidates")
     check_order(list(drop), "dropped members")
@@ -70,7 +67,21 @@ def decide_members(
             raise AdmissionError("CHANGE-03", f"{name} is to leave and is a candidate")
         check_candidate(candidate, present.member(name), present.genesis_hash, present.epoch)
         after[name] = candidate.member
-    members = tuple([after[name] for name in sorted(after)])
+    return tuple([after[name] for name in sorted(after)])
+
+
+def decide_members(
+    present: Membership, candidates: Sequence[Candidate], drop: Sequence[str], version: int = RULES_MIN
+) -> Membership:
+    """Return the next epoch's members.
+
+    ``version`` is that of the next epoch's rules, unless the present one is higher: it never goes down.
+
+    Raises:
+        ProtocolError: as ``list_next_members``; CHANGE-04 too few governance keys for another change, MEMBER-nn the
+            next members break a rule.
+    """
+    members = list_next_members(present, candidates, drop)
     following = Membership(present.epoch + 1, present.genesis_hash, members, max(present.version, version))
     check_governed(following)
     return following
