@@ -57,21 +57,29 @@ class NodeClient:
             RequestError: the node's own problem document, or CLIENT-01, it does not answer.
         """
         limit = httpx.USE_CLIENT_DEFAULT if timeout is None else timeout
-        return self._checked(lambda: self._client.get(path, headers=headers, timeout=limit))
+        return self._checked(lambda: self._client.get(path, headers=headers, timeout=limit), again=True)
 
-    def post(self, path: str, body: bytes, headers: Mapping[str, str]) -> httpx.Response:
-        """Return the answer to a POST; errors as ``get``."""
-        return self._checked(lambda: self._client.post(path, content=body, headers=headers))
+    def post(self, path: str, body: bytes, headers: Mapping[str, str], *, again: bool = False) -> httpx.Response:
+        """Return the answer to a POST; errors as ``get``. ``again``: it does no harm if the node gets it twice."""
+        return self._checked(lambda: self._client.post(path, content=body, headers=headers), again=again)
 
-    def _checked(self, ask: Callable[[], httpx.Response]) -> httpx.Response:
+    def _checked(self, ask: Callable[[], httpx.Response], *, again: bool) -> httpx.Response:
         try:
-            response = ask()
+            response = _ask_twice(ask) if again else ask()
         except (httpx.HTTPError, httpx.InvalidURL, ValueError) as e:
             fact = f"no answer from {self._address}: {str(e) or type(e).__name__}"
             raise RequestError("CLIENT-01", fact, self._if_silent, status=0) from e
         if response.status_code >= 400:
             raise _problem(response, self._address)
         return response
+
+
+def _ask_twice(ask: Callable[[], httpx.Response]) -> httpx.Response:
+    """Between two epochs a node ends its connections, and answers the next one (specs/epochs.md, Y9)."""
+    try:
+        return ask()
+    except (httpx.RemoteProtocolError, httpx.ReadError, httpx.WriteError):
+        return ask()
 
 
 def connect(config: Path | None, url: str | None, token_file: Path | None, *, write: bool = False) -> NodeClient:
