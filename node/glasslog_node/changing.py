@@ -6,6 +6,7 @@ What they ask for is kept on disk first (``store.wishes``), so that a crash forg
 from __future__ import annotations
 
 from dataclasses import dataclass
+from typing import TYPE_CHECKING
 
 from glasslog.agreement.change_file import ChangeFile
 from glasslog.agreement.closing import ClosingStatement, check_tip, find_tip
@@ -18,10 +19,12 @@ from glasslog.rules import Rules
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.genesis import load_genesis
 from glasslog_node.config import NodeConfig
-from glasslog_node.runtime import Runtime
 from glasslog_node.store.environment import store_exists
 from glasslog_node.store.store import Store
 from glasslog_node.store.wishes import Wishes
+
+if TYPE_CHECKING:  # commands import this too, while the log rests: they need no runtime
+    from glasslog_node.runtime import Runtime
 
 
 def open_log(config: NodeConfig) -> Store:

@@ -53,7 +53,7 @@ def close(
         state = node.post(f"/v1/epoch/close{'-now' if now else ''}", b"", {}).json()
         epoch = state["epoch"]
         if state["closing"] is None:
-            print_line(f"{settings.name} appends nothing more, and closes once a quorum of validators does so")
+            print_line(f"{settings.name} appends nothing more in epoch {epoch}, and closes once a quorum does so")
         while state["closing"] is None and state["epoch"] == epoch:
             time.sleep(_PAUSE)
             state = node.get("/v1/epoch").json()
@@ -86,7 +86,7 @@ def apply(
         _leave(settings, change)
         return
     with connect(config, None, None, write=True) as node:
-        node.post("/v1/epoch/change", change.encode(), {})
+        node.post("/v1/epoch/change", change.encode(), {}, again=True)
         epoch = _wait_for_epoch(node, change.present.epoch + 1)
     if epoch > change.present.epoch:
         print_line(f"{settings.name} is in epoch {epoch}")

@@ -84,6 +84,15 @@ def propose(  # noqa: PLR0913, PLR0917 - a command's options
     write_change(target, file)
     for line in lines:
         print_line(line)
+    print_line(f"{target}: {_tell_next(file, own=own)}")
+
+
+def _tell_next(file: ChangeFile, *, own: bool) -> str:
+    if file.change is not None:
+        return "the complete change. Next: send it to all validators, who check it and read out its fingerprint"
+    if own:
+        return "what you ask for. Next: send it to whoever puts the change together"
+    return "the change. Next: send it to all validators, who check it"
 
 
 def _ask_for_own(settings: NodeConfig, wish: Wish, present: Membership, governance: Path) -> Candidate:
