@@ -91,7 +91,8 @@ def find_member(config: NodeConfig, epochs: Sequence[Epoch]) -> Member:
         return known[-1]
     if not known and not config.newcomer:
         raise OperatingError("GENESIS-04", f"{config.name} is not a member of this network")
-    if known:
+    # Who left may ask for a place again, with new keys.
+    if known and (not config.newcomer or find_key(config.keys, Purpose.NETWORK, config.name, known[-1].network_key)):
         place, own = known[-1].jurisdiction, known[-1].network_key
     else:
         place, own = "", Ed25519Key(read_key(config.keys, Purpose.NETWORK, config.name).seed).public

@@ -92,7 +92,7 @@ def test_check_finds_what_was_certified_after_the_own_statement_was_sent() -> No
     """Y6: the statement that a node makes anew has the same token."""
     for view, problems in ((TIP.view, 0), (TIP.view + 1, 1)):
         closing = b64encode(close("v0", replace(TIP, view=view)).encode()).decode()
-        here = _Here({"name": "v0"}, {"closing": closing}, Epoch(PRESENT), was_member=True, size=TIP.size, handover={})
+        here = _Here({"name": "v0"}, {"closing": closing}, Epoch(PRESENT), frozenset(), size=TIP.size, handover={})
         assert len([*_find_open_ends(decide(), here)]) == problems
 
 
@@ -138,8 +138,10 @@ def test_newcomer_is_new_also_at_its_second_try(tmp_path: Path, monkeypatch: pyt
 
 
 def test_old_keys_are_named_and_a_newcomer_s_are_not(tmp_path: Path) -> None:
-    node = new_testnet(tmp_path / "net", validators=4, labs=0, time_ms=1_000).validators[0]
+    net = new_testnet(tmp_path / "net", validators=4, labs=0, time_ms=1_000)
+    node = net.validators[0]
     epoch = Epoch(Membership(2, bytes(32), make_governed(4).members), 2)
-    here = _Here({}, {}, epoch, was_member=False, size=0, handover={})
+    here = _Here({}, {}, epoch, frozenset(), size=0, handover={})
     assert _list_old_keys(node.config, here) == []
-    assert key_path(node.config.keys, Purpose.VOTE) in _list_old_keys(node.config, replace(here, was_member=True))
+    left = replace(here, logged=frozenset([net.genesis.membership.vote_key(0)]))  # its other keys are new ones
+    assert _list_old_keys(node.config, left) == [key_path(node.config.keys, Purpose.VOTE)]

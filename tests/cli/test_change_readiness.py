@@ -49,7 +49,7 @@ def seen_by(name: str, peers: dict[str, dict[str, Any]], standing: str = "votes"
     usual = {"connected": True, "height": 3, "standing": "votes", "rules": [1, 2]}
     names = {member.name for member in PRESENT.members} | {*peers}
     status = {"name": name, "height": 3, "peers": [{"name": each, **usual, **peers.get(each, {})} for each in names]}
-    return _Here(status, {"standing": standing}, Epoch(PRESENT), was_member=True, size=0, handover={})
+    return _Here(status, {"standing": standing}, Epoch(PRESENT), frozenset(), size=0, handover={})
 
 
 def test_newcomers_that_still_recover_from_their_copies_do_not_count_as_there() -> None:

@@ -9,9 +9,11 @@ import pytest
 
 from glasslog.agreement.durable import Epoch
 from glasslog.membership import Membership
+from glasslog_host.candidates import signing_key
+from glasslog_host.keys import Purpose, create_key, key_path
 from glasslog_node.network.libp2p import Libp2pTransport
 from glasslog_node.network.transport import Endpoint, MessageReceived, PeerConnected, PeerLost
-from glasslog_node.node import list_peer_keys
+from glasslog_node.node import find_member, list_peer_keys
 from glasslog_trials.testnet import new_testnet
 from node.network_rig import GENESIS, QUICK, Town, next_event, public_key_of, run, running, seed_of
 
@@ -49,3 +51,13 @@ def test_key_that_stayed_in_the_configuration_is_forgotten_like_any_other(tmp_pa
     epochs = [Epoch(first), *[Epoch(Membership(number, first.genesis_hash, renewed), 2) for number in (2, 3)]]
     assert list_peer_keys(config, epochs[:2])[member.name] == [new, member.network_key]
     assert list_peer_keys(config, epochs)[member.name] == [new]
+
+
+def test_who_left_and_destroyed_its_keys_follows_again_with_new_ones(tmp_path: Path) -> None:
+    net = new_testnet(tmp_path / "net", validators=5, labs=0, time_ms=1_000)
+    first, config = net.genesis.membership, net.validators[0].config.model_copy(update={"newcomer": True})
+    epochs = [Epoch(first), Epoch(Membership(2, first.genesis_hash, first.members[1:]), 2)]
+    assert find_member(config, epochs).network_key == first.members[0].network_key
+    key_path(config.keys, Purpose.NETWORK).unlink()
+    new = signing_key(create_key(config.keys, Purpose.NETWORK, config.name)).public
+    assert find_member(config, epochs).network_key == new

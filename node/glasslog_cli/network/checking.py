@@ -46,9 +46,10 @@ class _Here:
     status: Mapping[str, Any]  # of the node
     ending: Mapping[str, Any]  # of its epoch
     epoch: Epoch
-    was_member: bool  # in this epoch or an earlier one
+    logged: frozenset[bytes]  # its keys of this epoch and all earlier ones
     size: int  # published
     handover: Mapping[int, bytes]  # from the epoch before
+    before: Member | None = None  # what it was then
 
     @property
     def is_whole(self) -> bool:
@@ -61,9 +62,11 @@ def _look(path: Path, settings: NodeConfig) -> _Here:
         status, ending = node.get("/v1/status").json(), node.get("/v1/epoch").json()
     with open_log(settings) as store:
         epochs = store.epochs()
-        was_member = any(epoch.members.member(settings.name) for epoch in epochs)
+        known = [member for epoch in epochs if (member := epoch.members.member(settings.name))]
+        logged = frozenset(key for member in known for key in member.key_fields if key is not None)
         handover = store.handover(epochs[-1].members.epoch - 1)
-        return _Here(status, ending, epochs[-1], was_member, store.published_size, handover)
+        before = epochs[-2].members.member(settings.name) if len(epochs) > 1 else None
+        return _Here(status, ending, epochs[-1], logged, store.published_size, handover, before)
 
 
 def check(
@@ -183,7 +186,8 @@ def status(
     """Show who follows, how far the epoch's end is, and which old keys are to be destroyed."""
     settings = load_config(config)
     here = _look(config, settings)
-    old = _list_old_keys(settings, here) if here.is_whole or after_repair else []
+    is_over = here.is_whole or after_repair
+    old = _list_old_keys(settings, here) if is_over else []
     if json:
         value = {"epoch": here.epoch.members.epoch, "rules": here.epoch.rules, "standing": here.ending["standing"]}
         value |= {"closed": here.ending["closing"] is not None, "change": here.ending["change"]}
@@ -206,6 +210,8 @@ def status(
         print_line(line)
     for path in old:
         print_line(f"Destroy this old key, and every copy of it: {path}")
+    if is_over and _has_old_governance_key(settings.name, here):
+        print_line(f"Your governance key of epoch {members.epoch - 1} counts no more: destroy it where it lies offline")
 
 
 _STANDINGS = {
@@ -216,18 +222,24 @@ _STANDINGS = {
 }
 
 
+def _has_old_governance_key(name: str, here: _Here) -> bool:
+    """Say whether the last change replaced the institute's governance key, or left it without one."""
+    member = here.epoch.members.member(name)
+    old = None if here.before is None else here.before.governance_key
+    return old is not None and (member is None or member.governance_key != old)
+
+
 def _list_old_keys(settings: NodeConfig, here: _Here) -> list[Path]:
     """Return the keys that no epoch needs any more, once the hand-over is whole (Y11). A newcomer's are yet to come."""
     members = here.epoch.members
     member = members.member(settings.name)
-    if members.epoch == 1 or not here.was_member:
+    if members.epoch == 1:
         return []
-    known = (None,) * len(MEMBER_KEYS) if member is None else member.key_fields
     ahead = settings.keys / f"epoch-{members.epoch + 1}"
-    return [
-        key_path(folder, purpose)
+    held = {
+        key_path(folder, purpose): signing_key(read_key(folder, purpose, settings.name)).public
         for folder in list_folders(settings.keys)
-        for purpose, key in zip(MEMBER_KEYS, known, strict=True)
+        for purpose in MEMBER_KEYS
         if folder != ahead and key_path(folder, purpose).exists()
-        if signing_key(read_key(folder, purpose, settings.name)).public != key
-    ]
+    }
+    return [path for path, key in held.items() if (key not in member.key_fields if member else key in here.logged)]
