@@ -74,7 +74,7 @@ async def let_follow(life: Life, places: dict[str, str]) -> None:
     async def ask(name: str) -> str:
         await life.type(name, f"{CHANGE} propose --self --jurisdiction {places[name]} -o ../{name}.candidate")
         shown = await life.type(life.validators[0], f"{CHANGE} show ../{name}.candidate")
-        return re.findall(r"network key: ([0-9a-f]{64})", shown)[0]
+        return str(re.findall(r"network key: ([0-9a-f]{64})", shown)[0])
 
     keys = dict(zip(places, await side_by_side(ask, places), strict=True))
     hosts = [name for name in (*life.validators, LAB) if name in life.fleet.processes]

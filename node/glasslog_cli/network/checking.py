@@ -65,7 +65,7 @@ def _look(path: Path, settings: NodeConfig) -> _Here:
         known = [member for epoch in epochs if (member := epoch.members.member(settings.name))]
         logged = frozenset(key for member in known for key in member.key_fields if key is not None)
         handover = store.handover(epochs[-1].members.epoch - 1)
-        before = epochs[-2].members.member(settings.name) if len(epochs) > 1 else None
+        before = next((epoch.members.member(settings.name) for epoch in epochs[-2:-1]), None)
         return _Here(status, ending, epochs[-1], logged, store.published_size, handover, before)
 
 
