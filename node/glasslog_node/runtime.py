@@ -27,6 +27,7 @@ from glasslog.agreement.effects import (
     EpochEnded,
     Event,
     Finalized,
+    Forgot,
     Halt,
     HeldBlock,
     Misbehaved,
@@ -39,6 +40,7 @@ from glasslog.agreement.effects import (
     Serve,
     Tick,
     Wish,
+    find_last_line,
 )
 from glasslog.agreement.evidence import decode_evidence
 from glasslog.agreement.messages import LINK_VERSION, BlockBody, Cosignature, Message, decode_message
@@ -61,7 +63,8 @@ from glasslog_node.network.transport import (
     TwinReported,
 )
 from glasslog_node.outbox import Outbox
-from glasslog_node.serving import Serving
+from glasslog_node.serving import ARCHIVE_SECONDS, Serving
+from glasslog_node.store.archive import ArchiveError
 from glasslog_node.store.index import Index
 from glasslog_node.store.spool import Stage
 from glasslog_node.store.store import Store
@@ -82,6 +85,14 @@ class ValidatorKeys:
 
     sign_vote: Callable[[bytes], bytes]
     cosigner: CosignerKeys
+
+
+@dataclass(frozen=True, slots=True)
+class Forgotten:
+    """The view of an own vote that the store did not have, and when that was found, by trio's clock (A20)."""
+
+    view: int
+    at: float
 
 
 def now() -> Now:
@@ -113,8 +124,9 @@ class Runtime:
         self.closing: ClosingStatement | None = None
         self.refusal: Refused | None = None  # of what a person asked for some time ago
         self._answered: Refused | None = None  # this one was told at once
-        self._is_last = False  # what is queued is the replica's last word
-        self.over = trio.Event()  # the epoch has ended, and this runtime with it
+        self.over = trio.Event()  # the replica is finished, and this runtime with it
+        self.forgotten: Forgotten | None = None
+        self._has_listened = trio.Event()
         self.author: Author | None = None
         self.index: Index | None = None
         self._keys = keys
@@ -133,6 +145,7 @@ class Runtime:
             boot_nonce=secrets.token_bytes(16),
             timing=timing,
             cosigners_before=schemes[0] if len(schemes) > 1 else None,
+            is_wary=True,
         )
         self.replica = Replica(config, durable)
         self._old_evidence = frozenset(durable.evidence)  # which the replica reports again at every start
@@ -175,8 +188,13 @@ class Runtime:
                 nursery.start_soon(self._index_when_idle, self.index)
             if self.author is not None:
                 self.author.on_progress(self._published)
-                nursery.start_soon(self.author.run)
+                nursery.start_soon(self._run_author, self.author)
             task_status.started()
+
+    async def _run_author(self, author: Author) -> None:
+        """A store that is older than it seems would close a second block of one number, too (A21)."""
+        await self._has_listened.wait()
+        await author.run()
 
     # --- stepping ---------------------------------------------------------------------------------
 
@@ -190,10 +208,12 @@ class Runtime:
     def _put(self, effects: Sequence[Effect]) -> None:
         for effect in effects:
             self._allowances.note_asked(effect)
-            if isinstance(effect, EpochEnded):
-                self._is_last = True
-                if self.author is not None:
-                    self.author.leave()  # before the record is queued: no block of this epoch is closed behind it
+            if isinstance(effect, EpochEnded | Forgot) and self.author is not None:
+                self.author.leave()  # before the record is queued: no block is closed behind it
+        if (intent := find_last_line(effects)) is not None:
+            self.keep_line(self._sign(intent))  # only the next epoch's replica tells it, once the intent is durable
+        if not self.replica.recall.is_listening:
+            self._has_listened.set()
         self.outbox.put(effects)
 
     def ask(self, wish: Wish) -> None:
@@ -272,7 +292,11 @@ class Runtime:
             leaves = INDEX_LEAVES_BUSY
             while index.size < self.store.size and leaves:
                 until = min(index.size + leaves, self.store.size)
-                await trio.to_thread.run_sync(index.catch_up, self.store, until)
+                try:
+                    await trio.to_thread.run_sync(index.catch_up, self.store, until)
+                except ArchiveError as error:  # votes need none of it (storage.md, S16)
+                    self._log.error("the search index waits", code=error.code, fact=error.fact, next=error.next_step)
+                    await trio.sleep(ARCHIVE_SECONDS)
                 leaves = INDEX_LEAVES if self._rests() else 0
 
     def _rests(self) -> bool:
@@ -307,17 +331,16 @@ class Runtime:
 
     def cosign(self, intent: Cosign) -> None:
         """Sign with all three keys; the intent is durable by now (specs/log.md, L9)."""
+        self.step(self._sign(intent))
+
+    def _sign(self, intent: Cosign) -> Cosigned:
         index = self.replica.index
         assert self._keys is not None
         assert index is not None
         checkpoint = Checkpoint(self.cosigners.origin, intent.size, intent.root)
         log, ed25519, mldsa44 = self._keys.cosigner.sign(checkpoint, intent.time)
         place = intent.size, intent.root, intent.time
-        line = Cosigned(Cosignature(*place, log, ed25519, mldsa44, index, intent.epoch))
-        if self._is_last:
-            self.keep_line(line)  # the next epoch's replica tells it
-        else:
-            self.step(line)
+        return Cosigned(Cosignature(*place, log, ed25519, mldsa44, index, intent.epoch))
 
     def finalized(self, height: Finalized) -> None:
         """Tell readers and the author."""
@@ -382,6 +405,13 @@ class Runtime:
         if refusal is not self._answered:
             self._log.warning("what a person asked for is not done", code=refusal.code, fact=refusal.fact)
             self.refusal = refusal
+
+    def forgot(self, vote: Forgot) -> None:
+        """Tell people, and let whoever runs this make the next runtime, which recovers (A20)."""
+        fact = "TWIN-02 this node's key signed a vote that its store does not have: an older disk, or a twin"
+        self._log.error(fact, epoch=vote.epoch, view=vote.view)
+        self.forgotten = Forgotten(vote.view, trio.current_time())
+        self.over.set()
 
     def epoch_ended(self) -> None:
         """Let whoever runs this make the next runtime, from what is durable."""

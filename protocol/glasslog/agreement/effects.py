@@ -9,6 +9,7 @@ crash is safe.
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import dataclass
 from enum import Enum
 from typing import TypeAlias
@@ -215,6 +216,14 @@ class EvidenceFound:
 
 
 @dataclass(frozen=True, slots=True)
+class StateLost:
+    """The validator was shown a vote of its own in this view that its store does not have (A20)."""
+
+    epoch: int
+    view: int
+
+
+@dataclass(frozen=True, slots=True)
 class StateRecovered:
     """A member that had lost state votes again, above ``view``: what it can have signed lies up to there (A10)."""
 
@@ -272,6 +281,7 @@ Record: TypeAlias = (
     | CosignIntent
     | PublishedNote
     | EvidenceFound
+    | StateLost
     | StateRecovered
     | OwnClosing
     | EpochBegun
@@ -408,6 +418,14 @@ class EpochEnded:
     epoch: int
 
 
+@dataclass(frozen=True, slots=True)
+class Forgot:
+    """The replica is finished, for its store lacks an own vote of this view: make the next one from it (A20)."""
+
+    epoch: int
+    view: int
+
+
 Effect: TypeAlias = (
     Persist
     | Send
@@ -424,4 +442,14 @@ Effect: TypeAlias = (
     | Closed
     | Refused
     | EpochEnded
+    | Forgot
 )
+
+
+def find_last_line(effects: Sequence[Effect]) -> Cosign | None:
+    """Return what a step that ends an epoch cosigns for the hand-over, if it does (Y11).
+
+    The shell keeps that line before the step's record: afterwards nothing says any more that it was to be made.
+    """
+    last = effects[-2] if len(effects) > 1 and isinstance(effects[-1], EpochEnded) else None
+    return last if isinstance(last, Cosign) else None
