@@ -47,9 +47,10 @@ class _Here:
     status: Mapping[str, Any]  # of the node
     ending: Mapping[str, Any]  # of its epoch
     epoch: Epoch
-    was_member: bool  # in this epoch or an earlier one
+    logged: frozenset[bytes]  # its keys of this epoch and all earlier ones
     size: int  # published
     handover: Mapping[int, bytes]  # from the epoch before
+    before: Member | None = None  # what it was then
 
     @property
     def is_whole(self) -> bool:
@@ -62,9 +63,11 @@ def _look(path: Path, settings: NodeConfig) -> _Here:
         status, ending = node.get("/v1/status").json(), node.get("/v1/epoch").json()
     with open_log(settings) as store:
         epochs = store.epochs()
-        was_member = any(epoch.members.member(settings.name) for epoch in epochs)
+        known = [member for epoch in epochs if (member := epoch.members.member(settings.name))]
+        logged = frozenset(key for member in known for key in member.key_fields if key is not None)
         handover = store.handover(epochs[-1].members.epoch - 1)
-        return _Here(status, ending, epochs[-1], was_member, store.published_size, handover)
+        before = next((epoch.members.member(settings.name) for epoch in epochs[-2:-1]), None)
+        return _Here(status, ending, epochs[-1], logged, store.published_size, handover, before)
 
 
 def check(
@@ -89,6 +92,8 @@ def check(
             raise UnreadyError(file, problems)
         for line in describe_file(change):
             print_line(line)
+        for line in _warn_of_old_followers(change, here):
+            print_line(line)
     print_line("Ready, as this node sees it")
 
 
@@ -112,21 +117,27 @@ def _find_strangeness(change: ChangeFile, here: _Here) -> Iterator[str]:
 
 
 def _find_missing(change: ChangeFile, here: _Here) -> Iterator[str]:
-    """Y3: who is new must follow already; of the others so many may be away as the next epoch bears."""
-    peers = {peer["name"]: peer for peer in here.status["peers"]}
+    """Y3: who is new must follow already; of the others so many may be away as the next epoch bears.
+
+    A newcomer that still recovers counts as away: it has no token, so it crosses as lost (Y10).
+    """
+    own = {"connected": True, "height": here.status["height"], "standing": here.ending["standing"]}
+    peers = {peer["name"]: peer for peer in here.status["peers"]} | {here.status["name"]: own}
     least = here.status["height"] - (0 if change.change else _BEHIND_MAX)
     away = list[str]()
     for member in change.following.validators:
         peer = peers.get(member.name)
-        if member.name == here.status["name"] or (peer and peer["connected"] and (peer["height"] or 0) >= least):
-            continue
-        if _is_new(member, change.present.member(member.name)):
+        if peer and peer["connected"] and (peer["height"] or 0) >= least:
+            if peer["standing"] == "lost" and change.present.index_of(member.name) is None:
+                away.append(member.name)
+        elif _is_new(member, change.present.member(member.name)):
             state = "not linked" if peer is None or not peer["connected"] else f"at height {peer['height']}"
             yield f"{member.name} is new, and {state}: it has to follow the log first"
         else:
             away.append(member.name)
     if len(away) > change.following.faults:
-        yield f"{', '.join(away)} are away, and only {change.following.faults} may be"
+        why = "they are away, behind, or still recover from their copies"
+        yield f"{', '.join(away)} would not vote, and only {change.following.faults} may fail: {why}"
 
 
 def _is_new(member: Member, before: Member | None) -> bool:
@@ -136,13 +147,28 @@ def _is_new(member: Member, before: Member | None) -> bool:
 
 def _find_old_rules(change: ChangeFile, here: _Here) -> Iterator[str]:
     """Y3: a newer version of the rules needs software that knows it, at every next validator."""
+    for name in _list_outdated(change, here):
+        if change.following.index_of(name) is not None:
+            yield f"the software of {name} does not know version {change.version} of the rules: it has to be upgraded"
+
+
+def _warn_of_old_followers(change: ChangeFile, here: _Here) -> Iterator[str]:
+    """Name labs and observers whose nodes will stay behind. They hold up no change."""
+    for name in _list_outdated(change, here):
+        if change.following.index_of(name) is None:
+            fact = f"The software of {name} does not know version {change.version} of the rules"
+            yield f"{fact}: its node stays behind until it is upgraded, and what it submits waits"
+
+
+def _list_outdated(change: ChangeFile, here: _Here) -> Iterator[str]:
+    """Yield the next members that the node has met, and whose software does not know a newer version of the rules."""
     if change.version <= here.epoch.rules:
         return
     peers = {peer["name"]: peer.get("rules") for peer in here.status["peers"]}
-    for member in change.following.validators:
+    for member in change.following.members:
         known = peers.get(member.name)
         if known is not None and not known[0] <= change.version <= known[1]:
-            yield f"the software of {member.name} does not know version {change.version} of the rules"
+            yield member.name
 
 
 def _find_open_ends(change: ChangeFile, here: _Here) -> Iterator[str]:
@@ -175,7 +201,8 @@ def status(
     """Show who follows, how far the epoch's end is, and which old keys are to be destroyed."""
     settings = load_config(config)
     here = _look(config, settings)
-    old = _list_old_keys(settings, here) if here.is_whole or after_repair else []
+    is_over = here.is_whole or after_repair
+    old = _list_old_keys(settings, here) if is_over else []
     if json:
         value = {"epoch": here.epoch.members.epoch, "rules": here.epoch.rules, "standing": here.ending["standing"]}
         value |= {"closed": here.ending["closing"] is not None, "change": here.ending["change"]}
@@ -198,6 +225,8 @@ def status(
         print_line(line)
     for path in old:
         print_line(f"Destroy this old key, and every copy of it: {path}")
+    if is_over and _has_old_governance_key(settings.name, here):
+        print_line(f"Your governance key of epoch {members.epoch - 1} counts no more: destroy it where it lies offline")
 
 
 _STANDINGS = {
@@ -208,18 +237,24 @@ _STANDINGS = {
 }
 
 
+def _has_old_governance_key(name: str, here: _Here) -> bool:
+    """Say whether the last change replaced the institute's governance key, or left it without one."""
+    member = here.epoch.members.member(name)
+    old = None if here.before is None else here.before.governance_key
+    return old is not None and (member is None or member.governance_key != old)
+
+
 def _list_old_keys(settings: NodeConfig, here: _Here) -> list[Path]:
     """Return the keys that no epoch needs any more, once the hand-over is whole (Y11). A newcomer's are yet to come."""
     members = here.epoch.members
     member = members.member(settings.name)
-    if members.epoch == 1 or not here.was_member:
+    if members.epoch == 1:
         return []
-    known = (None,) * len(MEMBER_KEYS) if member is None else member.key_fields
     ahead = settings.keys / f"epoch-{members.epoch + 1}"
-    return [
-        key_path(folder, purpose)
+    held = {
+        key_path(folder, purpose): signing_key(read_key(folder, purpose, settings.name)).public
         for folder in list_folders(settings.keys)
-        for purpose, key in zip(MEMBER_KEYS, known, strict=True)
+        for purpose in MEMBER_KEYS
         if folder != ahead and key_path(folder, purpose).exists()
-        if signing_key(read_key(folder, purpose, settings.name)).public != key
-    ]
+    }
+    return [path for path, key in held.items() if (key not in member.key_fields if member else key in here.logged)]
