@@ -464,9 +464,12 @@ class Institutes:
             cluster.later(self._hesitate(), partial(self._apply, round_, name))
 
     def _apply(self, round_: Round, name: str) -> None:
-        round_.appliers.add(name)
+        """A person whose node has missed a change applies that one first."""
+        for each in self._rounds.values():
+            if each.epoch <= round_.epoch:
+                each.appliers.add(name)
         node = self._cluster.nodes[name]
-        if self._cluster.epoch_of(node) == round_.epoch:
+        if self._cluster.epoch_of(node) <= round_.epoch:
             self.remind(node)
 
     def _try(self, wish: ApplyChange) -> None:
@@ -487,6 +490,7 @@ class Institutes:
         while True:
             following = self._draw(present)
             faulty = sum(member.name in self._cluster.byzantine for member in following)
+            faulty += self._swarm.astray
             validators = sum(member.role is Role.VALIDATOR for member in following)
             if 4 <= validators <= 7 and faulty + bool(self._swarm.disks) <= (validators - 1) // 3:
                 return Membership(present.epoch + 1, present.genesis_hash, tuple(following), 2)

@@ -9,9 +9,10 @@ from unittest.mock import patch
 import pytest
 
 from glasslog.agreement.durable import Durable
-from glasslog.agreement.effects import Effect, EpochBegun, OwnVote, Persist, Record, StateRecovered
+from glasslog.agreement.effects import Effect, EpochBegun, FinalHeight, OwnVote, Persist, Record, StateRecovered
 from glasslog.agreement.ending import Ending
-from glasslog.agreement.messages import Certificate, FinalizedRun, Message, Status, Vote, VoteKind
+from glasslog.agreement.messages import Certificate, Cosignature, FinalizedRun, Message, Status, Vote, VoteKind
+from glasslog.agreement.publication import Checkpoints
 from simulation.changes import Changing, Institutes
 from simulation.node import Node
 from simulation.replay import run_to_end
@@ -145,3 +146,32 @@ def test_a_crash_of_all_as_they_cross_does_not_cost_the_closing_note() -> None:
         assert run_to_end(cluster) is None
     assert cluster.faults["crash"] >= 4
     assert (2, 1) in cluster.epochs.notes
+
+
+class ForgetsItsLines(Changing):
+    """No line of the opening note arrives until the log has grown, and then all crash."""
+
+    def send(self, sender: str, receiver: str, message: Message) -> None:
+        if self.faults["all crash"] or not isinstance(message, Cosignature) or message.epoch == 1:
+            super().send(sender, receiver, message)
+
+    def judge_record(self, node: Node, record: Record) -> None:
+        super().judge_record(node, record)
+        if isinstance(record, FinalHeight) and record.proposal.epoch == 2 and not self.faults["grown"]:
+            self.faults["grown"] += 1
+            self.later(500, self._crash_all)
+
+    def _crash_all(self) -> None:
+        self.faults["all crash"] += 1
+        for node in self.nodes.values():
+            self.crash(node)
+
+
+def test_a_crash_of_all_before_their_lines_arrive_does_not_cost_the_opening_note() -> None:
+    """Y11: nobody has cosigned a larger size, so each makes its line again."""
+    with patch.object(Institutes, "draw_members", Institutes.keep_members):
+        cluster = ForgetsItsLines(replace(CALM, hesitation=20))
+        assert run_to_end(cluster) is None
+        assert cluster.faults["all crash"] == 1
+        with patch.object(Checkpoints, "_awaits_opening", False):
+            assert "has no note of epoch 2" in (run_to_end(ForgetsItsLines(replace(CALM, hesitation=20))) or "")

@@ -43,6 +43,12 @@ class Handover:
         """The log's root at that size."""
         return self._epoch.root
 
+    @property
+    def is_opened(self) -> bool:
+        """Whether the opening note is kept here, or none is needed."""
+        side = self._sides.get(self._epoch.members.epoch)
+        return side is None or side.published is not None
+
     def add(self, cosignature: Cosignature) -> bool:
         """Count a line over the size. False: nothing new, or no business of the hand-over.
 

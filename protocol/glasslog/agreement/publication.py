@@ -177,6 +177,16 @@ class Checkpoints:
         self._r = replica
         self._cosigned_at: int | None = None
         self._opens = replica.handover.size > 0  # the size at which the epoch began is still to be cosigned in it
+        self._is_held_back = False  # a larger size waits for the opening note
+
+    @property
+    def _awaits_opening(self) -> bool:
+        """Y11: lines lie in memory until they are a note, and who has cosigned a larger size never makes its own again.
+
+        Where a larger size is published, an honest validator has kept the note.
+        """
+        r = self._r
+        return not r.handover.is_opened and r.publication.published_size <= r.handover.size
 
     @property
     def _rests_until(self) -> int:
@@ -200,7 +210,8 @@ class Checkpoints:
         clock, begun = r.clocks.common(r.now), r.handover.size
         last = 0 if r.publication.intent is None else r.publication.intent.size
         due = [(begun, r.handover.root)] if self._opens and last <= begun < state.size else []
-        for size, root in (*due, (state.size, state.root)):
+        self._is_held_back = self._awaits_opening and last <= begun < state.size
+        for size, root in [(begun, r.handover.root)] if self._is_held_back else [*due, (state.size, state.root)]:
             intent = r.publication.intend(size, root, time, clock)
             if intent is not None:
                 self._opens = False
@@ -226,7 +237,8 @@ class Checkpoints:
         if not r.clocks.is_backed(r.now):
             return  # looked at again with each status
         pause = r.config.timing.proof_of_life
-        if self._cosigned_at is None or r.now.mono >= self._cosigned_at + pause:
+        is_freed = self._is_held_back and not self._awaits_opening
+        if self._cosigned_at is None or is_freed or r.now.mono >= self._cosigned_at + pause:
             self._cosigned_at = r.now.mono
             self.cosign(r.branches.state, r.branches.floor.time)
         r.wake_at(self._cosigned_at + pause)

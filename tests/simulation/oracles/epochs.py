@@ -133,7 +133,8 @@ class Epochs:
         )
 
     def lose(self, name: str) -> None:
-        """Its disk is gone: it begins with the log again."""
+        """Its disk is gone: it begins with the log again. While its epoch goes on, its closing is gone too (Y5)."""
+        self._left.discard((name, max(self.oracles)))
         for oracle in self.oracles.values():
             oracle.witnesses[name].lose()
 
