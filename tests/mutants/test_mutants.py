@@ -15,6 +15,7 @@ from mutants.mutant import Edit, Mutant
 from mutants.planting import AnchorGone, copy_core, find_gone, plant
 
 SAFETY = [*(f"A{number}" for number in range(1, 11)), "A14", "A15", "L9", "L10"]
+EPOCHS = [f"Y{number}" for number in range(1, 18) if number != 3]  # Y3 is a command's, and not in the core
 LEAST = 25
 
 
@@ -34,7 +35,7 @@ def test_every_mutant_is_killed_and_the_sound_core_survives_the_same(area: str, 
 
 
 def test_every_safety_rule_has_a_mutant_and_every_mutant_a_name_of_its_own() -> None:
-    assert set(SAFETY) <= {mutant.rule for mutant in MUTANTS}
+    assert {*SAFETY, *EPOCHS} <= {mutant.rule for mutant in MUTANTS}
     assert len({mutant.name for mutant in MUTANTS}) == len(MUTANTS) >= LEAST
 
 
