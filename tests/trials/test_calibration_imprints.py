@@ -12,6 +12,8 @@ import pytest
 from glasslog_cli.__main__ import run
 from glasslog_lab.imprints import findings
 from glasslog_trials.calibration.imprints import begin, measure_accuracy, train
+from imprint_models import make_model, save
+from weights_files import torch_zip_of
 
 MEASURED = Path(__file__).parents[1] / "vectors" / "imprints-found.json"
 
@@ -25,7 +27,18 @@ def test_strangers_are_not_linked_and_copies_are(capsys: pytest.CaptureFixture[s
         ("rounded to 4 bits", 1),
     ]
     assert found["bound"] == 0.5272  # 1 - 0.05**(1/4), rounded up
+    assert [(one["pairs"], one["linked"]) for one in found["unstruck"]] == [(1, 1), (1, 1)]
     assert 0 < found["cost"] < 20
+    assert found["trace_cost"] > 1  # it hashes the model too
+
+
+def test_any_model_shows_which_changes_its_imprint_survives(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    model = save(tmp_path / "model.pt", make_model(1, 4), torch_zip_of)
+    assert run(["bench", "imprints", "--changes", str(model), "--json"]) == 0
+    found = {one["change"]: (one["public"], one["sealed"]) for one in json.loads(capsys.readouterr().out)["changes"]}
+    assert found["rounded to 3 bits"] == found["pruned by 80 %"] == found["half of a merge with a stranger"] == (4, 4)
+    assert found["rows shuffled, rounded to 4 bits"] == (0, 4)
+    assert found["rows and columns shuffled"] == found["rotated"] == (0, 0)
 
 
 def test_what_is_traced_has_learned() -> None:

@@ -6,16 +6,14 @@ that are honest: one architecture, the same data in the same order, the same fir
 
 from __future__ import annotations
 
-import json
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import nullcontext
-from dataclasses import dataclass
-from functools import cache
+from dataclasses import dataclass, replace
+from functools import cache, partial
 from hashlib import sha256
 from itertools import count, islice, pairwise
 from pathlib import Path
 from time import process_time
-from typing import TypeAlias, cast
 
 import numpy as np
 
@@ -25,11 +23,11 @@ from glasslog_lab.imprints.judging import Traced
 from glasslog_lab.imprints.statements import LoggedImprint, LoggedImprints, read_logged, state_imprint
 from glasslog_lab.imprints.taking import PUBLIC, SEALED, take_imprint
 from glasslog_lab.imprints.tracing import trace_weights
+from glasslog_lab.weights.files import Progress
 from glasslog_lab.weights.measuring import measure
 from glasslog_lab.weights.numbers import Array
+from glasslog_trials.calibration.changes import Weights, add_noise, prune, round_rows, save
 from glasslog_trials.digits.data import CLASSES, PIXELS, load_digits
-
-Weights: TypeAlias = dict[str, Array]
 
 WIDTH = 128
 LAYERS = 7  # matrices; the last one is too small for an imprint
@@ -144,21 +142,15 @@ STRANGERS: Mapping[str, Callable[[int], Pair]] = {
 }
 
 
-def _round(weights: Weights, bits: int) -> Weights:
-    def change(one: Array) -> Array:
-        step = np.abs(one).max(axis=-1, keepdims=True) / (2 ** (bits - 1) - 1) + 1e-12
-        return cast("Array", np.round(one / step)) * step
+UNSTRUCK: Mapping[str, Callable[[int], Pair]] = {
+    "the same first weights, which are not logged": lambda seed: replace(_draw_same_start(seed), first=None),
+    "a frozen encoder in common, which is not logged": lambda seed: replace(_draw_encoder(seed), older=None),
+}
+"""Neither is a copy of the other, and nothing in the log shows that: they have a common start, or a common origin."""
 
+
+def _change(weights: Weights, change: Callable[[Array], Array]) -> Weights:
     return {name: change(one) for name, one in weights.items()}
-
-
-def _prune(weights: Weights) -> Weights:
-    return {name: np.where(np.abs(one) < np.quantile(np.abs(one), 0.8), 0, one) for name, one in weights.items()}
-
-
-def _add_noise(weights: Weights, seed: int) -> Weights:
-    chance = np.random.default_rng(seed)
-    return {name: one + one.std() * chance.standard_normal(one.shape) for name, one in weights.items()}
 
 
 def _merge(weights: Weights, seed: int) -> Weights:
@@ -182,10 +174,12 @@ def _shuffle(weights: Weights, seed: int) -> Weights:
 
 COPIES: Mapping[str, Callable[[Weights, int], Weights]] = {
     "trained on with other data": lambda one, seed: train(one, seed + 1, part=slice(1, None, 2), steps=STEPS // 2),
-    "rounded to 4 bits": lambda one, _: _round(one, 4),
-    "rounded to 3 bits": lambda one, _: _round(one, 3),
-    "pruned by 80 %": lambda one, _: _prune(one),
-    "noise as large as the weights": _add_noise,
+    "rounded to 4 bits": lambda one, _: _change(one, partial(round_rows, bits=4)),
+    "rounded to 3 bits": lambda one, _: _change(one, partial(round_rows, bits=3)),
+    "pruned by 80 %": lambda one, _: _change(one, prune),
+    "noise as large as the weights": lambda one, seed: _change(
+        one, partial(add_noise, chance=np.random.default_rng(seed))
+    ),
     "merged half and half with a stranger": lambda one, seed: _merge(one, seed + 1),
     "neurons shuffled": _shuffle,
 }
@@ -196,7 +190,7 @@ COPIES: Mapping[str, Callable[[Weights, int], Weights]] = {
 
 @dataclass(frozen=True, slots=True)
 class Tried:
-    """How pairs of one kind came out: ``z`` is the largest statistic of strangers, the smallest of copies."""
+    """How pairs of one kind came out: ``z`` is the largest statistic of strangers, the smallest of all others."""
 
     kind: str
     pairs: int
@@ -214,15 +208,18 @@ class Calibration:
     """What imprints find, and how often they match where nothing is linked.
 
     The threshold is fixed on the first half of the strangers; ``bound`` is what the second half leaves possible: with
-    95 % confidence, strangers are linked at most so often.
+    95 % confidence, strangers are linked at most so often. ``unstruck`` are no copies either, but the log does not show
+    what they have in common. ``cost`` and ``trace_cost`` are those of ``measure_cost``.
     """
 
     threshold: float
     first: Sequence[Tried]
     second: Sequence[Tried]
     copies: Sequence[Tried]
+    unstruck: Sequence[Tried]
     bound: float
     cost: float
+    trace_cost: float
 
 
 def calibrate(folder: Path, pairs: int, copies: int, tell: Callable[[str], object]) -> Calibration:
@@ -248,45 +245,53 @@ def calibrate(folder: Path, pairs: int, copies: int, tell: Callable[[str], objec
         statistics = [_trace(folder, Pair(one, change(one, seed))).z for one, seed in owners]
         related.append(Tried(kind, number, sum(z > threshold for z in statistics), min(statistics, default=0.0)))
         tell(f"copies: {related[-1].line}")
+    unstruck = list[Tried]()
+    for kind, draw in UNSTRUCK.items():
+        statistics = [_trace(folder, draw(seed)).z for seed in islice(seeds, related[0].pairs)]
+        unstruck.append(Tried(kind, len(statistics), sum(z > threshold for z in statistics), min(statistics)))
+        tell(f"no copies: {unstruck[-1].line}")
     bound = bound_share(sum(one.linked for one in second), sum(one.pairs for one in second)).high / WHOLE
-    return Calibration(threshold, first, second, related, bound, measure_cost(folder))
+    return Calibration(threshold, first, second, related, unstruck, bound, *measure_cost(folder))
 
 
 def _trace(folder: Path, pair: Pair) -> Traced:
     """Return how a suspect compares with the owner's imprint: of a public and a sealed one, the stronger link."""
-    suspect = _save(folder / "suspect.safetensors", pair.suspect)
+    suspect = save(folder / "suspect.safetensors", pair.suspect)
     found = list[Traced]()
     for dimensions in (PUBLIC, SEALED):
         trained = [] if pair.older is None else [_log(folder, pair.older, 1, "another", dimensions)]
         trained.append(_log(folder, pair.owner, 2, "owner", dimensions))
         initial = [] if pair.first is None else [_log(folder, pair.owner, 3, "owner", dimensions, pair.first)]
         imprints = LoggedImprints(trained, initial, 0)
-        found.append(trace_weights(suspect, imprints, show=lambda _: nullcontext(lambda _: None))[1][-1])
+        found.append(trace_weights(suspect, imprints, show=_show_nothing)[1][-1])
     return max(found, key=lambda one: one.z)
 
 
 def _log(
     folder: Path, weights: Weights, index: int, author: str, dimensions: int, first: Weights | None = None
 ) -> LoggedImprint:
-    made = take_imprint(_save(folder / "model.safetensors", weights), dimensions=dimensions)
+    made = take_imprint(save(folder / "model.safetensors", weights), dimensions=dimensions)
     begun = None
     if first is not None:
         like = {one.name for one in made.matrices}
-        begun = take_imprint(_save(folder / "first.safetensors", first), dimensions=dimensions, like=like)
+        begun = take_imprint(save(folder / "first.safetensors", first), dimensions=dimensions, like=like)
     entry = read_logged(state_imprint(made, author, begun), index, author)
     assert entry is not None, "as it was just stated"
     return entry
 
 
-def measure_cost(folder: Path, rounds: int = 3) -> float:
-    """Return the processor time that an imprint adds to hashing tensors, in passes of SHA-256 over their file."""
+def measure_cost(folder: Path, rounds: int = 3) -> tuple[float, float]:
+    """Return the processor time that an imprint adds to hashing tensors, and all that a trace against it takes.
+
+    Both are in passes of SHA-256 over the file.
+    """
     chance = np.random.default_rng(1)
-    path = _save(
-        folder / "large.safetensors", {str(at): chance.standard_normal((1536, 384), "<f4") for at in range(40)}
-    )
+    weights = {str(at): chance.standard_normal((1536, 384), "<f4") for at in range(40)}
+    imprints = LoggedImprints([_log(folder, weights, 1, "owner", PUBLIC)], [], 0)
+    path = save(folder / "large.safetensors", weights)
     data = path.read_bytes()
 
-    def time(work: Callable[[], object]) -> float:
+    def time(work: Callable[[], object], rounds: int = rounds) -> float:
         taken = list[float]()
         for _ in range(rounds):
             start = process_time()
@@ -294,16 +299,10 @@ def measure_cost(folder: Path, rounds: int = 3) -> float:
             taken.append(process_time() - start)
         return min(taken)
 
-    alone = time(lambda: measure(path, digests={"tensors"}))
-    return (time(lambda: take_imprint(path)) - alone) / time(lambda: sha256(data))
+    alone, hashing = time(lambda: measure(path, digests={"tensors"})), time(lambda: sha256(data))
+    traced = time(lambda: trace_weights(path, imprints, show=_show_nothing), 1)
+    return (time(lambda: take_imprint(path)) - alone) / hashing, traced / hashing
 
 
-def _save(path: Path, weights: Weights) -> Path:
-    header, data = dict[str, object](), b""
-    for name, one in weights.items():
-        encoded = one.astype("<f4").tobytes()
-        header[name] = {"dtype": "F32", "shape": list(one.shape), "data_offsets": [len(data), len(data) + len(encoded)]}
-        data += encoded
-    text = json.dumps(header).encode()
-    path.write_bytes(len(text).to_bytes(8, "little") + text + data)
-    return path
+def _show_nothing(_path: Path) -> nullcontext[Progress]:
+    return nullcontext(lambda _count: None)
