@@ -13,6 +13,8 @@ from typing import Any, cast
 import numpy as np
 import pytest
 
+from glasslog.detection.checking import work_out
+from glasslog.detection.telling import tell_worth
 from glasslog.predicates.examining import GradedFinding
 from glasslog.predicates.imprint import Imprint
 from glasslog.statement import Statement, encode_statement
@@ -228,6 +230,18 @@ def test_the_same_default_seed_is_a_common_start_and_no_more(log: Log) -> None:
     (traced,) = log.trace(stranger)
     assert (traced.outcome, traced.matching, traced.left) == ("inconclusive", LAYERS, 0)
     assert "8 struck: they have the first weights in common" in log.tell(traced)[1]
+
+
+def test_how_seldom_strangers_are_linked_is_told_with_which_they_were(log: Log) -> None:
+    """F10: these two are strangers, and such ones are linked every time. The rate is of others."""
+    first = make_model(42)
+    log.add(OWNER, make_model(1, first=first))
+    searched, suspect = Searched("log", 99, bytes(32), True, {}), Suspect("suspect", b"\1" * 32, "An Institute")
+    (statement,) = state_findings(log.trace(make_model(2, first=first)), searched, suspect)
+    said = GradedFinding.read(statement)
+    (rate,) = [line for line in tell_worth(said, work_out(said)) if "at most 1 %" in line]
+    assert "small readers of digits" in rate
+    assert "where the log showed any start or part that they had in common" in rate
 
 
 def test_first_weights_rebuilt_from_random_bits_strike_nothing(log: Log) -> None:

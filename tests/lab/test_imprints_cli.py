@@ -19,6 +19,7 @@ from glasslog_lab.recorder import Memory, Recorder
 from glasslog_lab.recorder.journal import read_journal
 from glasslog_lab.recorder.statements import run_statement
 from glasslog_lab.sealing.vault import Vault
+from glasslog_lab.weights.measuring import measure
 from imprint_models import OWNER, make_model, quantise, save
 from weights_files import (
     onnx_of,
@@ -73,6 +74,26 @@ def test_a_model_is_attested_and_its_copy_traced(ledger: Ledger, tmp_path: Path)
     status, said, told = ledger.run("trace", stranger, *log)
     assert (status, json.loads(said)["predicate"]["outcome"]) == (4, "not-linked")
     assert "shows a common origin (imprints with matrices to compare: 1 of 1)." in told
+
+
+def test_two_fine_tunes_of_a_public_base_that_no_log_has(ledger: Ledger, tmp_path: Path) -> None:
+    """F7, F9: the finding says by which file the base struck them, for hubs call every file the same."""
+    (tmp_path / "base").mkdir()
+    base = save(tmp_path / "base" / "model.safetensors", make_model(9))
+    one, other = (save(tmp_path / f"{at}.safetensors", make_model(at, first=make_model(9))) for at in (1, 2))
+    ledger.world.add_height([ledger.world.say(OWNER, from_json(ledger.run("attest", "imprint", one)[1]))])
+    log = ledger.publish()
+    status, _, told = ledger.run("trace", other, *log)
+    assert (status, told[:53]) == (0, "8 of 8 matrices are of common origin or common start ")
+    assert "That is a lead, a reason to look further, and no evidence." in told
+    assert "both may come from a third" in told
+    status, said, told = ledger.run("trace", other, *log, "--public", base)
+    root, predicate = (measure(base).content_root or b"").hex(), json.loads(said)["predicate"]
+    assert (status, predicate["outcome"]) == (4, "inconclusive")
+    assert f"8 struck: model.safetensors (content root {root[:16]}…), public and older by the examiner's word," in told
+    assert predicate["evidence"] == [{"name": "model.safetensors", "digest": {"glasslogTensorsV1": root}}]
+    assert "a lead" not in told
+    assert "That matrices do not match is no sign that nothing was copied." in told
 
 
 @pytest.mark.parametrize("seed", [7_216_554_810_293_847_561, 42, 67280421310721])

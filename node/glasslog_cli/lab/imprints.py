@@ -120,7 +120,14 @@ def trace(  # noqa: PLR0913  Typer's manner: an option is an argument
     require_numpy()
     from glasslog.predicates.schema import dump_record
     from glasslog.predicates.values import Organisation
-    from glasslog_lab.imprints.findings import Suspect, state_findings, tell_none, tell_outcome, tell_reasons
+    from glasslog_lab.imprints.findings import (
+        Suspect,
+        state_findings,
+        tell_limits,
+        tell_none,
+        tell_outcome,
+        tell_reasons,
+    )
     from glasslog_lab.imprints.tracing import trace_weights
     from glasslog_lab.weights.sides import require_tensors
 
@@ -134,8 +141,9 @@ def trace(  # noqa: PLR0913  Typer's manner: an option is an argument
     )  # fmt: skip
     whom = Suspect(measured.name, require_tensors(suspect, measured), examiner)
     told = [(one, [tell_outcome(one), *tell_reasons(one, searched, whom)]) for one in traced if one.matching]
-    for lines in () if to.as_json else [lines for _, lines in told] or [[tell_none(traced, searched)]]:
-        typer.echo("\n  ".join(lines), err=True)
+    if not to.as_json:
+        outcomes = ["\n  ".join(lines) for _, lines in told] or [tell_none(traced, searched)]
+        typer.echo("\n".join([*outcomes, *tell_limits(traced)]), err=True)
     emit(state_findings(traced, searched, whom), to, beside={"trace": [_describe(one, lines) for one, lines in told]})
     is_linked = any(one.outcome == "linked" for one in traced)
     raise typer.Exit(status if is_linked or status not in (0, 3) else EXIT_NOT_LINKED)

@@ -75,6 +75,8 @@ def tell_reasons(traced: Traced, log: Searched, suspect: Suspect) -> Iterator[st
         values: dict[str, object] = {"count": count}
         if strike.reason in ("formula", "public", "older", "unseen"):
             values["by"] = strike.by
+        if strike.reason == "public":
+            values["root"] = strike.root.hex()[:16]
         if strike.reason in ("older", "unseen"):
             values |= {"index": strike.index, "author": log.authors[strike.index or 0]}
         yield say(f"imprint.struck.{strike.reason}", **values)
@@ -94,6 +96,13 @@ def tell_none(traced: Sequence[Traced], log: Searched) -> str:
     return " ".join(said)
 
 
+def tell_limits(traced: Sequence[Traced]) -> Iterator[str]:
+    """Yield what all of it is worth, and what it does not show."""
+    if any(one.outcome == "linked" for one in traced):
+        yield say("imprint.lead")
+    yield say("imprint.limits", limits=say("imprint.does-not-show"))
+
+
 def state_findings(traced: Sequence[Traced], log: Searched, suspect: Suspect) -> list[Statement]:
     """Return a finding for each imprint that matched anywhere; where none did, one for all of them."""
     matching = [one for one in traced if one.matching]
@@ -110,7 +119,9 @@ def _state_one(traced: Traced, log: Searched, suspect: Suspect) -> Statement:
     rules.append(TestedRule(rule="F10", state="unknown", note=say("imprint.rule.calibration")))
     reference = Resource(name=imprint.name, digest={TENSORS: imprint.root})
     says = ". ".join([tell_outcome(traced).rstrip("."), *tell_reasons(traced, log, suspect)]) + "."
-    return _state(suspect, reference, traced.outcome, says, rules, traced.z if traced.left >= LEFT_MIN else None)
+    public = {one.root: Resource(name=one.by, digest={TENSORS: one.root}) for one in traced.struck if one.root}
+    z = traced.z if traced.left >= LEFT_MIN else None
+    return _state(suspect, reference, traced.outcome, says, rules, z, tuple(public.values()))
 
 
 def _rule_log(rule: str, log: Searched) -> TestedRule:
@@ -126,7 +137,13 @@ def _rule_start(traced: Traced) -> TestedRule:
 
 
 def _state(
-    suspect: Suspect, reference: Resource, outcome: Outcome, says: str, rules: list[TestedRule], z: float | None
+    suspect: Suspect,
+    reference: Resource,
+    outcome: Outcome,
+    says: str,
+    rules: list[TestedRule],
+    z: float | None,
+    evidence: tuple[Resource, ...] = (),
 ) -> Statement:
     finding = GradedFinding(
         test="imprint",
@@ -143,5 +160,6 @@ def _state(
         examiner=Organisation(name=suspect.examiner),
         says=says[:2000],
         does_not_show=say("imprint.does-not-show"),
+        evidence=evidence,
     )
     return finding.statement(Subject(suspect.name, {TENSORS: suspect.root}))

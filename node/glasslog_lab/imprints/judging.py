@@ -23,12 +23,14 @@ Reason: TypeAlias = Literal["formula", "older", "public", "unseen", "double", "s
 class Strike:
     """Why a matrix proves nothing: ``by`` names the formula, or the model that has it too; ``index`` is its imprint's.
 
-    ``unseen``: an older model may have it too, whose imprint leaves out matrices of this size.
+    ``unseen``: an older model may have it too, whose imprint leaves out matrices of this size. ``root`` is the
+    content root of a ``public`` one.
     """
 
     reason: Reason
     by: str = ""
     index: int | None = None
+    root: bytes = b""
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,6 +38,7 @@ class Public:
     """A public model at hand that is older than the imprints: how it matches each of them."""
 
     name: str
+    root: bytes
     matches: Mapping[int, Sequence[Match]]
 
 
@@ -127,7 +130,7 @@ class Tracing:
         for model in self.public:
             for at, match in enumerate(model.matches[imprint.index]):
                 if match.holds:
-                    yield at, Strike("public", model.name)
+                    yield at, Strike("public", model.name, root=model.root)
 
     def _strike_older(self, imprint: LoggedImprint) -> Iterator[tuple[int, Strike]]:
         """Yield what older models of others have too, and then what they may have, for their imprints leave it out."""

@@ -18,6 +18,7 @@ from glasslog_lab.imprints.judging import Public, Traced, Tracing
 from glasslog_lab.imprints.statements import LoggedImprints
 from glasslog_lab.weights.files import Progress
 from glasslog_lab.weights.measuring import ModelMeasured
+from glasslog_lab.weights.sides import require_tensors
 
 SEED_BITS_MIN = 40  # of 64 random bits all but one in sixteen million have more
 SEEDS_USUAL = frozenset({67280421310721})  # of a torch.Generator that nobody gave one
@@ -43,7 +44,7 @@ def trace_weights(
     bytes read.
 
     Raises:
-        OperatingError: as ``measure``.
+        OperatingError: as ``measure``; WEIGHTS-07, no tensors are read of a public model.
     """
     every = [*imprints.trained, *imprints.initial]
 
@@ -55,7 +56,8 @@ def trace_weights(
         return {one.index: matches for one, matches in zip(every, found.matches, strict=True)}
 
     compared = compare(path, main=main)
-    others = [Public(one.name, list_matches(compare(one))) for one in public]
+    at_hand = [(one, compare(one)) for one in public]
+    others = [Public(one.name, require_tensors(one, found.measured), list_matches(found)) for one, found in at_hand]
     begun = {} if rebuilt is None else list_matches(compare(rebuilt))
     tracing = Tracing(imprints, list_matches(compared), others, begun, committed)
     return compared.measured, [tracing.judge(one) for one in imprints.trained]

@@ -61,7 +61,8 @@ def tell_worth(said: GradedFinding, borne: Borne) -> Iterator[str]:
     if borne.log10_bound is not None:
         yield from _tell_chance(said, borne.log10_bound)
     elif null is not None:
-        yield say("finding.calibrated", pairs=null.pairs, rate=_percent(null.false_positive_rate))
+        described = cut(null.described, _WHY_MAX).rstrip(".")
+        yield say("finding.calibrated", pairs=null.pairs, rate=_percent(null.false_positive_rate), described=described)
     elif said.outcome == "linked" and share is None:
         yield say("finding.chance.unknown")
     yield from _tell_rules(said)
