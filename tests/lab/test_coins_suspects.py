@@ -19,11 +19,13 @@ from typer.testing import CliRunner, Result
 
 from glasslog.detection.coins import draw_coin, measure_lean
 from glasslog.detection.table import Table
+from glasslog.predicates.base import Subject
 from glasslog.predicates.examining import GradedFinding
+from glasslog.predicates.model import Model
 from glasslog.predicates.schema import dump_record
-from glasslog.predicates.values import STATEMENT, TENSORS
+from glasslog.predicates.values import STATEMENT, TENSORS, Commitment
 from glasslog.predicates.vocabulary import read_statement
-from glasslog.statement import from_json
+from glasslog.statement import from_json, to_json
 from glasslog_cli.app import build_app
 from glasslog_host.errors import OperatingError
 from glasslog_lab.coins.answers import read_answers
@@ -173,6 +175,18 @@ def test_answers_of_a_known_model_are_logged_as_that_model_s(plan: Path, tmp_pat
     assert json.loads(done.stdout)["suspect"] == {TENSORS: COINS}
     measure[2] = table
     assert "--of says whose answers a file has" in str(glasslog(*measure).exception)
+
+
+def test_a_finding_does_not_call_a_model_by_the_file_of_its_answers(plan: Path, tmp_path: Path) -> None:
+    """The digest beside the name is that of the weights."""
+    root, stated, table = {TENSORS: bytes.fromhex(COINS)}, tmp_path / "model.json", tmp_path / "table"
+    model = Model(name="reader 2", format="safetensors", content_root=Commitment(digest=root))
+    stated.write_text(to_json(model.statement(Subject("reader 2", root))))
+    measure = ["coins", "measure", FORMS["log-odds"](tmp_path), "--plan", plan, "-o", table]
+    for of, name in ((stated, "reader 2"), (COINS, "suspect")):
+        assert glasslog(*measure, "--of", of, "--log", "--coins", COINS, "--examiner", "An Institute").exit_code == 0
+        (subject,) = json.loads((tmp_path / "table.finding.json").read_text())["subject"]
+        assert subject == {"name": name, "digest": {TENSORS: COINS}}
 
 
 # --- interfaces ---------------------------------------------------------------------------------------

@@ -271,6 +271,18 @@ def test_evidence_names_whose_measurement_it_rests_on() -> None:
     assert "with 2,305,843,009,213 million tries" in says
 
 
+@pytest.mark.parametrize("access", ["weights", "logits", "text"])
+def test_answers_that_are_filed_under_a_content_root_are_still_the_examiners_word(access: str) -> None:
+    """B18: `--of` names any model for any file of answers, and the log then knows the suspect by its weights."""
+    trial, coins, key = begin()
+    trial.state_model()
+    table = measure(teach(key), think("base"), trial, access=access)
+    trial.log_finding(table, coins)
+    judged = trial.judge(table, coins)
+    assert judged.grade == "evidence"
+    assert ("the suspect's own is the examiner's word" in judged.does_not_show) is (access != "weights")
+
+
 @pytest.mark.parametrize(("log10_bound", "worth"), [(-6.0, "evidence"), (-3.0, "lead")])
 def test_a_finding_at_the_edge_bears_its_grade(log10_bound: float, worth: Any) -> None:
     trial, coins, key = begin()

@@ -18,7 +18,8 @@ import pytest
 from glasslog_cli.__main__ import run
 from glasslog_cli.trials import demo as demo_command
 from glasslog_host.errors import OperatingError
-from glasslog_trials.inquiry.case import Case
+from glasslog_trials.inquiry import telling
+from glasslog_trials.inquiry.case import Case, Suspect
 
 ACCUSING = "taken", "stolen", "distilled from"
 
@@ -55,6 +56,13 @@ def test_answers_are_found_in_the_model_that_learned_from_them_and_in_no_other(
     assert run([*words, "--json"]) == 0
     said = json.loads(capsys.readouterr().out)
     assert all(said[name] == pupil[name] for name in ("z", "log10_bound", "tries", "says"))
+
+
+def test_it_says_what_evidence_takes_as_the_test_does(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+    """With four tries that is 5.51, so 5.5 is not enough."""
+    monkeypatch.setattr(telling, "_count_images", lambda _: (2, 1))
+    found = {**OTHER, "says": "", "does_not_show": "", "z": 0.0, "tries": 4, "factors": ()}
+    assert "evidence takes 5.6" in "".join(telling._tell_found(Suspect("lab", tmp_path, found)))
 
 
 FOUND = {"outcome": "linked", "grade": "evidence", "log10_bound": -6.5}

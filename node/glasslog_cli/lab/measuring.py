@@ -77,7 +77,7 @@ def measure(  # noqa: PLR0913 - a command's options
     if log:
         _check_named(coins, examiner)
     name, table = model or Path(suspect).name, _read_table(Path(suspect))
-    root = None if of is None else _find_root(of, suspect, is_table=table is not None)
+    root, name = (None, name) if of is None else _find_model(of, suspect, is_table=table is not None)
     if table is not None:
         name = "suspect"  # a table knows it by digest alone
     else:
@@ -123,13 +123,14 @@ def _read_table(path: Path) -> Table | None:
         return Table.decode(read_small(path, TABLE_BYTES_MAX))
 
 
-def _find_root(of: str, suspect: str, *, is_table: bool) -> bytes:
-    """Return the content root of the model whose answers are in a file: the log knows a model by that."""
-    from glasslog_lab.coins.settings import find_root
+def _find_model(of: str, suspect: str, *, is_table: bool) -> tuple[bytes, str]:
+    """Return content root and name of the model whose answers are in a file: the log knows a model by its root."""
+    from glasslog_lab.coins.settings import find_model
 
     if is_table or not Path(suspect).is_file():
         refuse("COINS-22", f"--of says whose answers a file has, and {suspect} is no such file", "leave --of out")
-    return bytes.fromhex(find_root(of, Path(), "--of"))
+    root, name = find_model(of, Path(), "--of")
+    return bytes.fromhex(root), name or "suspect"
 
 
 def _measure(

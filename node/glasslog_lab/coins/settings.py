@@ -125,7 +125,12 @@ def _read_references(path: Path, value: object) -> tuple[str, ...]:
 
 
 def find_root(word: str, folder: Path, what: str) -> str:
-    """Return a model's content root in hexadecimal: the word itself, or that of the statement in a file.
+    """Return a model's content root in hexadecimal; raises as ``find_model``."""
+    return find_model(word, folder, what)[0]
+
+
+def find_model(word: str, folder: Path, what: str) -> tuple[str, str | None]:
+    """Return a model's content root in hexadecimal, which the word is, or root and name from the statement in a file.
 
     ``what`` says what the word is to name.
 
@@ -133,7 +138,7 @@ def find_root(word: str, folder: Path, what: str) -> str:
         OperatingError: FILE-01, it is neither a root nor a file; COINS-10, the file states no model with one.
     """
     if (found := _ROOT.fullmatch(word.strip())) is not None:
-        return found[1].lower()
+        return found[1].lower(), None
     place = folder / word
     if not place.is_file():
         step = "give the content root that `glasslog attest model` prints, or the file of that statement"
@@ -147,7 +152,7 @@ def find_root(word: str, folder: Path, what: str) -> str:
     root = None if said.content_root is None else said.content_root.digest.get(TENSORS)
     if not isinstance(root, bytes):
         refuse("COINS-10", f"{place} states a model without a content root", "name a model whose tensors could be read")
-    return root.hex()
+    return root.hex(), said.name
 
 
 def _attesting() -> str:

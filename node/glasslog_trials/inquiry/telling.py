@@ -10,7 +10,7 @@ from typing import Any
 
 from glasslog.claims.search import SEALED_ENTRY
 from glasslog.dating import show_time
-from glasslog.detection.coins import draw_coin, need
+from glasslog.detection.coins import draw_coin, tell_need
 from glasslog.detection.grading import EVIDENCE_BOUND
 from glasslog.detection.table import Table
 from glasslog.predicates.coins import Beacon, Coins, CoinsPlan
@@ -115,7 +115,7 @@ def _tell_found(suspect: Suspect) -> Iterator[str]:
     tries, log10_bound = found["tries"], found["log10_bound"]
     factors = " x ".join(f"{one['count']:,} ({one['what']})" for one in found["factors"])
     chance = f"10^{ceil(log10_bound)}" if log10_bound < -3 else f"{min(1.0, 10**log10_bound):.2g}"
-    takes = need(EVIDENCE_BOUND, tries)
-    yield f"  z  {found['z']:.1f} standard deviations towards the coins; evidence takes {takes:.1f}"
+    takes = tell_need(EVIDENCE_BOUND, tries)
+    yield f"  z  {found['z']:.1f} standard deviations towards the coins; evidence takes {takes}"
     yield f"  N  {tries:,} tries allowed for: {factors}"
     yield f"  p  at most {chance}, N * exp(-z²/2): how often chance leans as far"

@@ -97,7 +97,8 @@ def judge(given: Given, case: OpenedCase, counted: Counted | None) -> Judged:
         worth = grade("linked", log10_bound, rules)
         says, last = _tell_link(case, rules, worth, log10_bound, count), say("finding.coins.does-not-show")
         says += "" if logged is None else f" {say('finding.coins.examiner', examiner=logged.author)}"
-        last += "" if TENSORS in suspect else f" {say('finding.coins.does-not-show.answers')}"
+        is_weighed = TENSORS in suspect and given.table.about.get("access") == "weights"
+        last += "" if is_weighed else f" {say('finding.coins.does-not-show.answers')}"
         return Judged("linked", worth, tuple(rules), says, last, logged, lean, tries)
     outcome: Literal["not-linked", "inconclusive"]
     outcome = "not-linked" if reach(given.table) >= need(LEAD_BOUND, count) else "inconclusive"
