@@ -333,6 +333,9 @@ def test_report_has_each_finding_with_what_was_worked_out(case: Story) -> None:
     assert not ACCUSING.search(document.to_json().decode())
     whole = report_story(make_case(), model=None)
     assert whole.tests_count == 7, "a report on the whole log has all"
+    limit = "Of a link by a test: who made it or knew of it, that it is direct, or that anything was forbidden."
+    assert document.summary.does_not_show[0] == limit, "who reads the first page alone reads of the link there"
+    assert limit not in report_story(Story(), model=root("base")).summary.does_not_show
 
 
 # --- the gate -----------------------------------------------------------------------------------------

@@ -110,7 +110,8 @@ def build_report(claims: Claims, report: Report, order: Order) -> ReportDocument
     lineage = None if assessment is None else cut_lineage(assessment.lineage, report.date, examinations)
     reply = None if order.reply is None else Reply(sha256(order.reply).hexdigest(), order.reply.decode())
     verdicts = Verdicts(judgement.ledger.value, judgement.signer.value, judgement.consistency.value, WORLD)
-    summary = summarize(judgement, () if assessment is None else assessment.answers)
+    is_linked = any(one.links for one in examinations)
+    summary = summarize(judgement, () if assessment is None else assessment.answers, is_linked=is_linked)
     return ReportDocument(
         format=FORMAT,
         asked=Asked(order.question, order.scope, None if order.model is None else order.model.hex()),

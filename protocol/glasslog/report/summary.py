@@ -63,8 +63,11 @@ def tell_standing(judgement: Judgement) -> str:
     return say("standing.all", size=report.published, validators=names, by=by)
 
 
-def summarize(judgement: Judgement, model: tuple[Answer, ...]) -> Summary:
-    """Return the first page; ``model`` are the answers about the model that was asked about."""
+def summarize(judgement: Judgement, model: tuple[Answer, ...], *, is_linked: bool) -> Summary:
+    """Return the first page; ``model`` are the answers about the model that was asked about.
+
+    ``is_linked``: the report tells of a test that links two, and the first page must not accuse by that.
+    """
     answers = (
         VerdictAnswer("ledger", judgement.ledger.value, _ledger_words(judgement), ()),
         VerdictAnswer("signer", judgement.signer.value, _signer_words(judgement), ()),
@@ -73,7 +76,7 @@ def summarize(judgement: Judgement, model: tuple[Answer, ...]) -> Summary:
     )
     others = count_others(judgement.report)
     history = say("limits.compared", others=others) if others else say("limits.alone")
-    limits = [say(f"limits.{one}") for one in ("truth", "omission", "keys", "later")]
+    limits = [say(f"limits.{one}") for one in ["link"] * is_linked + ["truth", "omission", "keys", "later"]]
     return Summary(_warning(judgement.report), model, answers, (*limits, history))
 
 
