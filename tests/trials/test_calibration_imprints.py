@@ -49,15 +49,13 @@ def test_what_is_traced_has_learned() -> None:
 
 def write_figures(found: dict[str, Any]) -> Iterator[str]:
     """Yield what the page says of strangers and copies, as it stands there."""
-    for one in found["second"]:
-        z = f"{one['z']:.1f}" if one["z"] else "all struck"
-        yield f"| {one['kind']} | {one['pairs']} | {one['linked']} | {z} |"
+    for both in zip(found["first"], found["second"], strict=True):
+        highest = [f"{one['z']:.1f}" if one["z"] else "all struck" for one in both]
+        halves = [f"{one['linked']} of {one['pairs']} | {z}" for one, z in zip(both, highest, strict=True)]
+        yield f"| {both[0]['kind']} | {' | '.join(halves)} |"
     yield f"linked in at most {100 * found['bound']:.1f} % of cases (95 % confidence)."
-    *changed, shuffled = found["copies"]
-    assert [one["linked"] for one in changed] == [one["pairs"] for one in changed]
-    assert shuffled["linked"] == 0
-    yield f"Of {sum(one['pairs'] for one in changed)} copies of such readers all were linked"
-    yield f"Of {shuffled['pairs']} whose neurons were shuffled in every layer none was."
+    for one in found["copies"]:
+        yield f"| {one['kind']} | {one['linked']} of {one['pairs']} | {one['z']:.0f} |"
 
 
 def test_page_and_findings_say_what_was_measured() -> None:

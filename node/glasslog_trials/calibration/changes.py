@@ -34,7 +34,7 @@ def prune(one: Array) -> Array:
 
 def add_noise(one: Array, chance: Chance) -> Array:
     """Return the numbers with noise that is as large as they are."""
-    return one + one.std() * chance.standard_normal(one.shape)
+    return cast("Array", one + one.std() * chance.standard_normal(one.shape))
 
 
 def _merge(one: Array, chance: Chance, share: float) -> Array:
