@@ -261,6 +261,7 @@ def test_one_lucky_secret_of_a_thousand_convicts_nobody() -> None:
         found[others] = trial.judge(table, coins, named=True)
     assert {others: count_tries(judged.tries) for others, judged in found.items()} == {0: 1, 1_000: 1_001}
     assert {others: judged.outcome for others, judged in found.items()} == {0: "linked", 1_000: "not-linked"}
+    assert broken(found[1_000]) == ["COINS-08"]
 
 
 def test_a_secret_sealed_early_and_announced_when_it_suits_has_another_key() -> None:
