@@ -55,7 +55,7 @@ def write_figures(found: dict[str, Any]) -> Iterator[str]:
         yield f"| {both[0]['kind']} | {' | '.join(halves)} |"
     yield f"linked in at most {100 * found['bound']:.1f} % of cases (95 % confidence)."
     for one in found["copies"]:
-        yield f"| {one['kind']} | {one['linked']} of {one['pairs']} | {one['z']:.0f} |"
+        yield f"| {one['kind']} | {one['linked']} of {one['pairs']} | {round(one['z'])} |"
 
 
 def test_page_and_findings_say_what_was_measured() -> None:
