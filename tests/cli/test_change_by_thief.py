@@ -26,7 +26,7 @@ def test_check_refuses_new_keys_in_the_own_name_that_do_not_lie_here(
         assert run([*CHANGE, "propose", "--self", "-o", f"../{who}.change"]) == 0
     peers = [{"name": node.name, "connected": True, "height": 0, "standing": "votes"} for node in others]
     status, epoch = {"name": own.name, "height": 0, "peers": peers}, Epoch(net.genesis.membership)
-    here = checking._Here(status, {"standing": "votes"}, epoch, was_member=True, size=0, handover={})
+    here = checking._Here(status, {"standing": "votes"}, epoch, frozenset(), size=0, handover={})
     monkeypatch.setattr(checking, "_look", lambda *_: here)  # what the node answers
     monkeypatch.chdir(own.folder)
     assert run([*CHANGE, "check", f"../{own.name}.change"]) == 0
