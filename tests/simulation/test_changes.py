@@ -148,6 +148,22 @@ def test_a_crash_of_all_as_they_cross_does_not_cost_the_closing_note() -> None:
     assert (2, 1) in cluster.epochs.notes
 
 
+class TellsTwoNoLines(Changing):
+    """Two validators get no line of the opening note but their own, and hear of it as a published note."""
+
+    def send(self, sender: str, receiver: str, message: Message) -> None:
+        opening = (2, self.epochs.last.start.size)
+        is_line = isinstance(message, Cosignature) and (message.epoch, message.size) == opening
+        if not (is_line and receiver in ("v0", "v1")):
+            super().send(sender, receiver, message)
+
+
+def test_who_gets_the_opening_note_whole_goes_on_to_larger_sizes() -> None:
+    """Y11: those who have kept it do not repeat their lines."""
+    with patch.object(Institutes, "draw_members", Institutes.keep_members):
+        assert run_to_end(TellsTwoNoLines(replace(CALM, hesitation=20))) is None
+
+
 class ForgetsItsLines(Changing):
     """No line of the opening note arrives until the log has grown, and then all crash."""
 

@@ -71,6 +71,9 @@ class Handover:
     def publish(self) -> None:
         """Keep each note once a quorum is under it, and again with more lines."""
         r, gather = self._r, self._r.config.timing.gather
+        if not self.is_opened:  # its lines may have come as a published note, and nobody says them again
+            for line in r.publication.pool.get(self.size, {}).values():
+                self._sides[self._epoch.members.epoch].add(line, made_here=True)
         for by, side in self._sides.items():
             note = side.publish(r.now.mono, gather)
             if note is not None:
