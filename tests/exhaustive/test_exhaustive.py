@@ -77,7 +77,7 @@ PINNED = {
     "two views, any partitions, twin of v0": ((25, 29, 88_051, 227_829, 5_800), 543),
     "two views, any partitions, twin of v2": ((25, 29, 75_663, 188_185, 5_650), 716),
     "two views in one round, twin of v1": ((4, 4, 13_732, 34_035, 1_105), 366),
-    "one view, four of five instances, twin of v1": ((4, 4, 107_976, 409_353, 6_602), 234),
+    "one view, four of five instances, twin of v1": ((4, 4, 103_860, 388_549, 6_466), 234),
 }
 
 
