@@ -97,6 +97,9 @@ class _Log(StoreReader):
     def published_size(self) -> int:
         return len(self._leaves)
 
+    def archived_size(self) -> int:
+        return 0
+
     def entry(self, index: int) -> bytes | None:
         return self._leaves[index] if index < len(self._leaves) else None
 
