@@ -199,7 +199,7 @@ class Changing(Cluster):
         """Who is behind cannot know the next epoch's authors."""
         if isinstance(effect, Refused):
             self.faults[f"refused: {effect.code}"] += 1
-        behind = self.epoch_of(node) < self.epochs.last.start.epoch
+        behind = node.replica.membership.epoch < self.epochs.last.start.epoch  # its disk may be further by now
         if isinstance(effect, Misbehaved) and effect.code in STRANGERS and behind:
             self.faults["taken for a stranger"] += 1  # a status that says more is overtaken
             return
