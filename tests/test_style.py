@@ -27,7 +27,7 @@ DIRECTIVE = re.compile(
     r"#\s*(?:noqa|(?:type|pyright):\s*ignore|pragma: no \w+|fmt: \w+)(?::\s*[A-Z]+\d+(?:,\s*[A-Z]+\d+)*|\[[\w\-, ]*\])?"
 )
 WORD = re.compile(r"[A-Za-z]{2,}")
-TEXT_SUFFIXES = {".py", ".md", ".toml", ".lock", ".cddl", ".txt", ".json", ".yml", ".yaml", ".service", ""}
+TEXT_SUFFIXES = {".py", ".md", ".toml", ".lock", ".cddl", ".txt", ".json", ".yml", ".yaml", ".service", ".ts", ".css", ""}
 # What judges bytes from outside; a fault in them is a ProtocolError, never an assertion.
 JUDGES = ("decode", "parse", "verify", "check", "split", "read", "from_", "admit")
 
@@ -117,7 +117,7 @@ def test_no_file_names_the_place_it_was_made_in() -> None:
         if path.is_file()
         and path.suffix in TEXT_SUFFIXES
         and not any(part.startswith(".") and part not in hidden_but_ours for part in path.relative_to(ROOT).parts)
-        and not {"__pycache__", "build", "dist", "htmlcov"} & set(path.parts)
+        and not {"__pycache__", "node_modules", "build", "dist", "htmlcov"} & set(path.parts)
     ]
     assert ROOT / ".ci" / "run" in paths
     assert apply(find_workshop, paths) == []

@@ -6,7 +6,8 @@ import os
 
 import pytest
 
-from formal.tool import Quint, UnavailableError, install_quint
+from formal.tool import Quint, install_quint
+from node_js import UnavailableError
 
 
 @pytest.fixture(scope="session")

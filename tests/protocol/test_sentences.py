@@ -30,6 +30,11 @@ def calls() -> Iterator[tuple[str, set[str] | None]]:
                 given = {keyword.arg for keyword in node.keywords}
                 names = None if None in given else {name for name in given if name}
                 yield from ((name, names) for name in spell(node.args[0]))
+    for path in (ROOT / "node" / "glasslog_explorer").rglob("*.ts"):
+        source = "" if "node_modules" in path.parts else path.read_text("utf-8")
+        for first in re.findall(r"\bsay\(\s*((?:`[^`]*`|[^,)`])*)", source):
+            for name in re.findall(r'["`]([a-z]+\.[^"`]*|[a-z]+\.[^`]*)["`]', re.sub(r"\$\{[^}]*\}", "*", first)):
+                yield name, None
     for path in (ROOT / "node").rglob("*.j2"):
         for name, given in re.findall(r"'([a-z.-]+)'\|say(?:\((\w+)=)?", source := path.read_text("utf-8")):
             yield name, {given} - {""}

@@ -1,0 +1,50 @@
+/** What can be asked of a log's search index, and what comes back. */
+
+import type { Entry } from "../verifier/types.ts";
+
+/** `type` narrows a query to statements of one predicate's type. */
+export type Query =
+  /** A digest of any algorithm: of a subject, anywhere in a predicate, or as a statement's id. */
+  | { by: "digest"; digest: Uint8Array; as: readonly ("subject" | "mention" | "id")[]; type?: string }
+  /** Statements that have all words of this text among the words of their names. */
+  | { by: "name"; text: string; type?: string }
+  | { by: "author"; author: string; type?: string }
+  | { by: "type"; type: string };
+
+export interface Paging {
+  /** The most entries to return. */
+  most: number;
+  /** From the newest down; else in the order of the log. */
+  newestFirst?: boolean;
+  /** Go on behind the entry with this log index. */
+  after?: number;
+}
+
+export interface Found {
+  /** Each is verified, and was seen to fit the query. */
+  entries: Entry[];
+  /** The index has further hits, which were not read. */
+  hasMore: boolean;
+}
+
+/** How far "not found" holds. */
+export interface Coverage {
+  /** Leaves below `stated` are searched by an index that these validators stated, each in the entry at `index`. */
+  stated: number;
+  statedBy: { author: string; index: number }[];
+  /** Leaves from `stated` to `indexed` are searched by an index that is the server's word alone. */
+  indexed: number;
+  /** Leaves from `indexed` to `read` are not searched at all; those from `read` to `size` are read whole. */
+  read: number;
+  size: number;
+  /** Entries that cannot be searched: sealed ones, and third parties' signed statements. */
+  sealed: number;
+  signed: number;
+}
+
+export interface Finder {
+  find(query: Query, paging: Paging): Promise<Found>;
+  /** Return how many entries the index has for an author or a type, without reading them. */
+  count(query: Query & { by: "author" | "type" }): Promise<{ statements: number; sealed: number }>;
+  coverage(): Promise<Coverage>;
+}

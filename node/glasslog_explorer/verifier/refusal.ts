@@ -1,0 +1,48 @@
+/** Why something is not shown as checked: it cannot be checked, or it contradicts its signatures. */
+
+/** What went wrong, as far as a reader needs to tell it apart. The page has a sentence and a next step for each. */
+const STATES = {
+  /** The copy does not answer, or answers with an error. */
+  unreachable: "unable",
+  /** It answers that it has no such file. */
+  missing: "unable",
+  /** The file is cut short, too long, or of another kind, so that it contradicts nothing. */
+  unreadable: "unable",
+  /** Too few of the policy's validators signed. */
+  quorum: "unable",
+  /** The copy or the proof is of another network than the policy. */
+  "other-network": "unable",
+  /** The copy is of another epoch than the policy, and no hand-over leads there. */
+  epoch: "unable",
+  /** The copy is older than a checkpoint that was seen before. */
+  older: "unable",
+  /** More would have to be read than a stated limit allows. */
+  limit: "unable",
+  /** Bytes do not lead to the root or digest that was signed. */
+  altered: "contradicts",
+  /** A signature by a known key does not hold. */
+  signature: "contradicts",
+  /** Quorums signed two checkpoints that are not of one history. */
+  fork: "contradicts",
+  /** A file of the search index is not what its list, or an institute, says. */
+  index: "contradicts",
+} as const;
+
+export type Reason = keyof typeof STATES;
+
+/** Every refusal of this library. `message` is the fact, in English; `file` the path in the copy that it is about. */
+export class Refusal extends Error {
+  readonly reason: Reason;
+  readonly file: string | undefined;
+
+  constructor(reason: Reason, fact: string, file?: string) {
+    super(fact);
+    this.name = "Refusal";
+    this.reason = reason;
+    this.file = file;
+  }
+
+  get state(): "unable" | "contradicts" {
+    return STATES[this.reason];
+  }
+}

@@ -1,0 +1,64 @@
+/** What a verified log gives to those who read it. */
+
+/** An item of CBOR. Maps have no prototype; integers are `bigint` only where `number` cannot hold them. */
+export type Value = null | boolean | number | bigint | string | Uint8Array | Value[] | ValueMap;
+export interface ValueMap {
+  [name: string]: Value;
+}
+
+export interface Subject {
+  /** Empty where the statement names none. */
+  name: string;
+  digest: Record<string, Uint8Array | string>;
+}
+
+/** An in-toto statement (specs/log.md, L4). `value` is all of it, and `id` the SHA-256 of its bytes (V6). */
+export interface Statement {
+  id: Uint8Array;
+  type: string;
+  subjects: Subject[];
+  predicate: ValueMap;
+  value: ValueMap;
+}
+
+export interface Member {
+  name: string;
+  role: "validator" | "author" | "observer";
+  jurisdiction: string;
+}
+
+/** An entry that stands under a quorum's root, and under its author's signature. */
+export interface Entry {
+  index: number;
+  author: Member;
+  kind: "statement" | "sealed" | "signed";
+  /** Null unless `kind` is "statement". */
+  statement: Statement | null;
+  leaf: Uint8Array;
+}
+
+/** The date of an entry in milliseconds since 1970 (specs/times.md, O4), and whether it has a lower bound (O5). */
+export interface EntryDate {
+  time: number;
+  isBounded: boolean;
+}
+
+/** A validator whose cosignature holds; `time` in milliseconds since 1970. */
+export interface Cosigner extends Member {
+  time: number;
+  isPostQuantum: boolean;
+}
+
+/** Where the files of a copy come from. Nothing that it gives is believed. */
+export interface Source {
+  /** Its address, or what else a reader knows it by. */
+  readonly name: string;
+  /** Return a file of at most `most` bytes, null where the copy says that it has none. Else throw a `Refusal`. */
+  read(path: string, most: number): Promise<Uint8Array | null>;
+}
+
+/** Says where to look for the leaves that close a block or a height. What is found there is verified. */
+export interface Signposts {
+  /** Return the nearest entry bundle after (step 1) or before (-1) this one that may have such a leaf. */
+  nearest(kind: "header" | "ending", bundle: number, step: 1 | -1): Promise<number>;
+}
