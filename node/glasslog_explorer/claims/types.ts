@@ -1,0 +1,106 @@
+/** What the pages tell: sentences, each with the log indices of the entries that it rests on. */
+
+import type { Said } from "../sentences.ts";
+import type { Entry } from "../verifier/types.ts";
+
+export interface Told {
+  said: Said;
+  indices: number[];
+}
+
+/** One question, its answer in one sentence, and what else belongs to it. */
+export interface Answer {
+  question: Said;
+  says: Said;
+  more: Said[];
+  indices: number[];
+  isAnswered: boolean;
+}
+
+/** A model, a run or a data set. `author` and `index` are null where no entry states it. */
+export interface Thing {
+  kind: "model" | "run" | "dataset";
+  /** What `tellModel` or `tellDataset` finds it by. A run has no page: link to its entry. */
+  digest: Uint8Array;
+  /** Its author's text, or the first digits of its digest. */
+  name: string;
+  author: string | null;
+  index: number | null;
+}
+
+/** A family tree. `relation` and `index` say how, and by which entry, it hangs on the branch above. */
+export interface Branch {
+  thing: Thing;
+  relation: Said | null;
+  index: number | null;
+  branches: Branch[];
+  /** Its branches stand at an earlier place of the tree. */
+  isRepeated: boolean;
+}
+
+/** The first answer for a file or a digest. */
+export interface Identified {
+  /** First stater first. `by` is the digest that was found; `isPart`: it is one file of several, not the whole. */
+  things: (Thing & { by: Uint8Array; isPart: boolean })[];
+  warnings: Told[];
+  /** The other entries that have one of the digests. */
+  others: Entry[];
+  hasMore: boolean;
+}
+
+export interface Moment {
+  kind: Said;
+  said: Said;
+  index: number;
+}
+
+export interface ModelStory {
+  thing: Thing;
+  releases: Told[];
+  /** What stands on top: withdrawals, notices about keys, findings. */
+  warnings: Told[];
+  same: Answer;
+  answers: Answer[];
+  timeline: Moment[];
+  up: Branch;
+  down: Branch;
+  missing: Told[];
+  /** Every entry that the story rests on. */
+  indices: number[];
+  hasImprint: boolean;
+  /** A limit was met, so that entries were left unread. */
+  isCut: boolean;
+}
+
+export interface DatasetStory {
+  thing: Thing;
+  warnings: Told[];
+  answers: Answer[];
+  /** The runs that name it, each with its models. */
+  trainedBy: Branch;
+  up: Branch;
+  down: Branch;
+  indices: number[];
+  isCut: boolean;
+}
+
+export interface LabStory {
+  /** What it says of itself, newest first. */
+  about: Told[];
+  /** Notices about its keys, by itself and by others. */
+  notices: Told[];
+  /** What others state as evidence that it signed two histories. */
+  evidence: Told[];
+  isCut: boolean;
+}
+
+export interface EntryStory {
+  kind: Said;
+  /** Its author's name for what it is about. Empty where it gives none. */
+  title: string;
+  said: Said | null;
+  /** The models and data sets that it is about. */
+  things: Thing[];
+  /** Its predicate is of one of our types, and not of that type's form. */
+  isUnreadable: boolean;
+}
