@@ -1,0 +1,91 @@
+/** Makes `built/` from the sources: the page as one file, and the verifier as one module. With `--check` it compares. */
+
+import { createHash } from "node:crypto";
+import { globSync, readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { type BuildOptions, build } from "esbuild";
+import type { Catalogue } from "./sentences.ts";
+
+const HERE = import.meta.dirname;
+const SENTENCES = "../../protocol/glasslog/sentences";
+
+function read(path: string): string {
+  return readFileSync(join(HERE, path), "utf8");
+}
+
+interface Bundled {
+  code: string;
+  /** The files that went into it. */
+  inputs: string[];
+}
+
+async function bundle(entry: string, options: BuildOptions): Promise<Bundled> {
+  const { outputFiles, metafile } = await build({
+    ...{ absWorkingDir: HERE, entryPoints: [entry], bundle: true, target: "es2022", legalComments: "none" },
+    ...{ charset: "utf8", ...options, write: false, metafile: true },
+  });
+  return { code: outputFiles.map((file) => file.text).join(""), inputs: Object.keys(metafile.inputs) };
+}
+
+/** Return the licence of each library that went into these. */
+function tellLicences(...bundles: Bundled[]): string {
+  const folders = bundles.flatMap(({ inputs }) =>
+    inputs.flatMap((path) => path.match(/^node_modules\/(@[^/]+\/)?[^/]+/)?.[0] ?? []),
+  );
+  const told = [...new Set(folders)].sort().map((folder) => {
+    const { name, version } = JSON.parse(read(`${folder}/package.json`));
+    return `${name} ${version}\n\n${read(`${folder}/LICENSE`).trim()}`;
+  });
+  return ["glasslog, under the Apache License 2.0, with these libraries:", ...told].join("\n\n");
+}
+
+/** Return the catalogue of each language, without the sentences that only commands and reports say. */
+function gatherCatalogues(): Record<string, Catalogue> {
+  const languages = globSync("*.json", { cwd: join(HERE, SENTENCES) }).sort();
+  const catalogues = languages.map((file): [string, Catalogue] => [
+    file.replace(".json", ""),
+    JSON.parse(read(`${SENTENCES}/${file}`)),
+  ]);
+  const sources = globSync("*/*.ts", { cwd: HERE }).map(read).join("\n");
+  const spelt = [...sources.replace(/\$\{[^}]*\}/g, "*").matchAll(/["`]([a-z]+\.[\w.*-]+)["`]/g)];
+  const patterns = spelt.map(([, name = ""]) => name.replaceAll(".", "\\.").replaceAll("*", ".*"));
+  const said = new RegExp(`^(${patterns.join("|")})$`);
+  return Object.fromEntries(
+    catalogues.map(([tag, all]) => [tag, Object.fromEntries(Object.entries(all).filter(([name]) => said.test(name)))]),
+  );
+}
+
+function hashForPolicy(text: string): string {
+  return `'sha256-${createHash("sha256").update(text).digest("base64")}'`;
+}
+
+async function makePage(): Promise<string> {
+  const worker = await bundle("pages/worker.ts", { format: "iife", minify: true });
+  const define = { WORKER_CODE: JSON.stringify(worker.code) };
+  const script = await bundle("pages/main.ts", { format: "iife", minify: true, define });
+  const style = await bundle("pages/page.css", { minify: true });
+  const parts: Record<string, string> = {
+    LICENCES: tellLicences(script, worker),
+    SCRIPT: script.code,
+    SCRIPT_HASH: hashForPolicy(script.code),
+    SENTENCES: JSON.stringify(gatherCatalogues()).replaceAll("<", "\\u003c"),
+    STYLE: style.code,
+    STYLE_HASH: hashForPolicy(style.code),
+  };
+  if (/<!--|<\/script/i.test(script.code)) throw new Error("the script would end its own element");
+  return read("pages/page.html").replace(/@([A-Z_]+)@/g, (place, name) => parts[name] ?? place);
+}
+
+async function makeVerifier(): Promise<string> {
+  const library = await bundle("verifier/index.ts", { format: "esm", minify: true, keepNames: true });
+  return `/*\n${tellLicences(library)}\n*/\n${library.code}`;
+}
+
+const made = { "built/explorer.html": await makePage(), "built/verifier.mjs": await makeVerifier() };
+for (const [path, text] of Object.entries(made)) {
+  if (!process.argv.includes("--check")) writeFileSync(join(HERE, path), text);
+  else if (read(path) !== text) {
+    console.error(`${path} is not what its sources make. Next: deploy/run explorer`);
+    process.exitCode = 1;
+  }
+}
