@@ -34,15 +34,39 @@ export type Reason = keyof typeof STATES;
 export class Refusal extends Error {
   readonly reason: Reason;
   readonly file: string | undefined;
+  /** Of "fork" and "older": the note that was known, and the other one. `glasslog compare` takes both as files. */
+  readonly notes: readonly [Uint8Array, Uint8Array] | undefined;
 
-  constructor(reason: Reason, fact: string, file?: string) {
+  constructor(reason: Reason, fact: string, file?: string, notes?: readonly [Uint8Array, Uint8Array]) {
     super(fact);
     this.name = "Refusal";
     this.reason = reason;
     this.file = file;
+    this.notes = notes;
   }
 
   get state(): "unable" | "contradicts" {
     return STATES[this.reason];
   }
+}
+
+/** Return a size or a counter that JavaScript holds exactly. No log comes near 2^53. */
+export function exact(count: number): number {
+  if (!Number.isSafeInteger(count)) throw new Refusal("limit", "a size or a counter of 2^53 or more");
+  return count;
+}
+
+/** Return what `work` returns, or the refusal that it ends in. */
+export function attempt<T>(work: () => T): T | Refusal {
+  try {
+    return work();
+  } catch (error) {
+    return asRefusal(error);
+  }
+}
+
+/** For `catch`: return a refusal, and throw whatever else on. */
+export function asRefusal(error: unknown): Refusal {
+  if (error instanceof Refusal) return error;
+  throw error;
 }
