@@ -33,6 +33,7 @@ NORMATIVE = {
     "overlap.md": "H",
     "findings.md": "Z",
     "epochs.md": "Y",
+    "search.md": "J",
 }
 
 FILE_NAMED = re.compile(r"\bspecs/([a-z-]+\.(?:md|cddl))")

@@ -15,6 +15,7 @@ from glasslog.predicates.vocabulary import PREDICATES
 from glasslog_cli.app import COMMANDS, Words
 
 STATED_ELSEWHERE = {
+    "search-index": "a validator states the index that it made",
     "disclosure": "glasslog disclose writes it",
     "receipt-key": "glasslog node receipt-key writes it",
     "import-record": "glasslog import writes it",

@@ -39,6 +39,7 @@ from glasslog.predicates.keys import CompromiseNotice, ValidatorRules
 from glasslog.predicates.release import Source
 from glasslog.predicates.rights import Constraint
 from glasslog.predicates.rights import Rule as Term
+from glasslog.predicates.search_index import SearchIndex
 from glasslog.predicates.values import (
     HEAD,
     RECORDS,
@@ -327,5 +328,5 @@ def test_any_statements_are_judged(said: list[tuple[Predicate, list[Subject], st
     statements = [(author, one.statement(*about)) for one, about, author in said]
     story.steps = {str(at): Step(author, partial(say, statement)) for at, (author, statement) in enumerate(statements)}
     judgement = story.tell()
-    assert len(judgement.claims) == sum(not isinstance(one, ValidatorRules) for one, _, _ in said)
+    assert len(judgement.claims) == sum(not isinstance(one, ValidatorRules | SearchIndex) for one, _, _ in said)
     json.dumps(judgement.to_value())

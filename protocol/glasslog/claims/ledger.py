@@ -19,6 +19,7 @@ from glasslog.membership import Membership
 from glasslog.predicates.base import TYPE_PREFIX, Predicate, Subject, read_subjects
 from glasslog.predicates.keys import ValidatorRules
 from glasslog.predicates.schema import load_record
+from glasslog.predicates.search_index import SearchIndex
 from glasslog.predicates.values import HEAD, ORDER, RECORDS, SEALED, STATEMENT, STEPS, TENSORS
 from glasslog.predicates.vocabulary import BY_TYPE
 from glasslog.statement import Statement
@@ -206,8 +207,9 @@ class Claims(Listener):
         return self.now if height is None else height.time
 
     def __len__(self) -> int:
-        """Return how many statements of ours there are, but for validators' word on how they vote (V10)."""
-        return self.shelf.counts().statements - sum(1 for _ in self.shelf.every(ValidatorRules.type_uri()))
+        """Return how many statements of ours there are, but for validators' word on their votes (V10) and the index."""
+        apart = (ValidatorRules.type_uri(), SearchIndex.type_uri())
+        return self.shelf.counts().statements - sum(1 for kind in apart for _ in self.shelf.every(kind))
 
     @property
     def sealed_entries(self) -> int:

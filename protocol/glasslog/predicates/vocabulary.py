@@ -17,6 +17,7 @@ from glasslog.predicates.model import Model
 from glasslog.predicates.release import ContentSummary, Release
 from glasslog.predicates.rights import ApiUsage, Rights
 from glasslog.predicates.schema import list_unknown
+from glasslog.predicates.search_index import SearchIndex
 from glasslog.predicates.training_run import TrainingRun
 from glasslog.predicates.training_segment import TrainingSegment
 from glasslog.predicates.withdrawal import Withdrawal
@@ -28,7 +29,7 @@ PREDICATES: tuple[PredicateType, ...] = (
     Author, Model, Dataset, Rights, ApiUsage, TrainingRun, TrainingSegment, EvaluationBar, Evaluation, Release,
     ContentSummary, Replay, Finding, Withdrawal, AuditReport, CompromiseNotice,
     Disclosure, DeclaredReceiptKey, ValidatorRules, ImportRecord,
-    Beacon, CoinsPlan, Coins, CoinsSecret, GradedFinding, Imprint,
+    Beacon, CoinsPlan, Coins, CoinsSecret, GradedFinding, Imprint, SearchIndex,
 )  # fmt: skip
 BY_TYPE = {predicate.type_uri(): predicate for predicate in PREDICATES}
 

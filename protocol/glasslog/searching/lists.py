@@ -1,0 +1,144 @@
+"""Lists of ranges, what validators state of them, and the head that says where (specs/search.md, J7 to J9)."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import dataclass, field
+
+from glasslog import codec, merkle
+from glasslog.codec import ArrayReader, Value
+from glasslog.entry import MEMBERSHIP_START, STATEMENT_START, MembershipLeaf, Role, decode_leaf
+from glasslog.errors import DecodeError
+from glasslog.limits import VALIDATORS_MAX
+from glasslog.predicates.search_index import SearchIndex
+from glasslog.searching.keys import read_entry
+from glasslog.searching.shards import SMALL
+
+HEAD_PATH = "index/head"
+HEAD_BYTES_MAX = 1 << 15
+
+_LIST, _HEAD = "glasslog/search-list/v1", "glasslog/search-head/v1"
+_TYPE = SearchIndex.type_uri()
+_TYPE_BYTES = _TYPE.encode()
+
+
+@dataclass(frozen=True, slots=True)
+class Listed:
+    """What a list says of a range: the root over its shards, and how many of its entries show no content."""
+
+    root: bytes
+    sealed: int
+    signed: int
+
+
+def list_path(size: int) -> str:
+    """Return where the list of this size lies."""
+    return f"index/list/{size}"
+
+
+def encode_list(size: int, ranges: Iterable[Listed]) -> bytes:
+    """Return the list of a size, from its ranges in the order of the log."""
+    return codec.encode([_LIST, size, [[one.root, one.sealed, one.signed] for one in ranges]])
+
+
+@dataclass(frozen=True, slots=True)
+class Stated:
+    """A validator says, in the entry at ``index``, that the list of ``size`` has this SHA-256."""
+
+    author: str
+    index: int
+    size: int
+    digest: bytes
+
+    @property
+    def is_possible(self) -> bool:
+        """Whether there was such a list when it was said."""
+        return self.size % SMALL == 0 and self.size <= self.index
+
+
+@dataclass(slots=True)
+class Head:
+    """What the first ``read`` leaves say: who the validators are, and the last list that each stated."""
+
+    read: int = 0
+    last_hash: bytes = bytes(merkle.HASH_BYTES)
+    epoch: int = 0
+    validators: list[str] = field(default_factory=list[str])
+    last: dict[str, Stated] = field(default_factory=dict[str, Stated])
+
+    @property
+    def size(self) -> int:
+        """The size of the newest list."""
+        return self.read - self.read % SMALL
+
+    @property
+    def stated(self) -> list[Stated]:
+        """The validators' last statements."""
+        return [self.last[name] for name in self.validators if name in self.last]
+
+    def take(self, leaves: Iterable[bytes]) -> list[Stated]:
+        """Go on by the next leaves, and return the validators' statements among them."""
+        found: list[Stated] = []
+        leaf = None
+        for leaf in leaves:
+            if leaf.startswith(MEMBERSHIP_START):
+                self._admit(leaf)
+            elif _TYPE_BYTES in leaf and (stated := _read_stated(self.read, leaf)) and stated.author in self.validators:
+                found.append(stated)
+                if stated.is_possible:
+                    self.last[stated.author] = stated
+            self.read += 1
+        if leaf is not None:
+            self.last_hash = merkle.hash_leaf(leaf)
+        return found
+
+    def _admit(self, leaf: bytes) -> None:
+        admitted = decode_leaf(leaf)
+        assert isinstance(admitted, MembershipLeaf), "it begins like one"
+        if admitted.epoch != self.epoch:
+            self.epoch, self.validators, self.last = admitted.epoch, [], {one.author: one for one in self.stated}
+        if admitted.member.role is Role.VALIDATOR:
+            self.validators.append(admitted.member.name)
+
+    def encode(self) -> bytes:
+        """Return the file."""
+        last: list[Value] = [[name, one.index, one.size, one.digest] for name, one in sorted(self.last.items())]
+        return codec.encode([_HEAD, self.read, self.last_hash, self.epoch, [*self.validators], last])
+
+    @classmethod
+    def parse(cls, data: bytes) -> Head:
+        """Return what the file says.
+
+        Raises:
+            DecodeError: CBOR-nn or WIRE-01, it is no head.
+        """
+        r = ArrayReader.parse(data, "head of a search index", size_max=HEAD_BYTES_MAX, domain=_HEAD)
+        head = cls(r.uint("read"), r.bytes("last-hash", exactly=merkle.HASH_BYTES), r.uint("epoch"))
+        validators, last = r.array("validators", most=VALIDATORS_MAX), r.array("statements", most=2 * VALIDATORS_MAX)
+        r.end()
+        while validators.left:
+            head.validators.append(validators.name("name"))
+        while last.left:
+            r = last.array("statement")
+            stated = Stated(r.name("author"), r.uint("index"), r.uint("size"), r.bytes("digest", exactly=32))
+            r.end()
+            if not stated.is_possible or stated.index >= head.read:
+                raise DecodeError("WIRE-01", f"the head names a statement of {stated.author} that there cannot be")
+            head.last[stated.author] = stated
+        return head
+
+
+def _read_stated(index: int, leaf: bytes) -> Stated | None:
+    match read_entry(leaf) if leaf.startswith(STATEMENT_START) else None:
+        case (
+            author,
+            {
+                "predicateType": kind,
+                "subject": [{"digest": {"sha256": bytes() as digest}}, *_],
+                "predicate": {"size": size},
+            },
+            _,
+        ) if kind == _TYPE and type(size) is int and size >= 0 and len(digest) == merkle.HASH_BYTES:
+            return Stated(author, index, size, digest)
+        case _:
+            return None
