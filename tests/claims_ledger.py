@@ -410,6 +410,16 @@ def withdrawal(what: str, algorithm: str = RECORDS) -> Callable[[Story], Said]:
     return lambda _: (said, subject(algorithm, what))
 
 
+def withdrawal_of(name: str) -> Callable[[Story], Said]:
+    """The statement of a step is taken back, by its id."""
+
+    def say(story: Story) -> Said:
+        said = Withdrawal(target=story.ref(name), reason="error", since="2027-03-01")
+        return said, Subject(name, {STATEMENT: story.id(name)})
+
+    return say
+
+
 def fork(story: Story) -> Said:
     """Evidence that lab 2 signed two first blocks."""
     here, keys = story.world.membership.genesis_hash, make_keys(OTHER_LAB)

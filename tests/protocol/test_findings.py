@@ -208,6 +208,11 @@ def test_rule_that_nobody_looked_at_is_not_told_as_broken() -> None:
     assert "Rule own did not hold." in broken
 
 
+def test_more_tries_than_can_be_printed_stop_no_reader() -> None:
+    told = tell(tries=(Tries(what="keys", count="9" * 41),) * 120, statistic="1000")
+    assert any(one.startswith(f"That allows for {10**35:,} million tries") for one in told.facts)
+
+
 def test_link_that_the_rules_leave_nothing_of_is_no_link() -> None:
     found = tell(statistic="5.00", log10_bound=say_bound("5.00"))
     assert (found.grade, found.stated_grade, found.links) == ("nothing", "evidence", False)

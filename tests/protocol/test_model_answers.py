@@ -4,14 +4,17 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+import pytest
+
 from audit_ledger import LAB, OTHER_LAB, flip, make_statement
-from claims_ledger import Step, Story, model, names, root, withdrawal
+from claims_ledger import Step, Story, model, names, root, withdrawal, withdrawal_of
 from glasslog.audit import audit
 from glasslog.claims import Answer, Claims, ClaimsVerdict, assess
 from glasslog.predicates.model import Operation
 from glasslog.predicates.values import TENSORS
 from glasslog.statement import decode_statement
 from memory_shelf import MemoryShelf
+from spoilers import SPOILERS, STRANGER, make_unspoilt
 
 SAME, DATA, RIGHT, GOOD, CHECKED = range(5)
 
@@ -157,3 +160,35 @@ def test_weights_that_others_name_or_that_other_types_may_be_about_are_not_said_
     (answer,) = ask(story, "wild")
     assert f"Other statements refer to them, by {LAB}." in answer.more
     assert "One statement of another type was not searched." in answer.more
+
+
+@pytest.mark.parametrize("name", SPOILERS)
+def test_stranger_neither_hides_the_first_authors_word_nor_speaks_for_it(name: str) -> None:
+    """Q6: all that was told before is told still, and first. What is new names the stranger, or counts."""
+    before, after = ask(make_unspoilt()), ask(SPOILERS[name](make_unspoilt()))
+    for one, other in zip(before, after, strict=True):
+        assert other.says == one.says
+        assert {sentence for sentence in one.more if not sentence.startswith("And ")} <= {*other.more}
+        for new in {*other.more} - {*one.more}:
+            assert new.startswith("And ") or (STRANGER in new and not new.startswith(LAB)), new
+            assert "took a statement" not in new
+
+
+def test_statement_that_is_withdrawn_by_its_id_is_said_at_once_too() -> None:
+    story = Story().add("gone", Step(LAB, withdrawal_of("release")))
+    answer = ask(story)[SAME]
+    assert f"{LAB} took a statement about them back from 2027-03-01 on. Reason: error." in answer.more
+    assert story.indices["gone"] in answer.indices
+
+
+def test_who_states_the_weights_of_a_run_before_its_lab_does_not_hide_the_run() -> None:
+    story = make_unspoilt().add("snatched", Step(STRANGER, model("tuned")), after="tune-2")
+    answer = ask(story)[DATA]
+    assert answer.says == f"{LAB} says that it was made from the model “base”."
+    assert f"{LAB} says: on “corpus”, 1000 records." in answer.more
+
+
+def test_licence_rests_on_the_entry_that_names_it() -> None:
+    story = Story().change("tuned", license=None)
+    answer = ask(story)[RIGHT]
+    assert story.indices["release"] in answer.indices

@@ -4,18 +4,20 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
+from typing import cast
 
 from glasslog.audit.report import Report, Verdict
 from glasslog.claims.claim import Claim
 from glasslog.claims.findings import Examination
 from glasslog.claims.ledger import Claims
-from glasslog.claims.lineage import Derivation, Lineage, PartKind
+from glasslog.claims.lineage import Derivation, Lineage, Node, PartKind
 from glasslog.claims.terms import Terms, list_terms
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.evaluation import Evaluation, EvaluationBar
 from glasslog.predicates.examining import AuditReport, Finding, Replay
 from glasslog.predicates.model import Model
 from glasslog.predicates.release import Release
+from glasslog.predicates.training_segment import TrainingSegment
 from glasslog.predicates.values import HEAD, STATEMENT, TENSORS, Resource
 from glasslog.predicates.withdrawal import Withdrawal
 from glasslog.sentences import say
@@ -63,18 +65,42 @@ def answer_about(
         more += [say("model.foreign", count=claims.others)] if claims.others else []
         more += [say("model.sealed", count=claims.sealed_entries)] if claims.sealed_entries else []
         return (Answer(say("model.same"), say("model.cannot"), tuple(more), is_answered=False),)
+    first = next((one for one in stated if isinstance(one.said, Model)), stated[0])
+    history = _History.of(lineage)
     owners = {one.author for one in stated if isinstance(one.said, Model | Release)}
-    owners |= {run.author for run in lineage.runs.values()}
+    owners |= {lineage.runs[head].author for head in history.runs}
     looked_for = [one for one in examinations if one.reference.digest == lineage.root and not one.is_tested_later]
     used = _collect(say("model.used"), _tell_tests(looked_for))
     return (
-        _answer_same(report, stated),
-        _answer_data(lineage),
-        _answer_right(lineage, list_terms(claims, lineage)),
-        _collect(say("model.quality"), _list_results(claims, stated)),
-        _answer_checked(claims, lineage, stated, owners, examinations),
+        _answer_same(report, first, stated, _list_withdrawals(claims, first.author, stated)),
+        _answer_data(lineage, history),
+        _answer_right(history.parts.values(), list_terms(claims, lineage)),
+        _collect(say("model.quality"), _list_results(claims, first.author, stated)),
+        _answer_checked(claims, history, stated, owners, examinations),
         *([used] if looked_for else []),
     )
+
+
+@dataclass(frozen=True, slots=True)
+class _History:
+    """What of a lineage the answers tell (Q6): the model's own ``parts``, and the edges that others add to them.
+
+    Of those a run counts, with what it was on, where its own author says that it gave the model.
+    """
+
+    parts: Mapping[bytes, Node]
+    runs: tuple[bytes, ...]
+    own: Sequence[Derivation]
+    added: Sequence[Derivation]
+
+    @classmethod
+    def of(cls, lineage: Lineage) -> _History:
+        own, added = lineage.split()
+        parts = {digest: lineage.nodes[digest] for digest in (lineage.root, *(edge.source for edge in own))}
+        claimed = [edge.source for edge in added if edge.author == lineage.nodes[edge.source].author]
+        runs = tuple(one for one in dict.fromkeys([*parts, *claimed]) if lineage.nodes[one].kind is PartKind.RUN)
+        added += [edge for head in runs if head not in parts for edge in lineage.edges if edge.target == head]
+        return cls(parts, runs, own, added)
 
 
 _Told = tuple[str, int]  # a sentence, and the log index that it rests on
@@ -93,9 +119,22 @@ def _collect(question: str, told: Iterator[_Told] | Sequence[_Told]) -> Answer:
     return Answer(question, says, tuple(more), tuple(sorted({*[*places.values()][:_LISTED]})))
 
 
-def _answer_same(report: Report, stated: Sequence[Claim[Predicate]]) -> Answer:
-    """Name who was first to state these weights as a model, or else to state anything about them."""
-    first = next((one for one in stated if isinstance(one.said, Model)), stated[0])
+def _list_withdrawals(claims: Claims, author: str, stated: Sequence[Claim[Predicate]]) -> list[Claim[Withdrawal]]:
+    """Return what those took back who stated the weights (Q6): the first ``author`` first, and by id too."""
+    makers = {one.author for one in stated if isinstance(one.said, Model | Release | TrainingSegment)}
+    own = [one for one in stated if one.author == author and isinstance(one.said, Model | Release)]
+    found = {
+        one.index: one for each in own for one in claims.of(Withdrawal, STATEMENT, each.id) if one.author == author
+    }
+    found |= {one.index: cast("Claim[Withdrawal]", one) for one in stated
+              if isinstance(one.said, Withdrawal) and one.author in makers}  # fmt: skip
+    return sorted(found.values(), key=lambda one: (one.author != author, one.index))[:_LISTED]
+
+
+def _answer_same(
+    report: Report, first: Claim[Predicate], stated: Sequence[Claim[Predicate]], taken_back: Sequence[Claim[Withdrawal]]
+) -> Answer:
+    """Name who was ``first`` to state these weights as a model, or else to state anything about them."""
     if isinstance(first.said, Model):
         says = say("model.same.named", author=first.author, name=_cut(first.said.name))
     else:
@@ -103,18 +142,20 @@ def _answer_same(report: Report, stated: Sequence[Claim[Predicate]]) -> Answer:
     others = dict.fromkeys(one.author for one in stated if isinstance(one.said, Model) and one.author != first.author)
     more = [say("model.same.date", date=report.date(first.index, first.time))]
     more += [say("model.same.others", names=", ".join([*others][:_LISTED]))] if others else []
-    taken_back = [(one.index, one.author, one.said) for one in stated if isinstance(one.said, Withdrawal)][:_LISTED]
-    for _, author, said in taken_back:
-        more.append(say("model.same.withdrawn", author=author, since=said.since, reason=said.reason))
+    for one in taken_back:
+        more.append(say("model.same.withdrawn", author=one.author, since=one.said.since, reason=one.said.reason))
     more += [] if report.verdict is Verdict.INTACT else [say("model.unconfirmed")]
-    return Answer(say("model.same"), says, tuple(more), (first.index, *(index for index, _, _ in taken_back)))
+    return Answer(say("model.same"), says, tuple(more), (first.index, *(one.index for one in taken_back)))
 
 
-def _answer_data(lineage: Lineage) -> Answer:
+def _answer_data(lineage: Lineage, history: _History) -> Answer:
     """Tell what the runs that gave the model were on, which models it was made from, and what nobody says."""
-    sources = [told for edge in lineage.edges for told in _tell_source(lineage, edge)]
-    told = _collect(say("model.data"), [*sources, *_tell_operations(lineage)])
-    unknown = tuple(say("model.data.unknown", name=_cut(one.name)) for one in lineage.untrained[:_LISTED])
+    own, added = (
+        [told for edge in edges for told in _tell_source(lineage, edge)] for edges in (history.own, history.added)
+    )
+    told = _collect(say("model.data"), [*own, *_tell_operations(lineage), *added])
+    untrained = [one for one in lineage.untrained if one.digest in history.parts]
+    unknown = tuple(say("model.data.unknown", name=_cut(one.name)) for one in untrained[:_LISTED])
     if not unknown or told.is_answered:
         return replace(told, more=(*told.more, *unknown))
     return Answer(told.question, unknown[0], unknown[1:], is_answered=False)
@@ -122,18 +163,19 @@ def _answer_data(lineage: Lineage) -> Answer:
 
 def _tell_source(lineage: Lineage, edge: Derivation) -> Iterator[_Told]:
     source, target = lineage.nodes[edge.source], lineage.nodes[edge.target]
-    name = _cut(source.name) or f"{source.digest.hex()[:16]}…"
+    is_later = source.leaf is not None and source.leaf > edge.index and source.author != edge.author
+    name = _cut(edge.called if is_later else source.name) or f"{source.digest.hex()[:16]}…"
     if source.kind is PartKind.MODEL and target.kind is not PartKind.DATASET:
-        yield say("model.data.base", author=target.author, name=name), edge.index
+        yield say("model.data.base", author=edge.author, name=name), edge.index
     elif source.kind is PartKind.DATASET and target.kind is PartKind.RUN:
         stated = lineage.datasets.get(source.digest)
-        records = stated[0].said.records if stated else None
+        records = stated[0].said.records if stated and not is_later else None
         if not stated:
-            yield say("model.data.undescribed", author=target.author, name=name), edge.index
+            yield say("model.data.undescribed", author=edge.author, name=name), edge.index
         elif records is None:
-            yield say("model.data.named", author=target.author, name=name), edge.index
+            yield say("model.data.named", author=edge.author, name=name), edge.index
         else:
-            yield say("model.data.counted", author=target.author, name=name, count=records), edge.index
+            yield say("model.data.counted", author=edge.author, name=name, count=records), edge.index
 
 
 def _tell_operations(lineage: Lineage) -> Iterator[_Told]:
@@ -145,15 +187,16 @@ def _tell_operations(lineage: Lineage) -> Iterator[_Told]:
                 yield say(f"model.made.{one.repeated}", author=claim.author, what=what), claim.index
 
 
-def _answer_right(lineage: Lineage, terms: Mapping[bytes, Terms]) -> Answer:
-    """Tell licences, sources and grants of the model and of what went into it, as stated."""
-    told: list[_Told] = []
-    for digest, node in lineage.nodes.items():
+def _answer_right(parts: Iterable[Node], terms: Mapping[bytes, Terms]) -> Answer:
+    """Tell licences, sources and grants of the model and of what went into it, as stated: by its authors first."""
+    told, added = list[_Told](), list[_Told]()
+    for node in parts:
         if node.kind is PartKind.RUN or node.leaf is None:
             continue
-        name, found = _cut(node.name), terms[digest]
+        name, found = _cut(node.name), terms[node.digest]
         for licence, author in found.licences.items():
-            told.append((say("model.right.licence", name=name, licence=licence, author=author), node.leaf))
+            said = say("model.right.licence", name=name, licence=licence, author=author)
+            (told if author == node.author else added).append((said, found.licensed_at[licence]))
         if not found.licences:
             told.append((say("model.right.no-licence", name=name), node.leaf))
         if found.sources:
@@ -161,15 +204,16 @@ def _answer_right(lineage: Lineage, terms: Mapping[bytes, Terms]) -> Answer:
         for one in found.grants:
             whom, by = _cut(one.to or say("model.right.everybody")), _cut(one.by)
             stated = by if by == one.author else say("model.right.as-stated", by=by, author=one.author)
-            told.append((say("model.right.grant", name=name, by=stated, to=whom), one.index))
-    return _collect(say("model.right"), told)
+            said = say("model.right.grant", name=name, by=stated, to=whom)
+            (told if one.author == node.author else added).append((said, one.index))
+    return _collect(say("model.right"), [*told, *added])
 
 
-def _list_results(claims: Claims, stated: Sequence[Claim[Predicate]]) -> Iterator[_Told]:
-    """Yield what was measured of the model, those results first that a release stands on."""
+def _list_results(claims: Claims, author: str, stated: Sequence[Claim[Predicate]]) -> Iterator[_Told]:
+    """Yield what was measured of the model: first what its ``author`` released it on, then its other results."""
     released = {one.digest.get(STATEMENT) for release in stated if isinstance(release.said, Release)
-                for one in release.said.evaluations if one.digest is not None}  # fmt: skip
-    for one in sorted(stated, key=lambda one: (one.id not in released, one.index)):
+                for one in release.said.evaluations if one.digest is not None and release.author == author}  # fmt: skip
+    for one in sorted(stated, key=lambda one: (one.id not in released, one.author != author, one.index)):
         if isinstance(one.said, Evaluation):
             yield _tell_result(claims, one, one.said), one.index
 
@@ -188,12 +232,12 @@ def _tell_result(claims: Claims, claim: Claim[Predicate], said: Evaluation) -> s
 
 
 def _answer_checked(
-    claims: Claims, lineage: Lineage, stated: Sequence[Claim[Predicate]], owners: set[str],
+    claims: Claims, history: _History, stated: Sequence[Claim[Predicate]], owners: set[str],
     examinations: Sequence[Examination],
 ) -> Answer:  # fmt: skip
     """Tell what others did to check the model, evidence first; what its owners repeated is called theirs."""
-    replays = [one for head in lineage.runs for one in claims.of(Replay, HEAD, head)]
-    parts = [one for one in examinations if one.suspect.digest in lineage.nodes and not one.is_tested_later]
+    replays = [one for head in history.runs for one in claims.of(Replay, HEAD, head)]
+    parts = [one for one in examinations if one.suspect.digest in history.parts and not one.is_tested_later]
     told = _tell_tests([one for one in parts if one.author not in owners])
     told += [(_tell_replay(one), one.index) for one in replays if one.author not in owners]
     for one in stated:

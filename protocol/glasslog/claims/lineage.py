@@ -9,16 +9,19 @@ from __future__ import annotations
 from collections import deque
 from dataclasses import dataclass, field
 from enum import Enum
+from typing import NamedTuple
 
 from glasslog.claims.claim import Claim, digest_of
 from glasslog.claims.ledger import Claims
 from glasslog.dating import DateOf
+from glasslog.predicates.base import Predicate
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.model import Model
 from glasslog.predicates.release import Release
 from glasslog.predicates.training_run import TrainingRun
 from glasslog.predicates.training_segment import TrainingSegment
 from glasslog.predicates.values import HEAD, RECORDS, TENSORS, Resource
+from glasslog.sentences import say
 
 
 class PartKind(Enum):
@@ -56,12 +59,17 @@ class Node:
 
 @dataclass(frozen=True, slots=True)
 class Derivation:
-    """``source`` went into ``target``, in the way of ``relation``, as the statement at ``index`` says."""
+    """``source`` went into ``target``, in the way of ``relation``, as the statement at ``index`` says.
+
+    ``author`` made that statement, and ``called`` is its name for the source.
+    """
 
     source: bytes
     target: bytes
     relation: str
     index: int
+    author: str = ""
+    called: str = ""
 
 
 @dataclass(slots=True)
@@ -84,6 +92,27 @@ class Lineage:
             self.nodes[root] for root, models in self.models.items()
             if models and root not in made and not any(model.said.base_model for model in models)
         ]  # fmt: skip
+
+    def split(self) -> tuple[list[Derivation], list[Derivation]]:
+        """Return the model's own history, and what others add to a part of it (Q6); both from the model upwards."""
+        above: dict[bytes, list[Derivation]] = {}
+        for edge in self.edges:
+            above.setdefault(edge.target, []).append(edge)
+        own, added, reached = list[Derivation](), list[Derivation](), [self.root]
+        for digest in reached:  # grows while it is walked
+            for edge in above.pop(digest, ()):
+                if self._is_own(edge):
+                    own.append(edge)
+                    reached.append(edge.source)
+                else:
+                    added.append(edge)
+        return own, added
+
+    def _is_own(self, edge: Derivation) -> bool:
+        """Whether it is the word of who stated its target first, or was in the log before anybody had."""
+        source, target = self.nodes[edge.source], self.nodes[edge.target]
+        is_older = target.leaf is None or edge.index < target.leaf
+        return edge.author == target.author or (is_older and edge.author == source.author)
 
     @property
     def indices(self) -> tuple[int, ...]:
@@ -150,27 +179,27 @@ def list_outputs(claims: Claims, run: Claim[TrainingRun]) -> set[bytes]:
     return {root for root in found if root is not None}
 
 
-def makers(claims: Claims, root: bytes) -> list[tuple[Claim[TrainingRun], int]]:
-    """Return the runs that gave a model, with the index of what says so.
+def makers(claims: Claims, root: bytes) -> list[tuple[Claim[TrainingRun], Claim[Predicate]]]:
+    """Return the runs that gave a model, with what says so.
 
     That is a segment, a release, or the model's own statement, where the run's author made it and the run came to the
     state that it names.
     """
-    found: dict[int, tuple[Claim[TrainingRun], int]] = {}
+    found: dict[int, tuple[Claim[TrainingRun], Claim[Predicate]]] = {}
     for segment in claims.of(TrainingSegment, TENSORS, root):
         for run in find_runs(claims, digest_of(segment.said.run, HEAD)):
             if run.author == segment.author:
-                found.setdefault(run.index, (run, segment.index))
+                found.setdefault(run.index, (run, segment))
     for release in claims.of(Release, TENSORS, root):
         for one in release.said.runs:
             for run in find_runs(claims, digest_of(one, HEAD)):
-                found.setdefault(run.index, (run, release.index))
+                found.setdefault(run.index, (run, release))
     for model in claims.of(Model, TENSORS, root):
         for state in model.said.recorded:
             for run in claims.of(TrainingRun, HEAD, digest_of(state.run, HEAD)):
                 outputs = list_outputs(claims, run) if run.author == model.author and state.step else ()
                 if digest_of(state.params_root, TENSORS) in outputs:
-                    found.setdefault(run.index, (run, model.index))
+                    found.setdefault(run.index, (run, model))
     return list(found.values())
 
 
@@ -188,20 +217,28 @@ def trace(claims: Claims, root: bytes, begin: PartKind = PartKind.MODEL) -> Line
                 above = _above_run(lineage, digest)
             case PartKind.DATASET:
                 above = _above_dataset(claims, lineage, digest)
-        for above_kind, source, relation, index in above:
-            lineage.edges.append(Derivation(source, digest, relation, index))
+        for above_kind, source, relation, by, called in above:
+            said = say(f"lineage.relation.{relation}")
+            lineage.edges.append(Derivation(source, digest, said, by.index, by.author, called))
             if source not in lineage.nodes:
                 lineage.nodes[source] = Node(above_kind, source)
                 waiting.append((above_kind, source))
     for one in lineage.untrained:
-        fact = f"no run and no base model is stated that {one.name} comes from"
-        lineage.missing.append((fact, -1 if one.leaf is None else one.leaf))
+        lineage.missing.append((say("lineage.missing.origin", name=one.name), -1 if one.leaf is None else one.leaf))
     if not lineage.runs and not lineage.missing:  # models that name one another in a circle
-        lineage.missing.append(("no run is stated that any of these models comes from", -1))
+        lineage.missing.append((say("lineage.missing.run"), -1))
     return lineage
 
 
-_Above = list[tuple[PartKind, bytes, str, int]]
+class _Source(NamedTuple):
+    kind: PartKind
+    digest: bytes
+    relation: str
+    by: Claim[Predicate]
+    called: str = ""
+
+
+_Above = list[_Source]
 
 
 def _above_model(claims: Claims, lineage: Lineage, root: bytes) -> _Above:
@@ -210,20 +247,21 @@ def _above_model(claims: Claims, lineage: Lineage, root: bytes) -> _Above:
     if models:
         lineage.nodes[root] = Node.of(PartKind.MODEL, root, models[0])
     else:
-        lineage.missing.append((f"model {root.hex()[:16]} has no statement", _named_by(lineage, root)))
+        lineage.missing.append((say("lineage.missing.model", digest=root.hex()[:16]), _named_by(lineage, root)))
     for model in models:
         for base in model.said.base_model:
-            relation = model.said.base_model_relation or "base model"
-            _add(lineage, found, PartKind.MODEL, base, relation, model.index)
+            relation = model.said.base_model_relation or "base"
+            _add(lineage, found, PartKind.MODEL, base, relation, model)
         for part in model.said.operations if not model.said.base_model else ():
             if part.name == "part" and (count := (part.parameters or {}).get("others")):
-                fact = f"no run and no base model is stated that {count} tensors of {model.said.name} come from"
+                fact = say("lineage.missing.tensors", count=count, name=model.said.name)
                 lineage.missing.append((fact, model.index))
-    for run, index in makers(claims, root):
+    for run, by in makers(claims, root):
         head = run.digest(HEAD)
         if head is not None:
-            lineage.runs.setdefault(head, run)
-            found.append((PartKind.RUN, head, "trained by", index))
+            if head not in lineage.runs or run.index < lineage.runs[head].index:  # anybody can state a head again
+                lineage.runs[head] = run
+            found.append(_Source(PartKind.RUN, head, "trained-by", by))
     return found
 
 
@@ -232,9 +270,9 @@ def _above_run(lineage: Lineage, head: bytes) -> _Above:
     run = lineage.runs[head]
     lineage.nodes[head] = Node.of(PartKind.RUN, head, run)
     if run.said.parent is not None:
-        _add(lineage, found, PartKind.MODEL, run.said.parent, "continued from", run.index)
+        _add(lineage, found, PartKind.MODEL, run.said.parent, "continued-from", run)
     for one in run.said.datasets:
-        _add(lineage, found, PartKind.DATASET, one, "trained on", run.index)
+        _add(lineage, found, PartKind.DATASET, one, "trained-on", run)
     return found
 
 
@@ -244,22 +282,22 @@ def _above_dataset(claims: Claims, lineage: Lineage, root: bytes) -> _Above:
     if datasets:
         lineage.nodes[root] = Node.of(PartKind.DATASET, root, datasets[0])
     else:
-        lineage.missing.append((f"data set {root.hex()[:16]} has no statement", _named_by(lineage, root)))
+        lineage.missing.append((say("lineage.missing.dataset", digest=root.hex()[:16]), _named_by(lineage, root)))
     for dataset in datasets:
         for one in dataset.said.derived_from:
-            _add(lineage, found, PartKind.DATASET, one, "made from", dataset.index)
+            _add(lineage, found, PartKind.DATASET, one, "made-from", dataset)
         for one in dataset.said.generated_by:
-            _add(lineage, found, PartKind.MODEL, one, "generated by", dataset.index)
+            _add(lineage, found, PartKind.MODEL, one, "generated-by", dataset)
     return found
 
 
-def _add(lineage: Lineage, found: _Above, kind: PartKind, what: Resource, relation: str, index: int) -> None:
+def _add(lineage: Lineage, found: _Above, kind: PartKind, what: Resource, relation: str, by: Claim[Predicate]) -> None:
     digest = digest_of(what, kind.algorithm)
     if digest is None:
-        name = what.name or what.uri or "something without a name"
-        lineage.missing.append((f"{kind.value} {name} is named without its {kind.algorithm}", index))
+        name = what.name or what.uri or say("lineage.unnamed")
+        lineage.missing.append((say(f"lineage.missing.root.{kind.name.lower()}", name=name), by.index))
     else:
-        found.append((kind, digest, relation, index))
+        found.append(_Source(kind, digest, relation, by, what.name or ""))
 
 
 def _named_by(lineage: Lineage, digest: bytes) -> int:

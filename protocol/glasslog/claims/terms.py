@@ -11,22 +11,15 @@ from dataclasses import dataclass
 from glasslog.claims.claim import Claim
 from glasslog.claims.ledger import Claims
 from glasslog.claims.lineage import Lineage, PartKind
+from glasslog.predicates.base import Predicate
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.model import Model
 from glasslog.predicates.release import Release
 from glasslog.predicates.rights import Rights
 from glasslog.predicates.values import TENSORS, Organisation
+from glasslog.sentences import say
 
 _GRANTS_SHOWN = 3
-_SOURCES = {
-    "public-dataset": "from public data sets",
-    "licensed-private": "licensed from rightsholders",
-    "other-private": "private",
-    "crawled": "crawled",
-    "user-data": "data of users",
-    "synthetic": "synthetic",
-    "other": "of other sources",
-}
 
 
 @dataclass(frozen=True, slots=True)
@@ -54,18 +47,20 @@ class Terms:
     """What is stated of one data set or model, by ``author`` first.
 
     ``licences`` are SPDX expressions, each with who was first to state it: somebody else may state another one.
+    ``licensed_at`` has the log index of each.
     """
 
     author: str
     records: int | None
     sources: tuple[str, ...]
     licences: Mapping[str, str]
+    licensed_at: Mapping[str, int]
     grants: tuple[Grant, ...]
 
     @property
     def source(self) -> str:
         """Where it is from."""
-        return ", ".join(_SOURCES[one] for one in self.sources)
+        return ", ".join(say(f"model.source.{one}") for one in self.sources)
 
     @property
     def brief(self) -> str:
@@ -113,15 +108,16 @@ def list_terms(claims: Claims, lineage: Lineage) -> Mapping[bytes, Terms]:
         rights = rights_in(claims, node.kind.algorithm, digest)
         if not works and not rights:
             continue
-        licences: dict[str, str] = {}
-        for one in works:
+        licences: dict[str, Claim[Predicate]] = {}
+        for one in sorted(works, key=lambda one: one.author != node.author):
             if one.said.license is not None:
-                licences.setdefault(one.said.license, one.author)
+                licences.setdefault(one.said.license, one)
         found[digest] = Terms(
             node.author,
             datasets[0].said.records if datasets else None,
             datasets[0].said.source_category if datasets else (),
-            licences,
+            {licence: one.author for licence, one in licences.items()},
+            {licence: one.index for licence, one in licences.items()},
             tuple(_read_grant(one, _find_use(lineage, digest, one.author)) for one in rights),
         )
     return found

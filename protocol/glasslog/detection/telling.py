@@ -16,6 +16,7 @@ from glasslog.sentences import say
 NAME_MAX = 80  # characters of a name inside a sentence
 _WHY_MAX = 300  # of a reason
 _LISTED = 12  # rules and tries that are told one by one
+_TRIES_MAX = 10**41  # no more are told: a product of thousands of digits cannot be printed
 _EXPLAINED = ("unable", "inconclusive")
 
 
@@ -88,7 +89,7 @@ def _tell_chance(said: GradedFinding, log10_bound: float) -> Iterator[str]:
     yield say("finding.chance.doubted" if is_doubted else "finding.chance", odds=tell_odds(log10_bound))
     if said.tries:
         each = ", ".join(f"{cut(one.what)} {tell_number(int(one.count))}" for one in said.tries[:_LISTED])
-        yield say("finding.tries", count=tell_number(count_tries(said.tries)), each=each)
+        yield say("finding.tries", count=tell_number(min(count_tries(said.tries), _TRIES_MAX)), each=each)
 
 
 def _tell_rules(said: GradedFinding) -> Iterator[str]:
