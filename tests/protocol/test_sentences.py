@@ -30,16 +30,19 @@ def calls() -> Iterator[tuple[str, set[str] | None]]:
                 given = {keyword.arg for keyword in node.keywords}
                 names = None if None in given else {name for name in given if name}
                 yield from ((name, names) for name in spell(node.args[0]))
-    for path in (ROOT / "node" / "glasslog_explorer").rglob("*.ts"):
-        source = "" if "node_modules" in path.parts else path.read_text("utf-8")
-        for first in re.findall(r"\bsay\(\s*((?:`[^`]*`|[^,)`])*)", source):
-            for name in re.findall(r'["`]([a-z]+\.[^"`]*|[a-z]+\.[^`]*)["`]', re.sub(r"\$\{[^}]*\}", "*", first)):
-                yield name, None
+    yield from ((name, None) for name in list_page_names())
     for path in (ROOT / "node").rglob("*.j2"):
         for name, given in re.findall(r"'([a-z.-]+)'\|say(?:\((\w+)=)?", source := path.read_text("utf-8")):
             yield name, {given} - {""}
         for first, last in re.findall(r"\('([a-z.]+)' \+ [a-z.]+(?: \+ '([a-z.]+)')?\)\|say", source):
             yield f"{first}*{last}", set()
+
+
+def list_page_names() -> set[str]:
+    """The names of sentences in the explorer's sources, known by their first word; ``*`` for what is filled in."""
+    sources = "".join(path.read_text("utf-8") for path in (ROOT / "node" / "glasslog_explorer").glob("*/*.ts"))
+    families = "|".join({name.partition(".")[0] for name in ENGLISH})
+    return set(re.findall(rf'["`]((?:{families})\.[\w.*-]+)["`]', re.sub(r"\$\{[^}]*\}", "*", sources)))
 
 
 def spell(node: ast.expr) -> Iterator[str]:

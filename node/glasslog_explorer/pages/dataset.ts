@@ -1,0 +1,40 @@
+/** A data set's page: its source, its licence, what was granted and reserved, and who trained on it. */
+
+import { tellDataset } from "../claims/index.ts";
+import { say } from "../sentences.ts";
+import { toHex } from "../verifier/bytes.ts";
+import { element } from "./dom.ts";
+import { readDigest, showSearch } from "./look-up.ts";
+import { tellByline } from "./model.ts";
+import { answer, aside, code, limits, paragraph, section, tree, warnings } from "./parts.ts";
+import { href } from "./places.ts";
+import { offerProofs } from "./proofs.ts";
+import type { Page } from "./screen.ts";
+import { visit } from "./visit.ts";
+
+export const showDataset: Page = async (screen, argument) => {
+  screen.begin(say("site.dataset.title"));
+  const opened = await visit();
+  const digest = readDigest(argument);
+  const story = digest && (await tellDataset(opened.finder, digest));
+  if (!story) return screen.isLive ? showSearch(screen, argument) : undefined;
+  const { thing, isCut } = story;
+  const nobody = !isCut && paragraph(say("site.dataset.untrained"));
+  await screen.show(opened, {
+    title: thing.name,
+    lead: [await tellByline(opened.log, thing), warnings(story.warnings)],
+    body: [
+      isCut && paragraph(element("b", {}, say("site.cut"))),
+      story.answers.map(answer),
+      section(say("site.dataset.trained"), tree(story.trainedBy) ?? nobody),
+      section(say("site.family.up"), tree(story.up)),
+      section(say("site.family.down"), tree(story.down)),
+      limits(say("site.limits.truth"), say("site.limits.licence"), say("site.limits.trained")),
+      section(say("site.further"), [
+        paragraph(element("a", { class: "go", href: href("text", thing.index ?? "") }, say("site.text-page.title"))),
+        offerProofs(screen, opened.log, story.indices),
+        aside(say("site.fingerprint"), code(toHex(thing.digest))),
+      ]),
+    ],
+  });
+};

@@ -1,0 +1,56 @@
+/** Makes elements. It is the only way by which words get onto a page, and it makes nothing but text of them. */
+
+import type { Filling } from "../sentences.ts";
+import { language } from "./languages.ts";
+import { showLine } from "./legible.ts";
+
+/** A string is somebody's text, and is kept apart from its neighbours. Our own words are sentences. */
+export type Child = Node | Filling | null | undefined | false | readonly Child[];
+type Attributes = Record<string, string | boolean | undefined>;
+
+function nodes(child: Child): Node[] {
+  if (child === null || child === undefined || child === false) return [];
+  if (child instanceof Node) return [child];
+  if (Array.isArray(child)) return child.flatMap(nodes);
+  return language.pieces(child as Filling).map(({ text, isForeign }) => {
+    if (!isForeign) return plain(text);
+    const isolated = Object.assign(document.createElement("bdi"), { translate: false });
+    isolated.append(showLine(text));
+    return isolated;
+  });
+}
+
+export function element<Tag extends keyof HTMLElementTagNameMap>(
+  tag: Tag,
+  attributes: Attributes = {},
+  ...children: Child[]
+): HTMLElementTagNameMap[Tag] {
+  const made = document.createElement(tag);
+  for (const [name, value] of Object.entries(attributes)) {
+    if (value !== undefined && value !== false) made.setAttribute(name, value === true ? "" : value);
+  }
+  return fill(made, children);
+}
+
+/** Put these in the place of all that is in an element. */
+export function fill<Parent extends Element>(parent: Parent, ...children: Child[]): Parent {
+  parent.replaceChildren(...nodes(children));
+  return parent;
+}
+
+/** Signs of our own, which are the same in every language. */
+export function plain(text: string): Text {
+  return document.createTextNode(text);
+}
+
+export function joined(children: readonly Child[], separator = " "): Child[] {
+  return children.filter(Boolean).flatMap((child, place) => [place ? plain(separator) : null, child]);
+}
+
+/** Return words for an attribute or a title, where no element keeps somebody's text apart. */
+export function words(filling: Filling): string {
+  return language
+    .pieces(filling)
+    .map(({ text, isForeign }) => (isForeign ? `\u2068${showLine(text)}\u2069` : text))
+    .join("");
+}

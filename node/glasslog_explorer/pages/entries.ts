@@ -1,0 +1,59 @@
+/** Lists of entries, a few at a time. */
+
+import { tellEntry } from "../claims/index.ts";
+import type { Finder, Found, Query } from "../search/types.ts";
+import { say } from "../sentences.ts";
+import type { Entry } from "../verifier/types.ts";
+import { type Child, element, fill, joined } from "./dom.ts";
+import { button, sources } from "./parts.ts";
+import { href, hrefOf } from "./places.ts";
+import type { Screen } from "./screen.ts";
+
+/** Each entry of a long log can cost a file of its own, and a phone pays for them. */
+const PAGE = 20;
+
+export function typeOf(predicate: "model" | "dataset" | "release"): string {
+  return `urn:glasslog:predicate:${predicate}:v1`;
+}
+
+const OPENS_THING = (["model", "dataset", "release"] as const).map(typeOf);
+
+export function entryRow(entry: Entry): Child {
+  const { kind, title, said, things } = tellEntry(entry);
+  const thing = OPENS_THING.includes(entry.statement?.type ?? "") ? things[0] : undefined;
+  const link = element("a", { href: (thing && hrefOf(thing)) ?? href("entry", entry.index) }, title || kind);
+  const by = say("site.entry.by", { kind, author: entry.author.name });
+  return [element("p", {}, link), element("p", { class: "soft" }, joined([by, said, sources([entry.index])]))];
+}
+
+export interface Listing {
+  query: Query;
+  newestFirst?: boolean;
+  most?: number;
+  row?: (entry: Entry) => Child;
+}
+
+/** Return the first entries that fit, with a button for the next ones. Null where there are none. */
+export async function listEntries(screen: Screen, finder: Finder, listing: Listing): Promise<HTMLElement | null> {
+  const { query, newestFirst = false, most = PAGE, row = entryRow } = listing;
+  const rows = element("ul", { class: "entries" });
+  const next = element("p");
+  const outcome = element("div", { "aria-live": "polite" });
+  const add = ({ entries, hasMore }: Found) => {
+    const added = entries.map((entry) => element("li", {}, row(entry)));
+    const goOn = () => {
+      fill(next);
+      screen.attempt(outcome, async () => {
+        const found = await finder.find(query, { most: PAGE, newestFirst, after: entries.at(-1)?.index });
+        add(found)[0]?.querySelector<HTMLElement>("a, input")?.focus();
+        return null;
+      });
+    };
+    rows.append(...added);
+    fill(next, hasMore && button(say("site.more"), goOn));
+    return added;
+  };
+  const first = await finder.find(query, { most, newestFirst });
+  add(first);
+  return first.entries.length || first.hasMore ? element("div", {}, rows, next, outcome) : null;
+}

@@ -1,0 +1,113 @@
+/** What a dropped file is. It is read on the device, and the page asks a server for no more than index files. */
+
+import { compareImprints, describeComparison, type Link, type Measured } from "../files/index.ts";
+import { say } from "../sentences.ts";
+import { toHex } from "../verifier/bytes.ts";
+import { type Child, element, fill, joined, words } from "./dom.ts";
+import { tellIdentity } from "./identity.ts";
+import { beginLookUp, showLookUp } from "./look-up.ts";
+import { aside, code, list, paragraph, sources } from "./parts.ts";
+import { goTo, href } from "./places.ts";
+import type { Page, Screen } from "./screen.ts";
+import { type Visit, visit } from "./visit.ts";
+import type { Jobs, Message } from "./worker.ts";
+
+declare const WORKER_CODE: string;
+const FILES_MAX = 1000;
+/** Each digest is a search of its own. */
+const SOUGHT_MAX = 16;
+
+interface Job<Result> {
+  result: Promise<Result>;
+  bar: HTMLProgressElement;
+  stop(): void;
+}
+
+let dropped: { files: File[]; measuring: Job<Measured> | null } | undefined;
+
+function start<Name extends keyof Jobs>(job: Name, files: File[]): Job<Awaited<ReturnType<Jobs[Name]>>> {
+  const address = URL.createObjectURL(new Blob([WORKER_CODE], { type: "text/javascript" }));
+  const worker = new Worker(address);
+  const bar = element("progress", { "aria-label": words(say("site.look-up.reading")) });
+  const stop = () => {
+    worker.terminate();
+    URL.revokeObjectURL(address);
+  };
+  const result = new Promise<Awaited<ReturnType<Jobs[Name]>>>((resolve, reject) => {
+    worker.onerror = ({ message }) => reject(new Error(message));
+    worker.onmessage = ({ data }: MessageEvent<Message<Awaited<ReturnType<Jobs[Name]>>>>) => {
+      if ("result" in data) resolve(data.result);
+      else if ("error" in data) reject(new Error(data.error));
+      else Object.assign(bar, { max: data.all, value: data.done });
+    };
+  });
+  worker.postMessage({ job, files });
+  return { result: result.finally(stop), bar, stop };
+}
+
+export function takeFiles(files: File[]): void {
+  dropped?.measuring?.stop();
+  dropped = { files, measuring: files.length > FILES_MAX ? null : start("measure", files) };
+  goTo(href("file"));
+}
+
+export const showFile: Page = async (screen) => {
+  if (!dropped) return showLookUp(screen, "");
+  const { files, measuring } = dropped;
+  beginLookUp(screen);
+  const card = (...children: Child[]) => element("div", { class: "card" }, nameFiles(files), children);
+  if (!measuring)
+    return screen.show(await visit(), { lead: card(paragraph(say("site.look-up.too-many", { count: FILES_MAX }))) });
+  screen.wait([say("site.look-up.reading"), measuring.bar]);
+  const [opened, measured] = await Promise.all([visit(), measuring.result]);
+  screen.wait(say("site.checking"));
+  const all = [...measured.files, ...measured.pointers].sort((a, b) => b.bytes - a.bytes);
+  const digests = [...(measured.root ? [measured.root] : []), ...all.slice(0, SOUGHT_MAX).map((one) => one.sha256)];
+  const lead = card(
+    digests.length > 0 && (await tellIdentity(opened, { digests, measured })),
+    all.length > SOUGHT_MAX && paragraph(say("site.look-up.largest", { count: SOUGHT_MAX })),
+    measured.notes.map((note) => paragraph(note)),
+    digests.length > 0 && tellDigests(measured, all.slice(0, SOUGHT_MAX)),
+    measured.root && offerImprints(screen, opened, files),
+  );
+  await screen.show(opened, { lead });
+  if (screen.isLive) lead.scrollIntoView({ block: "nearest" });
+};
+
+function nameFiles(files: File[]): HTMLElement {
+  const [first] = files;
+  return aside(code(first?.name ?? ""), files.length > 1 && say("site.look-up.and-files", { count: files.length - 1 }));
+}
+
+function tellDigests({ root }: Measured, files: Measured["files"]): HTMLElement {
+  const rows = [
+    root && joined([say("model.root"), code(toHex(root))]),
+    ...files.map(({ name, sha256 }) => joined([say("site.look-up.sha256", { name }), code(toHex(sha256))])),
+  ];
+  return element("details", {}, element("summary", {}, say("site.look-up.sought")), list(rows));
+}
+
+/** Imprints are loaded only when the reader asks, who is first told what that loads. */
+function offerImprints(screen: Screen, { finder }: Visit, files: File[]): HTMLElement {
+  const compare = async (place: HTMLElement): Promise<Child> => {
+    const { result, bar } = start("takeImprint", files);
+    fill(place, bar);
+    const { links, notes } = await compareImprints(await result, finder, (value, max) =>
+      Object.assign(bar, { max, value }),
+    );
+    return [list(links.map(tellLink)), notes.map((note) => paragraph(note))];
+  };
+  const place = element("div");
+  const details = element("details", {}, element("summary", {}, say("site.look-up.resembles")), place);
+  const describe = async () => [
+    paragraph(await describeComparison(finder)),
+    screen.action(say("site.look-up.compare"), compare),
+  ];
+  details.addEventListener("toggle", () => screen.attempt(place, describe), { once: true });
+  return details;
+}
+
+function tellLink({ said, more, digest, indices }: Link): Child {
+  const model = digest && element("a", { href: href("model", toHex(digest)) }, say("site.look-up.that-model"));
+  return joined([element("b", {}, said), ...more, model, sources(indices)]);
+}

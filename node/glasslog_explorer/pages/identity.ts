@@ -1,0 +1,70 @@
+/** The first answer: what the log knows by these digests, and how far "nothing" holds. */
+
+import { type Identified, identify } from "../claims/index.ts";
+import { type Said, say } from "../sentences.ts";
+import { equal } from "../verifier/bytes.ts";
+import { type Child, element } from "./dom.ts";
+import { entryRow } from "./entries.ts";
+import { aside, list, paragraph, sources, thingLink, warnings } from "./parts.ts";
+import { hrefOf } from "./places.ts";
+import { tellCoverage } from "./states.ts";
+import type { Visit } from "./visit.ts";
+
+export interface Sought {
+  digests: Uint8Array[];
+  /** Of files at hand: the root over their tensors, how many those are, and which digests are of whole files. */
+  measured?: { root: Uint8Array | null; tensors: number; files: { name: string; sha256: Uint8Array }[] };
+}
+
+type Known = Identified["things"][number];
+
+export async function tellIdentity({ finder }: Visit, sought: Sought): Promise<Child> {
+  const [{ things, warnings: warned, others, hasMore }, coverage] = await Promise.all([
+    identify(finder, sought.digests),
+    finder.coverage(),
+  ]);
+  const [first, ...further] = things;
+  const mentions = list(others.map(entryRow), "entries");
+  const cut = hasMore && paragraph(say("site.cut"));
+  if (!first) {
+    const isSearched = coverage.read === coverage.indexed && !hasMore;
+    const what = others.length ? "mentioned" : !isSearched ? "unsure" : sought.measured?.root ? "weights" : "digest";
+    return [
+      element("h2", {}, say(`site.unknown.${what}`)),
+      others.length ? mentions : paragraph(say("site.unknown.no-accusation")),
+      cut,
+      aside(...tellCoverage(coverage)),
+    ];
+  }
+  const place = hrefOf(first);
+  const also = (one: Known) => [
+    thingLink(one),
+    paragraph(say("site.known.also", { author: one.author ?? "" }), sources(indicesOf(one))),
+  ];
+  const [says, how] = tellMatch(first, sought);
+  return [
+    element("h2", {}, says),
+    paragraph(how, sources(indicesOf(first))),
+    warnings(warned),
+    place && paragraph(element("a", { class: "go", href: place }, say(`site.known.go.${first.kind}`))),
+    list(further.map(also), "entries"),
+    cut,
+  ];
+}
+
+function indicesOf({ index }: Known): number[] {
+  return index === null ? [] : [index];
+}
+
+/** Say what it is, and by what it was recognised. Of several files, one that is known does not speak for the others. */
+function tellMatch({ name, author, by, isPart }: Known, { measured }: Sought): [Said, Said] {
+  const stated = { name, author: author ?? "" };
+  if (measured?.root && equal(measured.root, by) && !isPart) {
+    return [say("site.known.whole", stated), say("site.known.by-tensors", { count: measured.tensors })];
+  }
+  const file = measured?.files.find(({ sha256 }) => equal(sha256, by));
+  const how = file ? say("site.known.by-bytes", { file: file.name }) : say("site.known.by-digest");
+  if (!file) return [say(isPart ? "site.known.digest-part" : "site.known.digest", stated), how];
+  if ((measured?.files.length ?? 0) > 1) return [say("site.known.one-file", stated), how];
+  return [say(isPart ? "site.known.part" : "site.known.whole", stated), how];
+}

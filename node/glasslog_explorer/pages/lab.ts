@@ -1,0 +1,49 @@
+/** A member's page: what it says of itself, notices about its keys, and what it stated. */
+
+import { tellLab } from "../claims/index.ts";
+import { say } from "../sentences.ts";
+import { element, joined } from "./dom.ts";
+import { listEntries, typeOf } from "./entries.ts";
+import { aside, limits, list, paragraph, section, told, warnings } from "./parts.ts";
+import type { Page } from "./screen.ts";
+import { visit } from "./visit.ts";
+
+export const showLab: Page = async (screen, author) => {
+  screen.begin(say("site.lab.title"));
+  const opened = await visit();
+  const { log, finder } = opened;
+  const newest = (most: number, type?: string) =>
+    listEntries(screen, finder, { query: { by: "author", author, type }, newestFirst: true, most });
+  const [members, story, counts, models, datasets, entries] = await Promise.all([
+    log.members(),
+    tellLab(finder, author),
+    finder.count({ by: "author", author }),
+    newest(5, typeOf("model")),
+    newest(5, typeOf("dataset")),
+    newest(10),
+  ]);
+  const member = members.find((one) => one.name === author);
+  if (!member && !entries) return screen.show(opened, { body: paragraph(say("site.lab.unknown", { name: author })) });
+  const standing = member
+    ? joined([say(`site.role.${member.role}`), { place: member.jurisdiction }], " · ")
+    : say("site.lab.former");
+  const isUnaccused = !story.notices.length && !story.evidence.length && !story.isCut;
+  await screen.show(opened, {
+    title: author,
+    lead: [aside(standing), warnings([...story.evidence, ...story.notices])],
+    body: [
+      story.isCut && paragraph(element("b", {}, say("site.cut"))),
+      paragraph(
+        say("site.lab.statements", { count: counts.statements }),
+        say("site.lab.sealed", { count: counts.sealed }),
+        counts.sealed > 0 && say("seals.about"),
+      ),
+      isUnaccused && paragraph(say("site.lab.no-notices")),
+      section(say("site.lab.about"), list(story.about.map(told))),
+      section(say("site.search.models"), models),
+      section(say("site.search.datasets"), datasets),
+      section(say("site.lab.newest"), entries),
+      limits(say("site.limits.truth"), say("limits.omission"), say("limits.keys")),
+    ],
+  });
+};

@@ -1,0 +1,27 @@
+/** The languages that the page speaks, and the one that its reader chose. */
+
+import { type Catalogue, Language } from "../sentences.ts";
+import { recall, remember } from "./memory.ts";
+
+const CATALOGUES: Record<string, Catalogue> = JSON.parse(document.getElementById("sentences")?.textContent ?? "{}");
+export const TAGS = Object.keys(CATALOGUES);
+
+function open(tag: string): Language {
+  const catalogue = CATALOGUES[tag] ?? {};
+  document.documentElement.lang = tag;
+  document.documentElement.dir = catalogue["site.language.direction"] === "rtl" ? "rtl" : "ltr";
+  return new Language(tag, catalogue, CATALOGUES.en);
+}
+
+const wished = [recall("language"), ...navigator.languages.map((tag) => tag.split("-")[0])];
+export let language = open(wished.find((tag) => tag && TAGS.includes(tag)) ?? "en");
+
+export function chooseLanguage(tag: string): void {
+  remember("language", tag);
+  language = open(tag);
+}
+
+/** Return what a language calls itself. */
+export function nameLanguage(tag: string): string {
+  return String(CATALOGUES[tag]?.["site.language.name"] ?? tag);
+}

@@ -1,0 +1,101 @@
+/** The first page: drop a file, or search for a name, a lab or a digest. */
+
+import { say } from "../sentences.ts";
+import { fromHex } from "../verifier/bytes.ts";
+import { type Child, element, words } from "./dom.ts";
+import { listEntries, typeOf } from "./entries.ts";
+import { takeFiles } from "./file.ts";
+import { tellIdentity } from "./identity.ts";
+import { aside, dropZone, labLink, list, paragraph, section, sources } from "./parts.ts";
+import { goTo, href } from "./places.ts";
+import type { Page, Screen } from "./screen.ts";
+import { tellCoverage } from "./states.ts";
+import { type Visit, visit } from "./visit.ts";
+
+const LISTS = ["release", "model", "dataset"] as const;
+/** In a longer log the newest releases lie far apart, and loading them would keep a dropped file waiting. */
+const SHORT_LOG = 16_384;
+const QUERY_MAX = 500;
+const LABS_SHOWN = 50;
+
+export function beginLookUp(screen: Screen, text = ""): void {
+  const field = element("input", { type: "search", id: "query", dir: "auto", maxlength: String(QUERY_MAX) });
+  Object.assign(field, { value: text, spellcheck: false, autocapitalize: "off" });
+  const form = element(
+    "form",
+    { role: "search" },
+    element("label", { class: "field", for: "query" }, say("site.look-up.search")),
+    element("div", { class: "row" }, field, element("button", { class: "go" }, say("site.look-up.go"))),
+  );
+  form.addEventListener("submit", (event) => {
+    event.preventDefault();
+    if (field.value.trim()) goTo(href("search", field.value.trim()));
+  });
+  screen.begin(
+    say("site.look-up.title"),
+    aside(say("site.look-up.about")),
+    dropZone(say("site.look-up.drop"), say("site.look-up.private"), takeFiles, { multiple: true }),
+    form,
+  );
+}
+
+export const showLookUp: Page = async (screen) => {
+  beginLookUp(screen);
+  const opened = await visit();
+  const listing = { query: { by: "type", type: typeOf("release") }, newestFirst: true, most: 5 } as const;
+  const releases = opened.log.size <= SHORT_LOG && (await listEntries(screen, opened.finder, listing));
+  const lists = LISTS.map((kind) => element("a", { href: href("list", kind) }, say(`site.list.${kind}`)));
+  const body = [section(say("site.list.release"), releases), section(say("site.list.all"), list(lists))];
+  await screen.show(opened, { body });
+};
+
+export const showList: Page = async (screen, argument) => {
+  const kind = LISTS.find((one) => one === argument) ?? "release";
+  screen.begin(say(`site.list.${kind}`));
+  const opened = await visit();
+  const query = { by: "type", type: typeOf(kind) } as const;
+  const found = await listEntries(screen, opened.finder, { query, newestFirst: true });
+  await screen.show(opened, { body: found ?? paragraph(say("site.list.empty")) });
+};
+
+/** Return the digest in what people paste: bare, behind its algorithm, in groups, or before a file's name. */
+export function readDigest(text: string): Uint8Array | null {
+  const digits = /^(?:[\w.-]+ ?[:=] ?|0x)?((?:[0-9a-f]{2}){16,64})(?:\s.*)?$/i;
+  const found = text
+    .replace(/(?<=[0-9a-f])[\s:](?=[0-9a-f]{2,8}(?:[\s:]|$))/gi, "")
+    .match(/^((?:[0-9a-f]{2}){16,64})$/i);
+  const hex = (text.match(digits) ?? found)?.[1];
+  return hex ? fromHex(hex.toLowerCase()) : null;
+}
+
+export const showSearch: Page = async (screen, argument) => {
+  const text = argument.trim().slice(0, QUERY_MAX);
+  beginLookUp(screen, text);
+  const opened = await visit();
+  const digest = readDigest(text);
+  const lead = digest ? await tellIdentity(opened, { digests: [digest] }) : await searchNames(screen, opened, text);
+  await screen.show(opened, {
+    lead: element("div", { class: "card", "aria-label": words(text), role: "region" }, lead),
+  });
+};
+
+async function searchNames(screen: Screen, { log, finder }: Visit, text: string): Promise<Child> {
+  const named = (type?: string) => listEntries(screen, finder, { query: { by: "name", text, type } });
+  const [members, models, datasets] = await Promise.all([
+    log.members(),
+    named(typeOf("model")),
+    named(typeOf("dataset")),
+  ]);
+  const labs = members.filter((member) => member.name.includes(text.toLowerCase())).slice(0, LABS_SHOWN);
+  const others = async () => (await named()) ?? paragraph(say("site.search.nothing", { text }));
+  const hasThings = models || datasets;
+  return [
+    /^\d{1,15}$/.test(text) && Number(text) < log.size && paragraph(sources([Number(text)])),
+    section(say("site.search.labs"), list(labs.map(({ name }) => labLink(name)))),
+    section(say("site.search.models"), models),
+    section(say("site.search.datasets"), datasets),
+    hasThings ? screen.action(say("site.search.all"), others) : section(say("site.search.entries"), await others()),
+    /^(\w+:)?[0-9a-f]{12,}(…|\.\.\.)?$/i.test(text) && paragraph(say("site.search.part-digest")),
+    aside(say("site.search.names"), ...tellCoverage(await finder.coverage())),
+  ];
+}

@@ -1,0 +1,104 @@
+/** The explorer: what stands around every page, and which page an address means. */
+
+import { say } from "../sentences.ts";
+import { showDataset } from "./dataset.ts";
+import { element, fill, joined, plain, words } from "./dom.ts";
+import { showEntry } from "./entry.ts";
+import { showFile } from "./file.ts";
+import { showLab } from "./lab.ts";
+import { chooseLanguage, language, nameLanguage, TAGS } from "./languages.ts";
+import { showList, showLookUp, showSearch } from "./look-up.ts";
+import { showModel } from "./model.ts";
+import { NETWORK } from "./network.ts";
+import { paragraph } from "./parts.ts";
+import { href, readPlace } from "./places.ts";
+import { showRecord } from "./record.ts";
+import { focusHeading, MAIN, type Page, Screen } from "./screen.ts";
+import { showText } from "./text.ts";
+import { showWall } from "./wall.ts";
+
+const PAGES = new Map<string, Page>(
+  Object.entries({
+    search: showSearch,
+    file: showFile,
+    list: showList,
+    model: showModel,
+    dataset: showDataset,
+    lab: showLab,
+    entry: showEntry,
+    record: showRecord,
+    text: showText,
+    wall: showWall,
+  }),
+);
+
+const header = element("header");
+const footer = element("footer");
+
+function showSurroundings(page: string): void {
+  const option = (tag: string) =>
+    element("option", { value: tag, lang: tag, selected: tag === language.tag }, plain(nameLanguage(tag)));
+  const languages = element("select", {}, TAGS.map(option));
+  languages.addEventListener("change", () => {
+    chooseLanguage(languages.value);
+    showPage();
+    header.querySelector("select")?.focus();
+  });
+  const links = Object.entries({
+    "": say("site.menu.look-up"),
+    text: say("site.text-page.title"),
+    record: say("site.record.title"),
+    wall: say("site.wall.title"),
+  }).map(([place, label]) => element("a", { href: href(place), "aria-current": place === page && "page" }, label));
+  fill(
+    header,
+    element("a", { class: "name", href: href("") }, say("site.name")),
+    element("label", {}, joined([say("site.language"), languages])),
+    element("nav", { "aria-label": words(say("site.menu")) }, links),
+  );
+  fill(
+    footer,
+    language.tag !== "en" && paragraph(say("site.translated"), element("code", {}, `sentences/${language.tag}.json`)),
+    paragraph(say("page.about")),
+    paragraph(say("site.origin", { origin: NETWORK.origin })),
+  );
+}
+
+function showPage(): void {
+  const { page, argument } = readPlace();
+  const screen = new Screen(() => {
+    showPage();
+    focusHeading();
+  });
+  showSurroundings(page);
+  document.body.classList.toggle("wide", page === "wall");
+  (PAGES.get(page) ?? showLookUp)(screen, argument).catch((error) => screen.fail(error));
+}
+
+/** A file that is dropped beside the zone is meant for it: left alone, the browser would leave the page to open it. */
+function catchDrops(): void {
+  const hasFiles = (event: DragEvent) => event.dataTransfer?.types.includes("Files") ?? false;
+  addEventListener("dragover", (event) => {
+    if (hasFiles(event)) event.preventDefault();
+    document.body.classList.toggle("dragging", hasFiles(event));
+  });
+  addEventListener("dragleave", () => document.body.classList.remove("dragging"));
+  addEventListener("drop", (event) => {
+    document.body.classList.remove("dragging");
+    if (!event.dataTransfer || !hasFiles(event)) return;
+    event.preventDefault();
+    const zones = [...MAIN.querySelectorAll<HTMLInputElement>(".drop input:not([webkitdirectory])")];
+    const input = zones.find((one) => one === event.target) ?? zones.at(-1);
+    if (!input) return;
+    input.files = event.dataTransfer.files;
+    input.dispatchEvent(new Event("change"));
+  });
+}
+
+document.body.prepend(header, MAIN, footer);
+addEventListener("hashchange", () => {
+  showPage();
+  focusHeading();
+});
+catchDrops();
+showPage();

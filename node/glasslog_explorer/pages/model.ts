@@ -1,0 +1,94 @@
+/** A model's page: four questions with a sentence each, then its history, its family, and what is not shown. */
+
+import { type ModelStory, type Thing, tellModel } from "../claims/index.ts";
+import { say } from "../sentences.ts";
+import { toHex } from "../verifier/bytes.ts";
+import type { Log } from "../verifier/log.ts";
+import { type Child, element, joined, plain, words } from "./dom.ts";
+import { readDigest, showSearch } from "./look-up.ts";
+import {
+  answer,
+  aside,
+  button,
+  code,
+  command,
+  labLink,
+  limits,
+  list,
+  paragraph,
+  section,
+  sources,
+  told,
+  tree,
+  warnings,
+} from "./parts.ts";
+import { offerPolicy, offerProofs, POLICY_FILE } from "./proofs.ts";
+import type { Page, Screen } from "./screen.ts";
+import { visit } from "./visit.ts";
+
+export const showModel: Page = async (screen, argument) => {
+  screen.begin(say("site.model.title"));
+  const opened = await visit();
+  const { log, finder } = opened;
+  const digest = readDigest(argument);
+  const story = digest && (await tellModel(finder, digest));
+  if (!story) return screen.isLive ? showSearch(screen, argument) : undefined;
+  const [byline, timeline] = await Promise.all([tellByline(log, story.thing), tellTimeline(log, story)]);
+  await screen.show(opened, {
+    title: story.thing.name,
+    lead: [byline, warnings(story.warnings)],
+    body: [
+      story.isCut && paragraph(element("b", {}, say("site.cut"))),
+      story.answers.map(answer),
+      section(say("site.model.timeline"), timeline),
+      section(say("site.family.up"), tree(story.up)),
+      section(say("site.family.down"), tree(story.down)),
+      section(say("site.model.missing"), list(story.missing.map(told))),
+      limits(say("site.limits.truth"), say("limits.omission"), say("site.limits.service"), say("site.limits.rules")),
+      section(say("site.further"), offerMore(screen, log, story)),
+    ],
+  });
+};
+
+/** Say who stated a thing first, where that member is at home, and when. */
+export async function tellByline(log: Log, { index }: Thing): Promise<Child> {
+  const entry = index === null ? null : await log.entry(index);
+  if (!entry) return null;
+  const { time, isBounded } = await log.date(entry.index);
+  const date = say(isBounded ? "site.date.stated" : "site.date.stated-claimed", { day: { time } });
+  const parts = [
+    labLink(entry.author.name),
+    { place: entry.author.jurisdiction },
+    joined([date, sources([entry.index])]),
+  ];
+  return aside(joined(parts, " · "));
+}
+
+async function tellTimeline(log: Log, { timeline }: ModelStory): Promise<Child> {
+  const moments = timeline.map(async ({ kind, said, index }) => {
+    const { time, isBounded } = await log.date(index);
+    const day = isBounded ? { time } : say("site.date.claimed", { day: { time } });
+    const head = [element("b", {}, kind), plain(" · "), element("span", { class: "soft" }, day)];
+    return element("li", {}, element("p", {}, head), paragraph(said, sources([index])));
+  });
+  return moments.length > 0 && element("ol", { class: "timeline" }, await Promise.all(moments));
+}
+
+function offerMore(screen: Screen, log: Log, { thing, same, indices }: ModelStory): Child {
+  const [copy, root] = [log.source.name, toHex(thing.digest)];
+  const order = ["--policy", POLICY_FILE, "--policy-source", copy, "--question", words(say("site.model.question"))];
+  const court = [
+    paragraph(say("site.model.court.about")),
+    offerPolicy(screen, log),
+    command("report", copy, "--model", root, ...order, "-o", "report.pdf"),
+  ];
+  const folded = (label: Child, content: Child) => element("details", {}, element("summary", {}, label), content);
+  return [
+    offerProofs(screen, log, indices),
+    paragraph(button(say("site.print"), () => print())),
+    folded(same.question, paragraph(same.says, ...same.more, sources(same.indices))),
+    folded(say("site.model.court"), court),
+    folded(say("site.model.wrong"), paragraph(say("site.model.wrong.about"))),
+    aside(say("site.fingerprint"), code(root)),
+  ];
+}

@@ -1,0 +1,44 @@
+/** Proofs to take away, and the commands that check them without this page. */
+
+import { zipSync } from "fflate";
+import { say } from "../sentences.ts";
+import { utf8 } from "../verifier/bytes.ts";
+import type { Log } from "../verifier/log.ts";
+import type { Entry } from "../verifier/types.ts";
+import type { Child } from "./dom.ts";
+import { command, offer, paragraph } from "./parts.ts";
+import type { Screen } from "./screen.ts";
+
+/** The name that `glasslog find --proofs` gives the same proof (specs/claims.md, Q9). */
+function nameProof({ index, author }: Entry): string {
+  return `${index}-${author.name}.bundle`;
+}
+
+/** Browsers add `.txt` to a name without an ending, so the name has it already. */
+export const POLICY_FILE = "policy.txt";
+
+export function offerPolicy(screen: Screen, log: Log): Child {
+  return screen.action(say("site.proof.policy"), async () => void offer(POLICY_FILE, utf8(log.policy)));
+}
+
+export function offerProof(screen: Screen, log: Log, entry: Entry): Child {
+  const save = async () => void offer(nameProof(entry), await log.proof(entry.index));
+  return [
+    paragraph(say("site.proof.about")),
+    screen.action(say("site.proof.download"), save, "go"),
+    offerPolicy(screen, log),
+    paragraph(say("site.proof.command")),
+    command("verify", nameProof(entry), "--policy", POLICY_FILE),
+  ];
+}
+
+export function offerProofs(screen: Screen, log: Log, indices: readonly number[]): Child {
+  const save = async () => {
+    const entries = (await Promise.all(indices.map((index) => log.entry(index)))).filter((entry) => entry !== null);
+    const proofs = await Promise.all(entries.map(async (entry) => [nameProof(entry), await log.proof(entry.index)]));
+    offer("proofs.zip", zipSync({ ...Object.fromEntries(proofs), [POLICY_FILE]: utf8(log.policy) }));
+    const commands = entries.slice(0, 1).map((entry) => command("verify", nameProof(entry), "--policy", POLICY_FILE));
+    return [paragraph(say("site.proof.saved", { count: entries.length })), commands];
+  };
+  return screen.action(say("site.proof.download-all"), save);
+}

@@ -1,0 +1,172 @@
+/** "Is my text in it?": write a question for the owners of data sets, and check their answers. */
+
+import { BYTES_MAX, checkAnswer, describeDataset, makeQuestion, TextRefusal, type Verdict } from "../records/index.ts";
+import type { Finder } from "../search/types.ts";
+import { say } from "../sentences.ts";
+import type { Entry } from "../verifier/types.ts";
+import { type Child, element, fill, joined } from "./dom.ts";
+import { listEntries, typeOf } from "./entries.ts";
+import {
+  aside,
+  button,
+  dropZone,
+  labLink,
+  limits,
+  list,
+  offer,
+  paragraph,
+  preformatted,
+  section,
+  sources,
+} from "./parts.ts";
+import type { Page, Screen } from "./screen.ts";
+import { stateBox } from "./states.ts";
+import { visit } from "./visit.ts";
+
+const DATASETS = { by: "type", type: typeOf("dataset") } as const;
+
+/** What the reader entered stays while the page is open, and is kept nowhere. */
+const draft: { text: string; file: File | null } = { text: "", file: null };
+
+export const showText: Page = async (screen, argument) => {
+  screen.begin(say("site.text-page.title"), aside(say("site.text-page.about")));
+  const opened = await visit();
+  const { log, finder } = opened;
+  const named = /^\d{1,15}$/.test(argument) && Number(argument) < log.size ? await log.entry(Number(argument)) : null;
+  const chosen = new Map(named && describeDataset(named)?.canAnswer ? [[named.index, named]] : []);
+  await screen.show(opened, {
+    body: [
+      section(say("site.text-page.enter"), askForText()),
+      section(say("site.text-page.choose"), await askForDatasets(screen, finder, chosen, named)),
+      section(
+        say("site.text-page.send"),
+        screen.action(say("site.text-page.write"), () => explained(() => ask(finder, chosen)), "go"),
+      ),
+      section(say("site.text-page.check"), askForAnswer(screen, finder)),
+      limits(say("site.limits.records"), say("site.limits.trained")),
+    ],
+  });
+};
+
+function askForText(): Child {
+  const field = element("textarea", { id: "text", rows: "6", dir: "auto", spellcheck: "false", autocomplete: "off" });
+  const file = element("p");
+  const take = (chosen: File | null) => {
+    draft.file = chosen;
+    field.disabled = chosen !== null;
+    fill(
+      file,
+      chosen &&
+        joined([
+          say("site.text-page.file", { name: chosen.name }),
+          button(say("site.text-page.no-file"), () => take(null)),
+        ]),
+    );
+  };
+  field.value = draft.text;
+  field.addEventListener("input", () => {
+    draft.text = field.value;
+  });
+  take(draft.file);
+  const zone = dropZone(say("site.text-page.or-file"), say("site.look-up.private"), ([one]) => take(one ?? null));
+  return [element("label", { class: "field", for: "text" }, say("site.text-page.text")), field, zone, file];
+}
+
+async function askForDatasets(
+  screen: Screen,
+  finder: Finder,
+  chosen: Map<number, Entry>,
+  named: Entry | null,
+): Promise<Child> {
+  const row = (entry: Entry): Child => {
+    const dataset = describeDataset(entry);
+    if (!dataset) return joined([say("site.entry.unreadable"), sources([entry.index])]);
+    const box = element("input", { type: "checkbox", checked: chosen.has(entry.index), disabled: !dataset.canAnswer });
+    box.addEventListener("change", () => (box.checked ? chosen.set(entry.index, entry) : chosen.delete(entry.index)));
+    return [
+      element("label", {}, joined([box, dataset.name])),
+      aside(labLink(dataset.author), dataset.note, sources([entry.index])),
+    ];
+  };
+  if (named && chosen.size) return list([row(named)], "entries");
+  const find = async (text: string) => {
+    const query = text ? ({ by: "name", text, type: DATASETS.type } as const) : DATASETS;
+    const found = await listEntries(screen, finder, { query, newestFirst: true, most: 10, row });
+    return found ?? paragraph(say("site.list.empty"));
+  };
+  const found = element("div", {}, await find(""));
+  const field = element("input", { type: "search", id: "dataset", dir: "auto", maxlength: "500" });
+  const form = element(
+    "form",
+    {},
+    element("label", { class: "field", for: "dataset" }, say("site.text-page.narrow")),
+    element("div", { class: "row" }, field, element("button", {}, say("site.look-up.go"))),
+  );
+  form.addEventListener("submit", (event) => {
+    event.preventDefault();
+    screen.attempt(found, () => find(field.value.trim()));
+  });
+  return [form, found];
+}
+
+async function readFile(file: File): Promise<Uint8Array> {
+  if (file.size > BYTES_MAX)
+    throw new TextRefusal(say("site.text-page.too-large", { name: file.name, count: BYTES_MAX >> 20 }));
+  return new Uint8Array(await file.arrayBuffer());
+}
+
+async function readDraft(): Promise<string | Uint8Array> {
+  return draft.file ? readFile(draft.file) : draft.text;
+}
+
+/** A text or an answer that is of no use says nothing against the log, so the page stays. */
+async function explained(work: () => Promise<Child>): Promise<Child> {
+  try {
+    return await work();
+  } catch (error) {
+    if (error instanceof TextRefusal) return stateBox(error.state, error.said);
+    throw error;
+  }
+}
+
+async function countOthers(finder: Finder, known: number): Promise<number> {
+  return Math.max(0, (await finder.count(DATASETS)).statements - known);
+}
+
+async function ask(finder: Finder, chosen: Map<number, Entry>): Promise<Child> {
+  const entries = [...chosen.values()];
+  if (!entries.length) return paragraph(say("site.text-page.none-chosen"));
+  const { name, bytes, command, notes } = makeQuestion(await readDraft(), entries);
+  const owners = [...new Set(entries.map((entry) => entry.author.name))];
+  const names = entries.map((entry) => describeDataset(entry)?.name ?? "");
+  const count = await countOthers(finder, entries.length);
+  offer(name, bytes);
+  return [
+    paragraph(say("site.text-page.saved", { name, owners: { list: owners, and: true } })),
+    preformatted(command),
+    list([
+      say("site.text-page.asked", { names: { list: names, and: true } }),
+      count > 0 && say("site.text-page.not-asked", { count }),
+      ...notes,
+      say("site.text-page.silence"),
+    ]),
+  ];
+}
+
+function askForAnswer(screen: Screen, finder: Finder): Child {
+  const place = element("div", { "aria-live": "polite" });
+  const check = async (file: File): Promise<Child> => {
+    const text = await readDraft();
+    const verdicts = await checkAnswer(await readFile(file), text.length ? text : null, finder);
+    const count = await countOthers(finder, verdicts.length);
+    return [verdicts.map(tellVerdict), count > 0 && paragraph(say("site.text-page.not-answered", { count }))];
+  };
+  const take = (files: File[]) =>
+    screen.attempt(place, () => Promise.all(files.map((file) => explained(() => check(file)))));
+  return [dropZone(say("site.text-page.drop"), say("site.text-page.drop-hint"), take), place];
+}
+
+function tellVerdict({ dataset, outcome, says, more }: Verdict): Child {
+  const card = { class: "card", "data-outcome": outcome };
+  return element("div", card, element("p", { class: "says" }, says), paragraph(...more, sources([dataset.index])));
+}

@@ -1,0 +1,98 @@
+/** The living page for an operations room: who signs, how the copies stand, and what needs a look. */
+
+import { listAlerts } from "../claims/index.ts";
+import { type Said, say } from "../sentences.ts";
+import { Refusal } from "../verifier/refusal.ts";
+import type { Cosigner } from "../verifier/types.ts";
+import { type Child, element } from "./dom.ts";
+import { listEntries, typeOf } from "./entries.ts";
+import { aside, labLink, list, paragraph, section, told } from "./parts.ts";
+import type { Page, Screen } from "./screen.ts";
+import { signed, signedAt, tellCompared } from "./states.ts";
+import { type Compared, compareWith, listOtherCopies, readAgain, renew, type Visit, visit } from "./visit.ts";
+
+/** Validators sign at least this often, also while the log rests (specs/log.md, L9). */
+const ROUND_MS = 10_000;
+const SILENT_MS = 60_000;
+const ALERTS = 10;
+
+/** The newest signature of each validator, in any copy. Under load one checkpoint has only a quorum's (L15). */
+const lastSigned = new Map<string, number>();
+let isPaused = false;
+
+export const showWall: Page = async (screen) => {
+  const pause = element("input", { type: "checkbox", checked: isPaused });
+  pause.addEventListener("change", () => {
+    isPaused = pause.checked;
+  });
+  const about = say("site.wall.about", { count: ROUND_MS / 1000 });
+  screen.begin(say("site.wall.title"), aside(about, element("label", {}, pause, say("site.wall.pause"))));
+  try {
+    for (let opened = await visit(); screen.isLive; opened = await renew()) {
+      await screen.show(opened, { body: await tellRound(screen, opened) });
+      await waitForRound(screen);
+    }
+  } catch (error) {
+    screen.fail(error);
+    // Nobody stands at a wall to try again. What contradicts its signatures stays there until somebody has seen it.
+    if (error instanceof Refusal && error.state === "unable") tryAgain(screen);
+  }
+};
+
+async function waitForRound(screen: Screen): Promise<void> {
+  do await new Promise((resolve) => setTimeout(resolve, ROUND_MS));
+  while (isPaused && screen.isCurrent);
+}
+
+async function tryAgain(screen: Screen): Promise<void> {
+  await waitForRound(screen);
+  if (!screen.isCurrent) return;
+  readAgain();
+  screen.again();
+}
+
+async function tellRound(screen: Screen, { log, finder }: Visit): Promise<Child> {
+  const query = { by: "type", type: typeOf("release") } as const;
+  const [compared, stated, releases] = await Promise.all([
+    compareWith(log, listOtherCopies()),
+    listAlerts(finder, ALERTS),
+    listEntries(screen, finder, { query, newestFirst: true, most: 3 }),
+  ]);
+  for (const { name, time } of [...log.cosigners, ...compared.flatMap(listCosigners)]) {
+    lastSigned.set(name, Math.max(time, lastSigned.get(name) ?? 0));
+  }
+  const now = Date.now();
+  const isUp = (name: string) => Math.abs(now - (lastSigned.get(name) ?? 0)) <= SILENT_MS;
+  const silent = log.validators.map((one) => one.name).filter((name) => !isUp(name));
+  const time = signedAt(log.cosigners);
+  const alerts: (Said | false)[] = [
+    Math.abs(now - time) > SILENT_MS && say("site.wall.stale", { time: { time, clock: true } }),
+    silent.length > 0 && say("site.wall.silent", { names: { list: silent, and: true } }),
+    ...compared.map((one) => one.relation === "unknown" && tellCompared(one, log.size)),
+  ];
+  const tiles = log.validators.map(({ name, jurisdiction }) => {
+    const [state, last] = [isUp(name) ? "checked" : "unable", lastSigned.get(name)] as const;
+    return element(
+      "li",
+      { class: `state ${state}` },
+      paragraph(signed(state, say(isUp(name) ? "site.wall.up" : "site.wall.unheard"))),
+      paragraph(labLink(name), { place: jurisdiction }),
+      last !== undefined && aside(say("site.wall.signed", { time: { time: last, clock: true } })),
+    );
+  });
+  const copies = list(compared.map((one) => tellCompared(one, log.size))) ?? paragraph(say("limits.alone"));
+  return [
+    section(say("site.record.institutes"), element("ul", { class: "tiles" }, tiles)),
+    element(
+      "div",
+      { class: "columns" },
+      section(say("site.wall.alerts"), list([...alerts, ...stated.map(told)]) ?? paragraph(say("site.wall.calm"))),
+      section(say("site.record.copies"), [paragraph(say("site.wall.size", { size: log.size })), copies]),
+      section(say("site.list.release"), releases),
+    ),
+  ];
+}
+
+function listCosigners(one: Compared): Cosigner[] {
+  return one.relation === "unknown" ? [] : one.cosigners;
+}

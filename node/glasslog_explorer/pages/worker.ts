@@ -1,0 +1,23 @@
+/** Reads dropped files beside the page, which so stays quick for models of any size. One worker does one job. */
+
+import { measure, takeImprint } from "../files/index.ts";
+
+const JOBS = { measure, takeImprint };
+const PROGRESS_MS = 200;
+
+export type Jobs = typeof JOBS;
+export type Message<Result> = { done: number; all: number } | { result: Result } | { error: string };
+
+addEventListener("message", async ({ data }: MessageEvent<{ job: keyof Jobs; files: File[] }>) => {
+  let toldAt = performance.now();
+  const progress = (done: number, all: number) => {
+    if (performance.now() - toldAt < PROGRESS_MS) return;
+    toldAt = performance.now();
+    postMessage({ done, all });
+  };
+  try {
+    postMessage({ result: await JOBS[data.job](data.files, progress) });
+  } catch (error) {
+    postMessage({ error: String(error) });
+  }
+});
