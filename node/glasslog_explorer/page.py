@@ -1,4 +1,4 @@
-"""The explorer of one network: the release's page, told whom to believe and where copies are (specs/mirror.md).
+"""The explorer of one network: the release's page, told whom to believe and where copies are (specs/mirror.md, P11).
 
 Nothing of a machine, a time or an institute goes into it, so that everybody makes the same bytes.
 """
@@ -24,6 +24,7 @@ COPIES_BYTES_MAX = 1 << 20
 _ADDRESS_CHARS_MAX = 300
 
 _PLACEHOLDER = re.compile(rb"@NETWORK@|@COPIES@")
+_FILLED = re.compile(rb'<script type="application/json" id="network">([^<]*)</script>')
 _MARKUP = {ord(letter): f"\\u{ord(letter):04x}" for letter in "<>&"}
 _COMMENT = re.compile(r"(?:^|\s)#.*")
 _LABEL = r"[a-z0-9](?:[a-z0-9-]*[a-z0-9])?"
@@ -63,6 +64,17 @@ def make_page(policy: str, genesis: bytes, origin: str, copies: Iterable[Copy] =
     built = read_small(BUILT, PAGE_BYTES_MAX, "install glasslog again")
     assert sorted(_PLACEHOLDER.findall(built)) == sorted(filling), "the build leaves each place once"
     return _PLACEHOLDER.sub(lambda place: filling[place[0]].encode("ascii"), built)
+
+
+def find_copies(page: bytes) -> tuple[Copy, ...] | None:
+    """Return the copies that a page of any release names; None where it is no explorer, or a damaged one."""
+    found = _FILLED.search(page)
+    try:
+        listed = json.loads(found[1] if found else b"")["copies"]
+        copies = tuple([Copy(copy["name"], spell_address(copy["address"])) for copy in listed])
+        return copies if len(copies) <= COPIES_MAX and all(is_name(name) for name, _ in copies) else None
+    except (ValueError, KeyError, TypeError, RecursionError):
+        return None
 
 
 def spell_address(text: str) -> str:
@@ -138,8 +150,3 @@ def _read_line(words: list[str], where: str) -> Copy:
         return Copy(name, spell_address(address))
     except ValueError as error:
         refuse("SITE-01", f"{where}: the address {quote(address)} {error}")
-
-
-def format_copies(copies: Iterable[Copy]) -> bytes:
-    """Return the file that lists these copies."""
-    return "".join(f"{name} {address}\n" for name, address in sorted(copies)).encode()

@@ -20,6 +20,7 @@ from glasslog.codes import find_next_step
 from glasslog.entry import Member
 from glasslog.limits import CLOCK_SKEW_MS_MAX
 from glasslog.tiles import TILE_WIDTH
+from glasslog_explorer.page import read_copies
 from glasslog_host.commands import spell_command
 from glasslog_host.errors import OperatingError, StoreError, refuse
 from glasslog_host.genesis import NetworkGenesis, load_genesis
@@ -75,6 +76,8 @@ async def check_node(path: Path, config: NodeConfig, status: Mapping[str, Any] |
             yield finding
     yield _look("governance key", partial(_check_governance_key, path, config))
     yield _look("token", partial(_check_token, config))
+    if config.explorer.copies is not None:
+        yield _look("copies", partial(_check_copies, Path(config.explorer.copies)))
     for finding in _check_ports(config, runs=status is not None):
         yield finding
     yield _look("disk", partial(_check_disk, config.data))
@@ -123,6 +126,10 @@ def _check_governance_key(path: Path, config: NodeConfig) -> str:
 def _check_token(config: NodeConfig) -> str:
     read_token(config.token_path)
     return "its owner alone can read it"
+
+
+def _check_copies(path: Path) -> str:
+    return f"{path} names {len(read_copies(path))} for the explorer's page"
 
 
 def _check_ports(config: NodeConfig, *, runs: bool) -> list[Finding]:

@@ -148,6 +148,13 @@ class Http(_Section):
     )
 
 
+class Explorer(_Section):
+    """The page by which browsers read the log from this node."""
+
+    copies: str | None = Field(default=None, description="file of other copies of the log, which the page compares")
+    index: bool = Field(default=False, description="keep the page's search index; a validator states it in the log")
+
+
 class Log(_Section):
     """What the node says about itself on standard error."""
 
@@ -228,6 +235,7 @@ class NodeConfig(_Section):
     newcomer: bool = Field(default=False, description="follow the log until a change makes this node's owner a member")
     network: Network
     http: Http
+    explorer: Explorer = Field(default_factory=Explorer)
     log: Log = Field(default_factory=Log)
     pacing: Pacing = Field(default_factory=Pacing)
     timers: Timers = Field(default_factory=Timers)
@@ -242,6 +250,11 @@ class NodeConfig(_Section):
     def witnessed(self) -> Path:
         """The folder of what witnesses cosigned, beside the replica's."""
         return self.data.with_name(self.data.name + ".witnessed")
+
+    @property
+    def site(self) -> Path:
+        """The folder of the explorer's search index, beside the replica's."""
+        return self.data.with_name(self.data.name + ".site")
 
 
 class _WitnessingFile(BaseModel):
@@ -310,6 +323,12 @@ def _root_paths(table: Mapping[str, Any], base: Path) -> dict[str, Any]:
             if isinstance(bind, str):
                 section[key] = anchor_bind(bind, base)
         rooted["http"] = section
+    explorer = rooted.get("explorer")
+    if isinstance(explorer, dict):
+        section = dict(explorer)  # pyright: ignore[reportUnknownArgumentType] - as above
+        if isinstance(copies := section.get("copies"), str):
+            section["copies"] = str(base / copies)
+        rooted["explorer"] = section
     return rooted
 
 

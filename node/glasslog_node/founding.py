@@ -21,6 +21,7 @@ from glasslog.codec import is_name
 from glasslog.entry import Member, MembershipLeaf, Role, decode_leaf, encode_leaf
 from glasslog.limits import BLOCK_BYTES_MAX, BLOCK_ENTRIES_MAX, CLOCK_SKEW_MS_MAX
 from glasslog.policy import make_policy, write_addresses
+from glasslog_explorer.page import COPIES_MAX, spell_address
 from glasslog_host.candidates import KEYS_OF_ROLE, MEMBER_KEYS, read_owner, signing_key
 from glasslog_host.cards import Signature, check_addresses, check_signatures
 from glasslog_host.errors import OperatingError, refuse
@@ -221,12 +222,14 @@ class Settings:
     """What is particular to a node's machine.
 
     ``shared`` is where genesis and policy lie. ``restored``: the keys were in use before, and may have voted.
+    ``explorer``: the node keeps the page's search index, and knows the members' public addresses as copies.
     """
 
     listen: str | None = None
     bind: str = BIND
     shared: str = "."
     restored: bool = False
+    explorer: bool = False
 
 
 def create_node(
@@ -268,6 +271,8 @@ def create_node(
     elif not adopt_mark(mark, genesis.hash):
         refuse("FOUND-11", f"there is no {mark}, which `glasslog member new` puts beside the keys")
     _write_shared(folder / settings.shared, genesis, cards)
+    if settings.explorer and not (copies := folder / settings.shared / "copies").exists():
+        write_whole(copies, _list_copies(cards))
     if not (folder / "token").exists():
         write_private(folder / "token", (secrets.token_hex(32) + "\n").encode("ascii"))
     write_whole(path, text.encode(), replace=False)
@@ -284,14 +289,31 @@ def _write_shared(folder: Path, genesis: NetworkGenesis, cards: Mapping[str, Car
     write_whole(path, text)
 
 
+def _list_copies(cards: Mapping[str, Card]) -> bytes:
+    """Return the file of copies that the cards make: the same at every member."""
+    lines = ["# Copies of the log that the explorer's page compares: NAME ADDRESS. Keep it the same at all members."]
+    listed = set[str]()
+    for name, public in sorted((name, card.public) for name, card in cards.items() if card.public is not None):
+        try:
+            address = spell_address(public)
+        except ValueError as error:
+            lines.append(f"# The address of {name} {error}.")
+            continue
+        if address not in listed and len(listed) < COPIES_MAX:
+            listed.add(address)
+            lines.append(f"{name} {address}")
+    return "".join(f"{line}\n" for line in lines).encode()
+
+
 def _write_config(name: str, cards: Mapping[str, Card], settings: Settings) -> str:
     others = {other: card.address for other, card in cards.items() if other != name and card.address is not None}
     peers = "\n".join(f"{_quote(other)} = {_quote(address)}" for other, address in others.items())
-    genesis = "genesis" if settings.shared == "." else f"{settings.shared}/genesis"
+    shared = "" if settings.shared == "." else f"{settings.shared}/"
+    explorer = f"[explorer]\ncopies = {_quote(f'{shared}copies')}\nindex = true\n\n" if settings.explorer else ""
     return f"""# Made by glasslog. Paths are relative to this file.
 name = {_quote(name)}
 data = "data"
-genesis = {_quote(genesis)}
+genesis = {_quote(f"{shared}genesis")}
 keys = "keys"
 
 [network]
@@ -300,7 +322,7 @@ listen = {_quote(settings.listen or _listen_everywhere(cards[name].address))}
 [network.peers]
 {peers}
 
-[http]
+{explorer}[http]
 bind = {_quote(settings.bind)}
 token_file = "token"
 """

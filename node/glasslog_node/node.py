@@ -28,6 +28,7 @@ from glasslog_node.api.changes import change_routes
 from glasslog_node.api.node_routes import Writes
 from glasslog_node.api.requests import BodyLimits
 from glasslog_node.api.scitt import Door, scitt_read_routes, scitt_write_routes
+from glasslog_node.api.site import site_routes
 from glasslog_node.changing import ChangeDesk, read_epochs
 from glasslog_node.config import NodeConfig
 from glasslog_node.declaring import declare_rules
@@ -39,6 +40,7 @@ from glasslog_node.runtime import Forgotten, Runtime, ValidatorKeys
 from glasslog_node.scitt.issuers import Issuers
 from glasslog_node.scitt.keys import read_signers
 from glasslog_node.scitt.service import SigningService, TransparencyService
+from glasslog_node.site import open_site
 from glasslog_node.store.environment import check_room
 from glasslog_node.store.index import INDEX_SUFFIX, Index
 from glasslog_node.store.retired import RetiredKeys
@@ -271,9 +273,11 @@ async def _run_replica(
         service = TransparencyService(config.name)
         if signers := read_signers(config.keys, config.name):
             service = SigningService(store, network.genesis.origin, config.name, signers, desk, runtime.index)
-        more = [*scitt_read_routes(store, service), *scitt_write_routes(writes, store, service, door)]
+        site = open_site(config, store, network.genesis)
+        public = [*scitt_read_routes(store, service), *site_routes(site)]
+        more = scitt_write_routes(writes, store, service, door)
         more += change_routes(ChangeDesk(runtime, wishes), token, limits)
-        app = node_app(StoreReader(store), writes, more, witnessed=config.witnessed)
+        app = node_app(StoreReader(store), writes, more, public=public, witnessed=config.witnessed)
         async with trio.open_nursery() as nursery:
             await nursery.start(runtime.run)
             nursery.start_soon(view.watch)

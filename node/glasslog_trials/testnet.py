@@ -1,6 +1,6 @@
 """A network on one machine: keys, genesis, policy and one configuration per node, in one folder.
 
-    DIR/genesis   DIR/policy   DIR/receipt-keys
+    DIR/genesis   DIR/policy   DIR/copies   DIR/receipt-keys
     DIR/institute-de.example/{config.toml, token, keys/, data/, data.mark, node.log}
     DIR/institute-de.example.governance/governance.key
 
@@ -100,8 +100,12 @@ def new_testnet(
     time_ms: int,
     network: str = "testnet.example",
     base_port: int | None = None,
+    explorer: bool = False,
 ) -> Testnet:
     """Create everything a testnet needs under ``folder``, which must not exist or be empty.
+
+    With ``explorer`` the nodes know one another as copies, and keep and state a search index: that takes time, and
+    adds entries, which whoever measures or counts does without.
 
     Raises:
         OperatingError: TESTNET-01 numbers out of range, TESTNET-02 the folder is not empty, TESTNET-03 ports are taken,
@@ -128,7 +132,7 @@ def new_testnet(
         for founder in list_founders(genesis.membership)
     ]
     for plan in plans:
-        settings = Settings(f"127.0.0.1:{plan.peer_port}", f"127.0.0.1:{plan.http_port}", shared="..")
+        settings = Settings(f"127.0.0.1:{plan.peer_port}", f"127.0.0.1:{plan.http_port}", shared="..", explorer=explorer)
         create_node(folder / plan.name, genesis, cards, signatures, settings)
     receipt_keys = {
         node.name: [signer.public for signer in read_signers(folder / node.name / "keys", node.name)]

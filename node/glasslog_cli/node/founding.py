@@ -145,7 +145,7 @@ def init(
     """Write a node's configuration, token, mark and policy, once all founders have signed."""
     given, genesis = _read_genesis(files)
     check_time(given.cards.values(), time.time_ns() // 1_000_000)
-    settings = Settings(listen, bind, restored=restored)
+    settings = Settings(listen, bind, restored=restored, explorer=True)
     create_node(folder, genesis, given.cards, given.signatures, settings)
     config = folder / "config.toml"
     if json:

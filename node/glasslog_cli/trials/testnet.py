@@ -20,6 +20,7 @@ from rich.table import Table
 from glasslog_cli.output import print_json, print_line
 from glasslog_host.commands import spell_command
 from glasslog_host.errors import OperatingError
+from glasslog_host.node_address import UNIX_PREFIX
 from glasslog_trials.fleet import LOG_FILE, Fleet, open_fleet
 from glasslog_trials.testnet import TestnetNode, load_testnet, new_testnet
 
@@ -39,7 +40,7 @@ def new(
 ) -> None:
     """Make a network's keys, genesis, policy and configurations. One person holds all its keys: for trials only."""
     now = time.time_ns() // 1_000_000
-    made = new_testnet(folder, validators=validators, labs=labs, time_ms=now, network=network, base_port=base_port)
+    made = new_testnet(folder, validators=validators, labs=labs, time_ms=now, network=network, base_port=base_port, explorer=True)
     if json:
         nodes = [
             {
@@ -68,6 +69,8 @@ def up(
     async def main() -> None:
         async with open_fleet(testnet) as fleet:
             print_line(f"{len(testnet.nodes)} nodes started; logs are {folder}/NAME/{LOG_FILE}; Ctrl-C stops them")
+            if not (bind := testnet.validators[0].config.http.bind).startswith(UNIX_PREFIX):
+                print_line(f"the explorer is at http://{bind}/")
             with trio.move_on_after(float("inf") if seconds is None else seconds):
                 async with trio.open_nursery() as nursery:
                     nursery.start_soon(_until_signal, nursery.cancel_scope)

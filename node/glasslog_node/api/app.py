@@ -1,8 +1,8 @@
 """The ASGI application, and serving it on loopback or a unix socket, with every wait bounded.
 
-``public_app`` is what strangers may reach: tlog-tiles, entries and bundles, nothing that writes and nothing about
-the node itself; it runs in a process of its own, so that strangers' load and strangers' bytes stay away from the
-validator. ``node_app`` adds the rest. Both are made of the same routes, so that they answer alike.
+``public_app`` is what strangers may reach: tlog-tiles, entries, bundles and the explorer, nothing that writes and
+nothing about the node itself; it runs in a process of its own, so that strangers' load and strangers' bytes stay away
+from the validator. ``node_app`` adds the rest. Both are made of the same routes, so that they answer alike.
 """
 
 from __future__ import annotations
@@ -33,9 +33,11 @@ from glasslog_node.api.node_routes import Writes, node_routes
 from glasslog_node.api.problems import Guard
 from glasslog_node.api.reads import read_routes
 from glasslog_node.api.scitt import scitt_read_routes
+from glasslog_node.api.site import site_routes
 from glasslog_node.config import NodeConfig
 from glasslog_node.reader import StoreReader
 from glasslog_node.scitt.relay import relay_to
+from glasslog_node.site import open_site
 from glasslog_node.store.store import Store
 
 HEADER_SECONDS_MAX = 10.0
@@ -45,25 +47,30 @@ _BACKLOG = 256
 
 def public_app(reader: StoreReader, more: Sequence[BaseRoute] = (), *, witnessed: Path | None = None) -> ASGIApp:
     """Return the read-only application with ``more`` routes."""
-    return _guarded([*read_routes(reader, witnessed), *more], str)
+    return _guarded([*read_routes(reader, witnessed), *more], (), str)
 
 
 def node_app(
-    reader: StoreReader, writes: Writes, more: Sequence[BaseRoute] = (), *, witnessed: Path | None = None
+    reader: StoreReader,
+    writes: Writes,
+    more: Sequence[BaseRoute] = (),
+    *,
+    public: Sequence[BaseRoute] = (),
+    witnessed: Path | None = None,
 ) -> ASGIApp:
-    """Return the whole application with ``more`` routes, for loopback or a unix socket."""
+    """Return the whole application with ``more`` private routes and more ``public`` ones, for loopback or a unix socket."""
     counter = writes.metrics.refused
 
     def refused(code: str) -> None:
         counter.labels(code=code).inc()
 
-    return _guarded([*read_routes(reader, witnessed), *node_routes(writes, reader), *more], refused)
+    return _guarded([*read_routes(reader, witnessed), *public], [*node_routes(writes, reader), *more], refused)
 
 
-def _guarded(routes: Sequence[BaseRoute], refused: Callable[[str], object]) -> ASGIApp:
+def _guarded(public: Sequence[BaseRoute], private: Sequence[BaseRoute], refused: Callable[[str], object]) -> ASGIApp:
     # The bare router: Starlette's application would add handlers that answer in plain text before the guard hears
     # of an error. Without redirects, because their target's host would be of the client's choice.
-    return Guard(Router(routes, redirect_slashes=False, default=_no_such_path), refused)
+    return Guard(Router([*public, *private], redirect_slashes=False, default=_no_such_path), refused, private)
 
 
 async def _no_such_path(_scope: Scope, _receive: Receive, _send: Send) -> None:
@@ -178,8 +185,8 @@ async def run_public(config: NodeConfig) -> None:
     genesis = load_genesis(config.genesis)
     with Store.open(config.data, readonly=True, genesis=genesis.leaves) as store:
         async with relay_to(store, config.http.bind) as service:
-            scitt = scitt_read_routes(store, service)
-            app = public_app(StoreReader(store), scitt, witnessed=config.witnessed)
+            more = [*scitt_read_routes(store, service), *site_routes(open_site(config, store, genesis.genesis))]
+            app = public_app(StoreReader(store), more, witnessed=config.witnessed)
             with open_listener(config.http.public_bind) as listener:  # last: who sees the socket is answered at once
                 structlog.get_logger().info("public reads", bind=config.http.public_bind, size=store.size)
                 await serve(app, listener, stop=trio.sleep_forever)

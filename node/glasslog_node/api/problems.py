@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from http import HTTPStatus
 
 import structlog
 from starlette.exceptions import HTTPException
 from starlette.requests import ClientDisconnect
 from starlette.responses import Response
+from starlette.routing import BaseRoute, Match
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
 from glasslog import codec
@@ -18,6 +19,8 @@ from glasslog_host.errors import OperatingError, RequestError
 
 RETRY_SECONDS = 1  # a height and its checkpoint take less
 CONCISE = "application/concise-problem-details+cbor"
+PUBLIC = {"access-control-allow-origin": "*", "x-content-type-options": "nosniff"}
+"""Any page may read it, and no browser takes what members wrote for a page."""
 _TITLE, _DETAIL = -1, -2
 
 
@@ -85,10 +88,14 @@ def describe(error: Exception) -> RequestError | None:
 
 
 class Guard:
-    """The outermost application: no exception leaves it, and every refusal is counted."""
+    """The outermost application: no exception leaves it, and every refusal is counted.
 
-    def __init__(self, app: ASGIApp, refused: Callable[[str], object]) -> None:
+    Pages may read refusals, and so tell "it is not there" from "no network"; but none of a ``private`` route.
+    """
+
+    def __init__(self, app: ASGIApp, refused: Callable[[str], object], private: Sequence[BaseRoute] = ()) -> None:
         self._app = app
+        self._private = private
         self._refused = refused
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
@@ -125,6 +132,8 @@ class Guard:
             structlog.get_logger().error("request failed", code=error.code, fact=error.fact, path=scope["path"])
         self._refused(fault.code)
         headers = (error.headers if isinstance(error, HTTPException) else None) or {}
+        if all(route.matches(scope)[0] is Match.NONE for route in self._private):
+            headers = {**headers, **PUBLIC}
         answer = concise_problem if speaks_cbor(scope["path"]) else problem
         await answer(fault, headers)(scope, receive, send)
 

@@ -30,12 +30,13 @@ from glasslog.statement import decode_statement, to_json
 from glasslog.tiles import TILE_WIDTH, TilePath, parse_tile_path
 from glasslog_host.errors import RequestError
 from glasslog_host.log_folder import LogFolder
+from glasslog_node.api.problems import PUBLIC
 from glasslog_node.api.requests import read_number
 from glasslog_node.aside import read_aside
 from glasslog_node.reader import StoreReader
 
-IMMUTABLE = {"cache-control": "public, max-age=31536000, immutable", "access-control-allow-origin": "*"}
-CHANGING = {"cache-control": "no-cache", "access-control-allow-origin": "*"}  # to be kept, and asked about each time
+IMMUTABLE = {"cache-control": "public, max-age=31536000, immutable", **PUBLIC}
+CHANGING = {"cache-control": "no-cache", **PUBLIC}  # to be kept, and asked about each time
 OCTETS = "application/octet-stream"
 
 REMEMBERED_BYTES_MAX = 32 << 20
@@ -43,7 +44,7 @@ _COMPRESSED_FROM = 512  # bytes; below that the headers weigh more
 _FAST = 1  # half the size of JSON-like entries for a tenth of the time that the best level takes
 _QUALITY = re.compile(r"\s*q\s*=\s*(0(?:\.[0-9]{0,3})?|1(?:\.0{0,3})?)\s*", re.ASCII | re.IGNORECASE)
 
-_FRESH = {"cache-control": "no-store", "access-control-allow-origin": "*"}
+_FRESH = {"cache-control": "no-store", **PUBLIC}
 _BUNDLE = "application/vnd.glasslog.bundle+cbor"
 _DAY = re.compile(r"[0-9]{4}-[0-9]{2}-[0-9]{2}", re.ASCII)
 _KINDS = {0: "statement", 1: "sealed", 2: "height seal", 3: "block header", 4: "genesis", 5: "membership", 6: "change"}
@@ -151,7 +152,12 @@ def _epoch_routes(reader: StoreReader) -> list[Route]:
             raise RequestError("HTTP-10", fact, step, status=404)
         return answer_file(request, found, CHANGING, "application/cbor")
 
-    return [Route("/v1/changes/{epoch}", change), Route("/v1/handovers/{epoch}", hand_over)]
+    return [
+        Route("/v1/changes/{epoch}", change),
+        Route("/v1/handovers/{epoch}", hand_over),
+        Route("/change/{epoch}", change),  # as a mirror has them (specs/mirror.md, P10)
+        Route("/handover/{epoch}", hand_over),
+    ]
 
 
 def entry_value(index: int, leaf: bytes) -> dict[str, object]:
@@ -239,7 +245,7 @@ class BundleAnswers:
             return None
         self._compressing = True
         try:
-            compressed = await trio.to_thread.run_sync(_gzip, data)
+            compressed = await trio.to_thread.run_sync(compress, data)
         finally:
             self._compressing = False
         found = compressed if len(compressed) < len(data) else None
@@ -250,6 +256,7 @@ class BundleAnswers:
         return found
 
 
-def _gzip(data: bytes) -> bytes:
+def compress(data: bytes) -> bytes:
+    """Return a file as gzip has it."""
     packer = zlib.compressobj(_FAST, wbits=16 + zlib.MAX_WBITS)  # writes no time, so that equal bundles stay equal
     return packer.compress(data) + packer.flush()

@@ -23,7 +23,7 @@ from glasslog.scitt.keys import encode_key_set
 from glasslog.scitt.transparent import TRANSPARENT_BYTES_MAX, TransparentStatement, check_claims
 from glasslog_host.errors import RequestError
 from glasslog_node.api.node_routes import BODIES_AT_ONCE, Writes
-from glasslog_node.api.problems import RETRY_SECONDS
+from glasslog_node.api.problems import PUBLIC, RETRY_SECONDS
 from glasslog_node.api.requests import (
     BodyLimits,
     check_token,
@@ -46,7 +46,7 @@ from glasslog_node.scitt.service import (
 from glasslog_node.store.ledger import Ledger
 from glasslog_node.store.spool import Stage
 
-_HEADERS = {"cache-control": "no-store", "access-control-allow-origin": "*"}
+_HEADERS = {"cache-control": "no-store", **PUBLIC}
 _WAIT = re.compile(r"(?:^|[,;\s])wait\s*=\s*\"?([0-9]{1,6})", re.IGNORECASE)  # Prefer: wait=10 (RFC 7240)
 _INDEX = re.compile(r"0|[1-9][0-9]{0,18}")
 _DIGEST = re.compile(r"[0-9a-f]{64}")
