@@ -93,6 +93,7 @@ COMMANDS: Words = {
         {
             "export": ("Write a replica's published log as files.", ".reading.mirror:export"),
             "sync": ("Bring a mirror up to what is published elsewhere.", ".reading.mirror:sync"),
+            "check": ("Make a copy's explorer and search index again, and compare.", ".reading.site:check"),
         },
     ),
     "witness": (

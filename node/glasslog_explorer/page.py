@@ -43,6 +43,15 @@ class Copy(NamedTuple):
     address: str
 
 
+class Network(NamedTuple):
+    """All that a page knows before it asks anybody."""
+
+    policy: str
+    genesis: bytes
+    origin: str
+    copies: tuple[Copy, ...]
+
+
 def make_page(policy: str, genesis: bytes, origin: str, copies: Iterable[Copy] = ()) -> bytes:
     """Return the page of the network with this policy, genesis hash and origin.
 
@@ -66,14 +75,16 @@ def make_page(policy: str, genesis: bytes, origin: str, copies: Iterable[Copy] =
     return _PLACEHOLDER.sub(lambda place: filling[place[0]].encode("ascii"), built)
 
 
-def find_copies(page: bytes) -> tuple[Copy, ...] | None:
-    """Return the copies that a page of any release names; None where it is no explorer, or a damaged one."""
+def find_network(page: bytes) -> Network | None:
+    """Return what a page of any release was made from; None where it is no explorer, or a damaged one."""
     found = _FILLED.search(page)
     try:
-        listed = json.loads(found[1] if found else b"")["copies"]
-        copies = tuple([Copy(copy["name"], spell_address(copy["address"])) for copy in listed])
-        return copies if len(copies) <= COPIES_MAX and all(is_name(name) for name, _ in copies) else None
-    except (ValueError, KeyError, TypeError, RecursionError):
+        told = json.loads(found[1] if found else b"")
+        copies = tuple([Copy(copy["name"], spell_address(copy["address"])) for copy in told["copies"]])
+        if len(copies) > COPIES_MAX or not all(is_name(name) for name, _ in copies) or not told["policy"].isascii():
+            return None
+        return Network(told["policy"], bytes.fromhex(told["genesis"]), told["origin"], copies)
+    except (ValueError, KeyError, TypeError, AttributeError, RecursionError):
         return None
 
 

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import os
 import shlex
+import shutil
+import sys
 from pathlib import Path
 from typing import cast
 
@@ -21,6 +23,13 @@ def spell_command(*words: object, log: object = None, **options: object) -> str:
     named = [part for name, value in given.items() for part in _spell_option(name, value)]
     program = os.environ.get(CALLED_AS) or "glasslog"
     return shlex.join([program, *map(_plain, [*words, *named])])
+
+
+def spell_serving(folder: Path) -> tuple[str, str]:
+    """Return a command that serves a folder to this machine alone, and the address at which it does."""
+    python = "python3" if os.name == "posix" and shutil.which("python3") else sys.executable
+    words = [python, "-m", "http.server", "--bind", "127.0.0.1", "--directory", _plain(folder), "8000"]
+    return shlex.join(words), "http://127.0.0.1:8000/"
 
 
 def _spell_option(name: str, value: object) -> list[object]:

@@ -33,6 +33,7 @@ from glasslog_node.changing import ChangeDesk, read_epochs
 from glasslog_node.config import NodeConfig
 from glasslog_node.declaring import declare_rules
 from glasslog_node.desk import Desk
+from glasslog_node.indexing import IndexKeeper
 from glasslog_node.network.libp2p import Libp2pTransport
 from glasslog_node.network.transport import Endpoint, PeerAddress, Transport
 from glasslog_node.reader import StoreReader
@@ -283,6 +284,9 @@ async def _run_replica(
             nursery.start_soon(view.watch)
             if runtime.author is not None and member.vote_key is not None:
                 nursery.start_soon(declare_rules, member.name, member.vote_key, runtime.author, store, runtime.index)
+            if config.explorer.index:
+                stating = None if member.vote_key is None else runtime.author
+                nursery.start_soon(IndexKeeper(store, config.data, site, stating).run)
             exempt_startup()
             height = runtime.replica.branches.state.height
             serving = partial(serve, app, listener.dup(), stop=runtime.over.wait, is_last=False)

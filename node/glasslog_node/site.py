@@ -12,6 +12,7 @@ from glasslog.entry import Genesis
 from glasslog_explorer.page import Copy, read_copies
 from glasslog_explorer.site import Front, choose_tenure, make_front
 from glasslog_host.errors import OperatingError
+from glasslog_host.files import cannot_read
 from glasslog_node.config import NodeConfig
 from glasslog_node.store.ledger import Ledger
 
@@ -31,6 +32,19 @@ class Site:
         """Return the page and the policy."""
         published = self._log.published()
         return self._front_at(0, b"") if published is None else self._front_at(published.size, published.note)
+
+    def read(self, path: str) -> bytes | None:
+        """Return a file of the search index; None where there is none.
+
+        Raises:
+            OperatingError: FILE-01.
+        """
+        try:
+            return (self.folder / path).read_bytes()
+        except FileNotFoundError:
+            return None
+        except OSError as error:
+            raise cannot_read(self.folder / path, error) from error
 
     def _find_front(self, size: int, note: bytes) -> Front:
         tenures = tuple([Tenure(epoch.members, epoch.size) for epoch in self._log.epochs()])

@@ -16,7 +16,7 @@ import trio
 import typer
 
 from glasslog_cli.output import print_error, print_json, print_line
-from glasslog_host.commands import spell_command
+from glasslog_host.commands import spell_command, spell_serving
 from glasslog_host.errors import OperatingError
 from glasslog_trials.demo.lies import Lie, tell_all
 from glasslog_trials.demo.scene import Scene, Story, play
@@ -75,7 +75,8 @@ async def _run(
     model: Path | None, validators: int, folder: Path, tamper: bool, ends: bool, screen: Screen
 ) -> tuple[list[Lie], Scene]:
     tell = screen.tell
-    testnet = new_testnet(folder / "network", validators=validators, labs=1, time_ms=time.time_ns() // 1_000_000)
+    now = time.time_ns() // 1_000_000
+    testnet = new_testnet(folder / "network", validators=validators, labs=1, time_ms=now, explorer=True)
     tell(f"starting {validators} validators and a lab as processes on this machine, in {folder}")
     async with open_fleet(testnet) as fleet:
         scene = await play(fleet, model, folder, screen)
@@ -93,6 +94,11 @@ async def _run(
         if not ends:
             _invite(scene, tell)
             await trio.sleep_forever()
+    command, address = spell_serving(scene.site)
+    tell("")
+    tell(f"The log stays in {scene.site}, with a page that verifies it in your browser. Serve it:")
+    tell(f"  {command}")
+    tell(f"Then open {address} and {_say_drop(scene)}")
     return lies, scene
 
 
@@ -173,3 +179,10 @@ def _invite(scene: Scene, tell: Tell) -> None:
     tell(f"  {spell_command('verify', scene.bundle, policy=policy)}")
     tell(f"  {spell_command('assess', scene.model, log=address, policy=policy)}")
     tell(f"  {spell_command('audit', address, policy=policy)}")
+    tell("")
+    tell(f"Or see it in your browser: open {address}/ and {_say_drop(scene)}")
+
+
+def _say_drop(scene: Scene) -> str:
+    what = "a file of weights from this folder" if scene.model.is_dir() else "this file"
+    return f"drop {what} on the page: {scene.model.absolute()}"

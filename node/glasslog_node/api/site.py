@@ -8,8 +8,10 @@ from starlette.requests import Request
 from starlette.responses import Response
 from starlette.routing import Route
 
+from glasslog_explorer.index import judge_path
 from glasslog_explorer.site import PAGE, POLICY
-from glasslog_node.api.reads import CHANGING, answer_file, compress, prefers_gzip
+from glasslog_host.errors import RequestError
+from glasslog_node.api.reads import CHANGING, IMMUTABLE, OCTETS, answer_file, compress, prefers_gzip
 from glasslog_node.site import Site
 
 _HTML = "text/html; charset=utf-8"
@@ -35,4 +37,13 @@ def site_routes(site: Site) -> list[Route]:
     async def policy(request: Request) -> Response:
         return answer_file(request, site.front().policy, CHANGING, "text/plain; charset=utf-8")
 
-    return [Route("/", page), Route(f"/{PAGE}", page), Route(f"/{POLICY}", policy)]
+    async def index(request: Request) -> Response:
+        path = f"index/{request.path_params['path']}"
+        kind = judge_path(path)
+        data = None if kind is None else site.read(path)
+        if data is None:
+            fact = "the search index here has no such file"
+            raise RequestError("HTTP-10", fact, "read /index/head; without one, read the entries", status=404)
+        return answer_file(request, data, IMMUTABLE if kind == "immutable" else CHANGING, OCTETS)
+
+    return [Route("/", page), Route(f"/{PAGE}", page), Route(f"/{POLICY}", policy), Route("/index/{path:path}", index)]

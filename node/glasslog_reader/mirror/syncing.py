@@ -1,4 +1,4 @@
-"""Bringing a mirror up to what a replica or another mirror publishes (specs/mirror.md, P1 to P10).
+"""Bringing a mirror up to what a replica or another mirror publishes (specs/mirror.md, P1 to P12).
 
 Everything is checked against the checkpoint's tree before it has its name, and the checkpoint is written last: whatever
 ends a run, what lies there is a whole earlier mirror with some verified files more.
@@ -13,28 +13,33 @@ from functools import partial
 from itertools import islice
 from pathlib import Path
 
-from glasslog import merkle
 from glasslog.audit.trusted import TrustedTiles
 from glasslog.checkpoint import Checkpoint
-from glasslog.errors import MissingError, ProofError, ProtocolError
+from glasslog.errors import ProtocolError
 from glasslog.note import NOTE_BYTES_MAX, Note
 from glasslog.policy import Policy
-from glasslog.tiles import TILE_WIDTH, entries_path, split_entries, split_whole, tile_path, tile_width
+from glasslog.tiles import TILE_WIDTH, entries_path, tile_path, tile_width
 from glasslog_host.errors import ForkedError, StoreError
 from glasslog_host.log_folder import LogFolder
 from glasslog_reader.mirror.beside import copy_dates, copy_witnessed, read_witnessed_size
 from glasslog_reader.mirror.epochs import copy_epochs
+from glasslog_reader.mirror.site import Site, SiteWish, choose_copies, update_site
+from glasslog_reader.mirror.verified import is_of, require_entries
 from glasslog_reader.sources import Upstream
 from glasslog_reader.sources.reader import SourceReader, read_published
 from glasslog_reader.sources.tlog import BUNDLE_BYTES_MAX
 
 CHECKPOINT = "checkpoint"
 _AHEAD = 16  # bundles asked for at once, over an address
+_AS_IT_IS = SiteWish()
 
 
 @dataclass(frozen=True, slots=True)
 class Mirrored:
-    """What a run came to: the sizes before and after, files and bytes written, whether a policy confirmed it."""
+    """What a run came to: the sizes before and after, files and bytes written, whether a policy confirmed it.
+
+    The files of the ``site``'s search index are not counted.
+    """
 
     origin: str
     before: int
@@ -43,17 +48,25 @@ class Mirrored:
     files: int
     bytes: int
     confirmed: bool
+    site: Site | None = None
 
     def to_value(self) -> dict[str, object]:
         """Return the JSON object."""
         return {
             "origin": self.origin, "before": self.before, "size": self.size, "root": self.root.hex(),
             "files": self.files, "bytes": self.bytes, "origin_confirmed": self.confirmed,
+            "site": None if self.site is None else self.site.to_value(),
         }  # fmt: skip
 
 
 def sync_mirror(
-    upstream: Upstream, path: Path, policy: Policy | None, progress: Callable[[int, int], None], *, threads: int
+    upstream: Upstream,
+    path: Path,
+    policy: Policy | None,
+    progress: Callable[[int, int], None],
+    *,
+    threads: int,
+    wish: SiteWish = _AS_IT_IS,
 ) -> Mirrored:
     """Bring the mirror at ``path`` up to the upstream's checkpoint; ``progress`` is told leaves done, and how many.
 
@@ -62,11 +75,12 @@ def sync_mirror(
         UnconfirmedError: POLICY-nn, no quorum of the policy cosigned it.
         ProtocolError: MIRROR-01 what is served is not of the checkpoint's tree; NOTE-05 a signature is false.
         ForkedError: MIRROR-05 another history, whose note is kept.
-        StoreError: MIRROR-03 another log; MIRROR-04 older than the mirror; MIRROR-06, MIRROR-07 the folder.
+        StoreError: MIRROR-03 another log; MIRROR-04 older than the mirror; MIRROR-06, MIRROR-07, SITE-02 the folder.
         OperatingError: SOURCE-03 nothing published; the upstream cannot be read.
     """
     folder = LogFolder(path)
     with folder.locked():
+        copies = choose_copies(folder, wish)
         note, parsed, new = read_published(upstream)
         if policy is not None:
             policy.check(parsed)
@@ -90,7 +104,8 @@ def sync_mirror(
         copy_dates(upstream, folder, new.origin, trusted, choose)
         copy_witnessed(upstream, folder, new.origin, trusted)
         folder.sweep({*names, *_list_partials(before), *_list_partials(read_witnessed_size(folder))})
-        return Mirrored(new.origin, before, new.size, new.root, folder.written, folder.bytes, policy is not None)
+        site = None if copies is None else update_site(folder, copies, wish.trusted, progress)
+        return Mirrored(new.origin, before, new.size, new.root, folder.written, folder.bytes, policy is not None, site)
 
 
 def _require_same_log(folder: LogFolder, old: Checkpoint, new: Checkpoint) -> None:
@@ -137,8 +152,9 @@ def _copy(
             width = tile_width(size, 0, index)
             expected = trusted.tile(0, index)
             kept, bundle = future.result()
-            if kept is None or not _is_of(kept, expected):
-                folder.write(entries_path(index, width), _require_entries(bundle, upstream, index, width, expected))
+            if kept is None or not is_of(kept, expected):
+                name, served = entries_path(index, width), upstream.entries(index, width) if bundle is None else bundle
+                folder.write(name, require_entries(served, name, expected))
             _write_tile(folder, tile_path(0, index, width), expected)
             progress(min(size, index * TILE_WIDTH + width), size)
     for level in range(1, (size.bit_length() + 7) // 8):
@@ -163,24 +179,6 @@ def _ask_ahead(
     while waiting:
         yield waiting.pop(0)
         waiting += [(index, pool.submit(fetch, index)) for index in islice(wanted, 1)]
-
-
-def _require_entries(bundle: bytes | None, upstream: Upstream, index: int, width: int, expected: bytes) -> bytes:
-    found = upstream.entries(index, width) if bundle is None else bundle
-    if found is None:
-        raise MissingError("MIRROR-01", f"{entries_path(index, width)} is missing")
-    if not _is_of(found, expected):
-        if expected.startswith(merkle.hash_leaves(split_whole(found))):
-            raise MissingError("MIRROR-01", f"{entries_path(index, width)} is cut short")
-        raise ProofError("MIRROR-01", f"{entries_path(index, width)} has entries that the checkpoint's tree has not")
-    return found
-
-
-def _is_of(bundle: bytes, expected: bytes) -> bool:
-    try:
-        return merkle.hash_leaves(split_entries(bundle)) == expected
-    except ProtocolError:
-        return False
 
 
 def _write_tile(folder: LogFolder, name: str, data: bytes) -> None:

@@ -13,6 +13,7 @@ from glasslog_reader.sources.tlog import TlogSource
 _NEXT = "check the address and repeat this, or audit a copy of the replica"
 _MISSING = (403, 404, 410)  # 403: what buckets answer where a file is not there and may not be listed
 _CHECKPOINT = "checkpoint"
+_EXPLORER = "index.html"  # the one file of a copy that is a web page
 
 
 class LogAddress(TlogSource):
@@ -55,7 +56,7 @@ class LogAddress(TlogSource):
             return None
         if answer.status != 200:
             raise _refuse(f"{url} answered {answer.status}{_say_when(answer)}", answer.proxy, _NEXT)
-        if answer.page is None:
+        if answer.page is None or path == _EXPLORER:
             return answer.body
         if _may_miss(path):
             return None  # some servers have a page, and status 200, for what is not there

@@ -41,6 +41,7 @@ class Scene:
     validators: list[dict[str, Any]]
     verified: bool
     audits: list[dict[str, str]]
+    site: Path  # a mirror with the explorer, for when the network has ended
     story: Story | None  # None where a model of the user's own was attested
 
     @property
@@ -57,7 +58,7 @@ class Scene:
             "finalized": checkpoint >= index, "model": str(self.model), "index": index, "checkpoint": checkpoint,
             "seconds_to_published": round(self.published.seconds, 3), "validators": self.validators,
             "bundle": str(self.bundle), "policy": str(self.testnet.policy_path), "bundle_verified": self.verified,
-            "audits": self.audits,
+            "audits": self.audits, "site": str(self.site),
         }  # fmt: skip
         if self.story is not None:
             value["training"] = self.story.trained.to_value()
@@ -71,7 +72,7 @@ async def play(fleet: Fleet, model: Path | None, folder: Path, screen: Screen) -
 
     Raises:
         OperatingError: DEMO-02 the training failed, DEMO-04 the model cannot be attested, DEMO-05 something was not
-            published in time, DEMO-08 the lineage breaks, FLEET-nn.
+            published in time, DEMO-08 the lineage breaks, MIRROR-06 the site cannot be made, FLEET-nn.
     """
     testnet = fleet.testnet
     await fleet.wait_until_connected(PATIENCE_SECONDS)
@@ -95,7 +96,17 @@ async def play(fleet: Fleet, model: Path | None, folder: Path, screen: Screen) -
     for node in testnet.nodes:
         audited = await glasslog("audit", str(node.config.data), "--policy", policy, "--json")
         audits.append({"path": str(node.config.data), "verdict": audited.value.get("verdict") or audited.complaint})
-    return Scene(testnet, model, bundle, published, validators, verified.status == 0, audits, story)
+    site = await _export_site(testnet, folder / "site")
+    return Scene(testnet, model, bundle, published, validators, verified.status == 0, audits, site, story)
+
+
+async def _export_site(testnet: Testnet, site: Path) -> Path:
+    """Mirror the log with the explorer. Its page names no other copies: none outlasts the demonstration."""
+    data, policy = str(testnet.validators[0].config.data), str(testnet.policy_path)
+    exported = await glasslog("mirror", "export", str(site), "--from", data, "--policy", policy, "--site")
+    if exported.status:
+        raise OperatingError("MIRROR-06", f"{site} was not made: {exported.complaint}")
+    return site
 
 
 async def _train(fleet: Fleet, folder: Path, screen: Screen) -> tuple[Story, Submitted]:

@@ -1,0 +1,179 @@
+"""Makes a site's page, policy and search index again from its verified leaves, and compares (specs/mirror.md, P13)."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+from hashlib import sha256
+from typing import Literal, NamedTuple
+
+from glasslog.change.tenure import Tenure, Tenures
+from glasslog.entry import Genesis, StatementEntry, decode_leaf
+from glasslog.errors import ProtocolError
+from glasslog.policy import POLICY_BYTES_MAX, Policy, make_policy, select_validators
+from glasslog.searching.lists import HEAD_BYTES_MAX, HEAD_PATH, Head, Stated
+from glasslog.searching.shards import SMALL
+from glasslog.tiles import TILE_WIDTH
+from glasslog_explorer.index import Checked, Progress, check_index
+from glasslog_explorer.page import PAGE_BYTES_MAX, Copy, find_network
+from glasslog_explorer.site import PAGE, POLICY, choose_tenure, make_front, names_page
+from glasslog_host.errors import refuse
+from glasslog_host.texts import plain_lines
+from glasslog_reader.mirror.site import list_stated
+from glasslog_reader.mirror.verified import VerifiedCopy
+from glasslog_reader.sources import open_source
+from glasslog_reader.sources.tlog import TlogSource
+
+Verdict = Literal["sound", "broken", "incomplete", "unconfirmed"]
+# The worst first.
+_VERDICTS: dict[str, Verdict] = {
+    "SITE-03": "broken", "SITE-05": "broken", "SITE-04": "incomplete", "SITE-06": "unconfirmed",
+}  # fmt: skip
+_FALSE = "is not what the log's leaves make"
+
+
+class Fault(NamedTuple):
+    """What is the matter with a file, or with a validator's statement."""
+
+    code: str
+    fact: str
+
+
+@dataclass(frozen=True, slots=True)
+class CheckedSite:
+    """What was compared, and the ``faults``, the worst first. ``page`` is the SHA-256 of the one that is served."""
+
+    origin: str
+    size: int
+    is_confirmed: bool
+    page: bytes | None
+    page_stated_by: tuple[str, ...]
+    is_this_release: bool
+    copies: tuple[Copy, ...]
+    index: Checked
+    faults: tuple[Fault, ...]
+
+    @property
+    def verdict(self) -> Verdict:
+        """What the worst fault shows."""
+        return _VERDICTS[self.faults[0].code] if self.faults else "sound"
+
+    def to_value(self) -> dict[str, object]:
+        """Return the JSON object."""
+        return {
+            "verdict": self.verdict, "origin": self.origin, "size": self.size, "origin_confirmed": self.is_confirmed,
+            "page_sha256": None if self.page is None else self.page.hex(), "page_stated_by": self.page_stated_by,
+            "page_made_again": self.is_this_release, "copies": [copy._asdict() for copy in self.copies],
+            "indexed": self.index.size, "stated": list_stated(self.index.true_statements),
+            "stated_falsely": list_stated(self.index.false_statements),
+            "faults": [fault._asdict() for fault in self.faults],
+        }  # fmt: skip
+
+
+def check_site(
+    target: str, policy: Policy | None, copies: tuple[Copy, ...] | None, progress: Progress | None = None
+) -> CheckedSite:
+    """Check the site in a folder or at an address. Without ``copies``, those count that its page names.
+
+    Raises:
+        UnconfirmedError: POLICY-nn, no quorum cosigned its checkpoint: of the policy, or of the log's own validators.
+        ProtocolError: MIRROR-01, a file of the log itself is missing or false.
+        OperatingError: it cannot be read; SITE-04, it is a store.
+    """
+    with open_source(target) as source:
+        if not isinstance(source, TlogSource):
+            refuse("SITE-04", f"{target} is a store, which has no page", "name a mirror's folder or a node's address")
+        head = source.read(HEAD_PATH, size_max=HEAD_BYTES_MAX)
+    with open_source(target) as source:  # anew: a checkpoint that is read after the head is not older than that
+        assert isinstance(source, TlogSource), "it was a moment ago"
+        copy = VerifiedCopy(source)
+        if policy is not None:
+            policy.check(copy.parsed)
+        return _check(copy, head, copies, progress, is_confirmed=policy is not None)
+
+
+def _check(
+    copy: VerifiedCopy,
+    head: bytes | None,
+    copies: tuple[Copy, ...] | None,
+    progress: Progress | None,
+    *,
+    is_confirmed: bool,
+) -> CheckedSite:
+    genesis, tenures = copy.read_epochs()
+    tenure = choose_tenure(genesis, tenures, copy.size, copy.note)
+    make_policy(genesis.origin, genesis.network, tenure.members).check(copy.parsed)
+    page, policy = copy.read(PAGE, size_max=PAGE_BYTES_MAX), copy.read(POLICY, size_max=POLICY_BYTES_MAX)
+    network = None if page is None else find_network(page)
+    if copies is None:
+        copies = () if network is None else network.copies
+
+    def read(path: str, most: int) -> bytes | None:
+        return head if path == HEAD_PATH else copy.read(path, size_max=most)
+
+    index = check_index(read, copy.size, copy.leaves, progress)
+    digest = None if page is None else sha256(page).digest()
+    stated_by = () if digest is None else _list_vouching(copy, index.true_statements, digest, tenure)
+    is_this_release = page == make_front(genesis, tenure, copies).page
+    faults = [*_judge_index(index, head, copy.size), *_judge_policy(POLICY, policy, genesis, tenures, tenure)]
+    if network is None:
+        faults.append(Fault("SITE-04", f"{PAGE} is {'missing' if page is None else 'no explorer, or a damaged one'}"))
+    elif (network.origin, network.genesis) != (genesis.origin, tenure.members.genesis_hash):
+        faults.append(Fault("SITE-03", f"{PAGE} is the explorer of another log"))
+    elif wrong := [*_judge_policy(f"the policy in {PAGE}", network.policy.encode(), genesis, tenures, tenure)]:
+        faults += wrong
+    elif network.copies != copies:
+        faults.append(Fault("SITE-06", f"{PAGE} names other copies than your list"))
+    elif not is_this_release and len(stated_by) < tenure.members.quorum:
+        faults.append(Fault("SITE-06", f"{PAGE} is not the page that this release makes: another's, or altered"))
+    faults.sort(key=lambda fault: list(_VERDICTS).index(fault.code))
+    named = () if network is None else network.copies
+    return CheckedSite(
+        genesis.origin, copy.size, is_confirmed, digest, stated_by, is_this_release, named, index, tuple(faults)
+    )
+
+
+def _list_vouching(copy: VerifiedCopy, statements: Sequence[Stated], page: bytes, tenure: Tenure) -> tuple[str, ...]:
+    """Return the validators whose last statement of the index names this page."""
+    last = {one.author: one.index for one in statements}
+    names: list[str] = []
+    for name in (member.name for member in tenure.members.validators if member.name in last):
+        bundle, at = divmod(last[name], TILE_WIDTH)
+        entry = decode_leaf(copy.leaves(bundle)[at])
+        assert isinstance(entry, StatementEntry), "it states an index"
+        if names_page(entry.statement, page):
+            names.append(name)
+    return tuple(names)
+
+
+def _judge_index(index: Checked, head: bytes | None, size: int) -> Iterator[Fault]:
+    for one in index.false_statements:
+        yield Fault("SITE-05", f"{one.author} stated a false index of size {one.size}, in entry {one.index}")
+    yield from (Fault("SITE-03", f"{path} {_FALSE}") for path in index.differing)
+    if size >= SMALL or head is not None:
+        yield from (Fault("SITE-04", f"{path} is missing") for path in index.missing)
+    try:
+        is_ahead = Head.parse(head or b"").read > size
+    except ProtocolError:
+        return  # it is among the files above
+    if is_ahead:
+        yield Fault(
+            "SITE-04", f"{HEAD_PATH} is of more leaves than the checkpoint, so not all of the index was compared"
+        )
+
+
+def _judge_policy(what: str, text: bytes | None, genesis: Genesis, tenures: Tenures, now: Tenure) -> Iterator[Fault]:
+    """Compare the validators alone: whoever serves a policy may add addresses and witnesses."""
+    if text is None:
+        yield Fault("SITE-04", f"{what} is missing")
+        return
+    try:
+        named = select_validators(Policy.parse(plain_lines(text, POLICY_BYTES_MAX))).bft()
+    except ProtocolError as error:
+        yield Fault("SITE-04", f"{what} is no policy of a network: {error.fact}")
+        return
+    epochs = [one.epoch for one in tenures if make_policy(genesis.origin, genesis.network, one.members).bft() == named]
+    if not epochs:
+        yield Fault("SITE-03", f"{what} names validators or keys that the log never had together")
+    elif now.epoch not in epochs:
+        yield Fault("SITE-04", f"{what} is that of epoch {epochs[-1]}, and the log is in epoch {now.epoch}")

@@ -1,0 +1,82 @@
+"""A copy's leaves, each checked against its checkpoint's tree before anybody sees it (specs/mirror.md, P2)."""
+
+from __future__ import annotations
+
+from functools import lru_cache
+
+from glasslog import merkle
+from glasslog.audit.trusted import TrustedTiles
+from glasslog.bundle.making import read_tenures
+from glasslog.change.tenure import Tenure, Tenures
+from glasslog.entry import MEMBERSHIP_START, Genesis
+from glasslog.errors import MissingError, ProofError, ProtocolError
+from glasslog.membership import read_genesis
+from glasslog.tiles import entries_path, split_entries, split_whole, tile_width
+from glasslog_reader.sources.reader import SourceReader, read_published
+from glasslog_reader.sources.tlog import TlogSource
+
+_KEPT = 16  # bundles: a small range of the search index is read twice
+
+
+def is_of(bundle: bytes, expected: bytes) -> bool:
+    """Say whether the leaves of an entry bundle have these hashes."""
+    try:
+        return merkle.hash_leaves(split_entries(bundle)) == expected
+    except ProtocolError:
+        return False
+
+
+def require_entries(bundle: bytes | None, name: str, expected: bytes) -> bytes:
+    """Return the entry bundle of this name, whose leaves have to have these hashes.
+
+    Raises:
+        MissingError: MIRROR-01, it is missing or cut short.
+        ProofError: MIRROR-01, it has other leaves.
+    """
+    if bundle is None:
+        raise MissingError("MIRROR-01", f"{name} is missing")
+    if not is_of(bundle, expected):
+        if expected.startswith(merkle.hash_leaves(split_whole(bundle))):
+            raise MissingError("MIRROR-01", f"{name} is cut short")
+        raise ProofError("MIRROR-01", f"{name} has entries that the checkpoint's tree has not")
+    return bundle
+
+
+class VerifiedCopy(TlogSource):
+    """Reads a folder or an address. Whose checkpoint that is, is for the caller to judge.
+
+    Raises, at once and whenever leaves are read:
+        ProtocolError: MIRROR-01, as ``require_entries``; NOTE-nn or CHECKPOINT-nn.
+    """
+
+    def __init__(self, source: TlogSource) -> None:
+        self.label = source.label
+        self.note, self.parsed, self.stated = read_published(source)
+        self._source = source
+        self._trusted = TrustedTiles(self.stated.size, self.stated.root, SourceReader(source).tile)
+        self.leaves = lru_cache(_KEPT)(self._split)
+
+    def read(self, path: str, *, size_max: int) -> bytes | None:
+        """Return a file as it is served; the checkpoint stays the one that was read first."""
+        return self.note if path == "checkpoint" else self._source.read(path, size_max=size_max)
+
+    def entries(self, index: int, width: int) -> bytes:
+        """Return an entry bundle, as wide as the checkpoint makes it."""
+        found = self._source.entries(index, width)
+        return require_entries(found, entries_path(index, width), self._trusted.tile(0, index))
+
+    def _split(self, bundle: int) -> list[bytes]:
+        return split_entries(self.entries(bundle, tile_width(self.size, 0, bundle)))
+
+    def read_epochs(self) -> tuple[Genesis, Tenures]:
+        """Return how the log was founded, and all its epochs.
+
+        Raises:
+            ProtocolError: GENESIS-nn, it is no log of ours; EPOCH-01 or RULES-01, only newer software reads it.
+        """
+        reader = SourceReader(self)
+        founding = [reader.entry(0) or b""]
+        while (leaf := reader.entry(len(founding))) is not None and leaf.startswith(MEMBERSHIP_START):
+            founding.append(leaf)
+        genesis, members = read_genesis(founding)
+        return genesis, read_tenures(reader, self.size) or (Tenure(members),)
