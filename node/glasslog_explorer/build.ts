@@ -61,14 +61,16 @@ function hashForPolicy(text: string): string {
 
 async function makePage(): Promise<string> {
   const worker = await bundle("pages/worker.ts", { format: "iife", minify: true });
-  const define = { WORKER_CODE: JSON.stringify(worker.code) };
+  const define = {
+    WORKER_CODE: JSON.stringify(worker.code),
+    CATALOGUES_JSON: JSON.stringify(JSON.stringify(gatherCatalogues())),
+  };
   const script = await bundle("pages/main.ts", { format: "iife", minify: true, define });
   const style = await bundle("pages/page.css", { minify: true });
   const parts: Record<string, string> = {
     LICENCES: tellLicences(script, worker),
     SCRIPT: script.code,
     SCRIPT_HASH: hashForPolicy(script.code),
-    SENTENCES: JSON.stringify(gatherCatalogues()).replaceAll("<", "\\u003c"),
     STYLE: style.code,
     STYLE_HASH: hashForPolicy(style.code),
   };

@@ -16,7 +16,7 @@ HERE = Path(__file__).parent
 SOURCES = HERE.parents[1] / "node" / "glasslog_explorer"
 _BIOME = ["node_modules/@biomejs/biome/bin/biome", "check", "--error-on-warnings"]
 _STEPS = {
-    "check": [_BIOME, ["node_modules/typescript/bin/tsc"]],
+    "check": [_BIOME, ["node_modules/typescript/bin/tsc"], ["build.ts", "--check"]],
     "format": [[*_BIOME, "--write"]],
     "build": [["build.ts"]],
 }

@@ -3,7 +3,9 @@
 import { type Catalogue, Language } from "../sentences.ts";
 import { recall, remember } from "./memory.ts";
 
-const CATALOGUES: Record<string, Catalogue> = JSON.parse(document.getElementById("sentences")?.textContent ?? "{}");
+/** The build puts them into the script, so that its digest in the content policy covers every word. */
+declare const CATALOGUES_JSON: string;
+const CATALOGUES: Record<string, Catalogue> = JSON.parse(CATALOGUES_JSON);
 export const TAGS = Object.keys(CATALOGUES);
 
 function open(tag: string): Language {

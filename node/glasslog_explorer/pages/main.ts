@@ -95,7 +95,7 @@ function catchDrops(): void {
   });
 }
 
-document.body.prepend(header, MAIN, footer);
+document.getElementById("unrun")?.replaceWith(header, MAIN, footer);
 addEventListener("hashchange", () => {
   showPage();
   focusHeading();

@@ -1,0 +1,136 @@
+"""Chromium as a reader uses it, and a plain web server whose files a test can change."""
+
+from __future__ import annotations
+
+import os
+import shutil
+from collections.abc import Generator
+from contextlib import contextmanager
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Any
+
+import pytest
+from playwright.sync_api import Browser, Locator, Page, sync_playwright
+
+from web_server import Reply, serve
+
+PATIENCE_MS = 60_000
+
+
+@contextmanager
+def launch() -> Generator[Browser]:
+    """Give the system's Chromium, or the one that GLASSLOG_CHROMIUM names."""
+    path = os.environ.get("GLASSLOG_CHROMIUM") or shutil.which("chromium") or shutil.which("chromium-browser")
+    if path is None:
+        pytest.skip("no Chromium: apt-get install chromium, or set GLASSLOG_CHROMIUM")
+    with sync_playwright() as playwright:
+        browser = playwright.chromium.launch(executable_path=path, args=["--disable-gpu", "--disable-quic"])
+        try:
+            yield browser
+        finally:
+            browser.close()
+
+
+@dataclass
+class Host:
+    """Serves ``folder``, but for what is ``changed``: other bytes, or None for a file that is gone."""
+
+    folder: Path
+    address: str = ""
+    changed: dict[str, bytes | None] = field(default_factory=dict[str, bytes | None])
+    asked: list[str] = field(default_factory=list[str])
+
+    def answer(self, target: str, _: int) -> Reply:
+        name = target[1:] or "index.html"
+        path = self.folder / name
+        body = self.changed.get(name, path.read_bytes() if path.is_file() else None)
+        kind = "text/html; charset=utf-8" if name.endswith(".html") else "application/octet-stream"
+        headers = {"content-type": kind, "access-control-allow-origin": "*", "cache-control": "no-store"}
+        return Reply(404 if body is None else 200, body or b"", headers)
+
+
+@contextmanager
+def host(folder: Path) -> Generator[Host]:
+    served = Host(folder)
+    with serve(served.answer) as (address, served.asked):
+        served.address = f"{address}/"
+        yield served
+
+
+class Reader:
+    """One person's browser. ``faults`` are errors of the page's script, and breaches of its content policy."""
+
+    def __init__(self, page: Page) -> None:
+        self.page = page
+        self.faults: list[str] = []
+        page.set_default_timeout(PATIENCE_MS)
+        page.on("pageerror", lambda error: self.faults.append(str(error)))
+        page.on("console", lambda said: self.faults.append(said.text) if "Security Policy" in said.text else None)
+
+    def open(self, address: str, place: str = "") -> str:
+        """Load the page anew, and return the state that it comes to."""
+        self.page.goto("about:blank")
+        self.page.goto(f"{address}#/{place}")
+        return self.settle()
+
+    def go(self, place: str) -> str:
+        """Go to another place of the page that is loaded."""
+        with self.turning():
+            self.page.evaluate("place => { location.hash = place }", f"#/{place}")
+        return self.state
+
+    @contextmanager
+    def turning(self) -> Generator[None]:
+        """Wait for the page to which what is done inside leads."""
+        self.page.evaluate("() => { delete document.querySelector('main').dataset.state }")
+        yield
+        self.settle()
+
+    def settle(self) -> str:
+        self.page.wait_for_selector("main[data-state]:not([data-state=checking])")
+        return self.state
+
+    def follow(self, name: str, *, role: Any = "link") -> str:
+        with self.turning():
+            self.page.get_by_role(role, name=name).first.click()
+        return self.state
+
+    def drop(self, *files: Path) -> str:
+        with self.turning():
+            self.page.locator(".drop input").set_input_files(files)
+        return self.state
+
+    def search(self, text: str) -> str:
+        self.page.get_by_role("searchbox").fill(text)
+        return self.follow("Search", role="button")
+
+    def save(self, button: str, folder: Path) -> Path:
+        with self.page.expect_download() as download:
+            self.page.get_by_role("button", name=button).first.click()
+        path = folder / download.value.suggested_filename
+        download.value.save_as(path)
+        return path
+
+    @property
+    def state(self) -> str:
+        return self.page.locator("main").get_attribute("data-state") or ""
+
+    @property
+    def status(self) -> Locator:
+        return self.page.get_by_role("status")
+
+    @property
+    def told(self) -> str:
+        """All that stands on the page of the log's own words: what is above and below its state."""
+        parts = self.page.locator("main > div:has(+ [role=status]), [role=status] + div")
+        return "\n".join(parts.all_inner_texts()).strip()
+
+
+@contextmanager
+def read(browser: Browser, **options: Any) -> Generator[Reader]:
+    """Give a browser that has seen nothing. The page's script must not fail in it."""
+    with browser.new_context(**{"locale": "en-GB", **options}) as context:
+        reader = Reader(context.new_page())
+        yield reader
+        assert reader.faults == []

@@ -1,0 +1,58 @@
+"""A history of two labs as a site: long enough to have a search index, for which an institute has signed."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from pathlib import Path
+
+from audit_ledger import OTHER_LAB, World
+from claims_ledger import Story, root
+from explorer.mirrors import write_mirror
+from glasslog_explorer.index import Indexed, state_index, update_index
+from glasslog_explorer.page import Copy, make_page
+
+FILLING = 4_100  # entries, so that there is a range of the index
+MODEL, DATASET = f"model/{root('tuned').hex()}", f"dataset/{root('corpus').hex()}"
+
+
+def tell(story: Story | None = None) -> Story:
+    """Make a story's ledger, among validators that can state something and change their network."""
+    story = story or Story()
+    story.world = world = World(speak=True, governs=True)
+    world.add_height(world.say_rules(range(4)))
+    story.grow()
+    return story
+
+
+def index(world: World, folder: Path) -> Indexed:
+    return update_index(folder, len(world.leaves), lambda bundle: world.leaves[256 * bundle : 256 * (bundle + 1)])
+
+
+def lengthen(world: World, folder: Path) -> None:
+    """Add entries that nobody looks for, and a validator's word for the index."""
+    world.add_height(world.make_blocks(OTHER_LAB, [FILLING // 2] * 2))
+    folder.mkdir(parents=True, exist_ok=True)
+    world.add_height([world.say(world.membership.validators[0].name, state_index(index(world, folder)))])
+    world.publish()
+
+
+def write_page(world: World, folder: Path, copies: Iterable[Copy] = ()) -> None:
+    page = make_page(world.policy.format().decode(), world.membership.genesis_hash, world.founded.origin, copies)
+    (folder / "index.html").write_bytes(page)
+
+
+def write_site(world: World, folder: Path, copies: Iterable[Copy] = ()) -> Path:
+    write_mirror(world, folder)
+    index(world, folder)
+    write_page(world, folder, copies)
+    return folder
+
+
+def list_places(story: Story) -> dict[str, str]:
+    """Every page, by its name."""
+    lab = story.steps["tuned"].author
+    return {
+        "look-up": "", "search": "search/tuned", "digest": f"search/{root('tuned').hex()}", "list": "list/model",
+        "model": MODEL, "dataset": DATASET, "lab": f"lab/{lab}", "entry": f"entry/{story.indices['release']}",
+        "record": "record", "text": "text", "wall": "wall",
+    }  # fmt: skip
