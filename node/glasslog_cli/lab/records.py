@@ -22,6 +22,7 @@ from glasslog.records import (
     verify_proof,
 )
 from glasslog.statement import JSON_BYTES_MAX, from_json
+from glasslog_cli.lab.questions import answer_question
 from glasslog_host.commands import spell_command
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.files import read_small, write_whole
@@ -46,6 +47,7 @@ Json = Annotated[bool, typer.Option("--json", help="Print one JSON object.")]
 
 
 def prove_record(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an argument
+    context: typer.Context,
     index: Annotated[Path, typer.Argument(help="The data set's index.")],
     record: Files = None,
     kind: Kind = "bytes",
@@ -56,11 +58,23 @@ def prove_record(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an arg
     any_form: Annotated[
         bool, typer.Option("--any-form", help="Also where no record of the data set has such a form.")
     ] = False,
+    question: Annotated[
+        Path | None, typer.Option(metavar="FILE", help="Instead of a record: answer somebody's question about a text.")
+    ] = None,
     secret: Secret = None,
-    output: Annotated[Path, typer.Option("--output", "-o", help="Where to write the proof.")] = Path("record.proof"),
+    output: Annotated[
+        Path, typer.Option("--output", "-o", help="Where to write the proof. Without it, an answer gets its own name.")
+    ] = Path("record.proof"),
     json: Json = False,
 ) -> None:
     """Prove that one record is in a data set, or that it is not."""
+    if question is not None:
+        if record or normal or any_form or (kind, value, digest, place) != ("bytes", None, None, None):
+            step = "leave out the record, --as, --value, --digest, --place, --normal and --any-form"
+            refuse("DATA-31", "a question says by itself what is asked", step)
+        source = context.get_parameter_source("output")
+        answer_question(index, question, secret, output if source and source.name != "DEFAULT" else None, json=json)
+        return
     if normal and place is not None:
         fact = "a place is that of an exact record, and --normal asks for another form of it"
         refuse("DATA-31", fact, "leave --place or --normal out")

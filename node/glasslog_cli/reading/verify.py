@@ -53,7 +53,7 @@ def command(
     ] = None,
     root: Annotated[str | None, typer.Option(metavar="HEX", help="Instead of --statement: the root in it.")] = None,
     content: Annotated[
-        Path | None, typer.Option(metavar="FILE", help="What is proved: the tensor, record, weights or log entry.")
+        Path | None, typer.Option(metavar="FILE", help="What is proved: the tensor, record, text, weights or entry.")
     ] = None,
     key: Annotated[
         list[str] | None,
@@ -64,7 +64,7 @@ def command(
     """Verify a proof offline, whatever it is of. Status: 0 verified, 1 it is not, 2 a file is missing or not named.
 
     A bundle, a Transparent Statement (SCITT) or a signed note is verified against a policy. What else a proof needs is
-    said when it is given alone.
+    said when it is given alone. An answer about a text that holds, and decides nothing, ends with 3.
     """
 
     def judge() -> Shown | None:
@@ -177,6 +177,17 @@ def _verify_record(given: _Given) -> None:
         given.need(None, step)
 
 
+def _verify_answer(given: _Given) -> None:
+    from glasslog_cli.lab.questions import read_answer, tell_verdict
+
+    answer = read_answer(given.file, given.data)
+    given.need(given.statement, "name the data set's statement with --statement")
+    given.need(given.content, "name the file of the text that was asked for with --content")
+    assert given.statement is not None
+    assert given.content is not None
+    tell_verdict(answer, given.statement, given.content, json=given.json)
+
+
 def _open_disclosure(given: _Given) -> None:
     from glasslog_cli.lab.sealing import open_file
 
@@ -266,6 +277,11 @@ def _labelled(name: bytes) -> re.Pattern[bytes]:
     return re.compile(rb"[\x80-\x97](?:[\x60-\x77]|\x78.)glasslog/%b/" % name, re.DOTALL)
 
 
+def _mailed(label: str) -> re.Pattern[bytes]:
+    """Return how a text begins that has a label of ours after any words, also in UTF-16."""
+    return re.compile(b".{0,1048576}?" + "\0{0,3}".join(label).encode(), re.DOTALL | re.IGNORECASE)
+
+
 class _Kind(NamedTuple):
     """How a file begins, what it then is, which options it is compared with, and what judges it."""
 
@@ -288,8 +304,9 @@ _KINDS = (
     _Kind(re.compile(rb"%PDF-|\s*<!doctype html", re.IGNORECASE), "a page of a report", "", _refuse_page),
     _Kind(re.compile(rb"PK\x03\x04"), "a report's bundle", "", _refuse_report_bundle),
     _Kind(re.compile(re.escape(FIRST_LINE.encode())), "a C2SP tlog-proof", "policy content", _verify_tlog_proof),
-    _Kind(re.compile(rb"[!-~].*?\n\n\xe2\x80\x94 ", re.DOTALL), "a signed note", "policy", _verify_note),
     _Kind(_labelled(b"bundle"), "a bundle", "policy", _verify_bundle),
+    _Kind(_mailed("glasslog/text-"), "an answer about a text", "statement content", _verify_answer),
+    _Kind(re.compile(rb"[!-~].*?\n\n\xe2\x80\x94 ", re.DOTALL), "a signed note", "policy", _verify_note),
     _Kind(re.compile(b""), "nothing that is known", "", _refuse_unknown),
 )
 

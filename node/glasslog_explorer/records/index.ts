@@ -1,57 +1,79 @@
-/** "Is my text in it?": a question for a data set's owner, and what the answer proves (specs/datasets.md). */
+/** "Is my text in it?": a question for a data set's owner, and what the answer proves (specs/datasets.md, D23). */
 
 import type { Finder } from "../search/types.ts";
-import type { Said } from "../sentences.ts";
+import { type Said, say } from "../sentences.ts";
+import { toHex } from "../verifier/bytes.ts";
 import type { Entry } from "../verifier/types.ts";
+import { type Askable, DATASET, type Dataset, isSame, readDataset } from "./dataset.ts";
+import { type QuestionFile, readAnswer, writeQuestion } from "./mail.ts";
+import { TextRefusal } from "./refusal.ts";
+import { digestText } from "./text.ts";
+import { type Judged, judge, tellCut, undecided } from "./verdict.ts";
 
-export { TextRefusal } from "./refusal.ts";
+export { type Askable, DATASET } from "./dataset.ts";
+export { BYTES_MAX, requireSize, TextRefusal } from "./refusal.ts";
 
-/** The longest text or file that can be asked for, and the longest answer. Look at a file's size before reading it. */
-export const BYTES_MAX = 16 << 20;
+const STATEMENTS_MAX = 50;
 
-/** A data set's statement, and whether its owner can answer for a text. */
-export interface Askable {
-  index: number;
-  name: string;
-  /** The name of the member who stated it. */
-  author: string;
-  /** Its records root; null where it states none. */
-  root: Uint8Array | null;
-  canAnswer: boolean;
-  /** Why it cannot, or how far an answer would go. */
-  note: Said | null;
-}
-
-export interface Question {
-  /** A name for the file. */
-  name: string;
-  bytes: Uint8Array<ArrayBuffer>;
-  /** What an owner runs. The file says so too. */
-  command: string;
+export interface Question extends QuestionFile {
   /** What the asker should know before sending it. */
   notes: Said[];
 }
 
-/** What an answer shows of one statement. `says` has the level at which it holds: never show `outcome` without it. */
-export interface Verdict {
+/** What an answer shows of one statement. */
+export interface Verdict extends Judged {
   dataset: Askable;
-  outcome: "in" | "not-in" | "undecided";
-  says: Said;
-  more: Said[];
 }
 
 /** Return null where the entry is no statement of a data set. */
-export declare function describeDataset(entry: Entry): Askable | null;
+export function describeDataset(entry: Entry): Askable | null {
+  return readDataset(entry)?.askable ?? null;
+}
 
-/** Return one file for the owners of all these data sets. Throws a `TextRefusal`, as for a blank text. */
-export declare function makeQuestion(text: string | Uint8Array, datasets: Entry[]): Question;
+/** Return one file for the owners of all these data sets; with none, any may answer. Throws a `TextRefusal`. */
+export function makeQuestion(text: string | Uint8Array, datasets: Entry[]): Question {
+  const asked = digestText(text);
+  const named = datasets.map(describeDataset).flatMap((one) => (one?.root ? [{ ...one, root: one.root }] : []));
+  const binary = asked.isText ? [] : [say("site.text.binary")];
+  const notes = [...binary, ...tellCut(asked), say("site.text.tells"), say("site.text.keep")];
+  return { ...writeQuestion(asked.digests, named), notes };
+}
 
 /**
  * Return a verdict for each statement of the answer's data set, the earliest first. Without the text all are undecided.
  * Throws a `TextRefusal`, or the finder's `Refusal`.
  */
-export declare function checkAnswer(
+export async function checkAnswer(
   answer: Uint8Array,
   text: string | Uint8Array | null,
   finder: Finder,
-): Promise<Verdict[]>;
+): Promise<Verdict[]> {
+  const read = readAnswer(answer);
+  const asked = text === null ? null : digestText(text);
+  if (asked && read.proofs.size && ![...asked.digests].some((digest) => read.proofs.has(digest))) {
+    throw new TextRefusal(say("site.text.bad.text"));
+  }
+  const query = { by: "digest", digest: read.root, as: ["subject"], type: DATASET } as const;
+  const { entries, hasMore } = await finder.find(query, { most: STATEMENTS_MAX });
+  const datasets = entries
+    .flatMap((entry) => readDataset(entry) ?? [])
+    .filter((one) => isSame(one.askable.root, read.root));
+  const unread = hasMore ? [say("site.text.more", { count: entries.length })] : [];
+  if (!datasets.length) throw new TextRefusal(unread[0] ?? say("site.text.bad.unknown"));
+  return datasets.map((dataset) => {
+    const judged = weighRepeat(judge(read, asked, dataset), dataset, datasets);
+    return { ...judged, more: [...judged.more, ...unread], dataset: dataset.askable };
+  });
+}
+
+/** Anybody can state a root again, with other words about it or other normal forms. Such words decide nothing. */
+function weighRepeat(judged: Judged, dataset: Dataset, all: Dataset[]): Judged {
+  const { author, index } = (all[0] ?? dataset).askable;
+  if (dataset.askable.author === author) return judged;
+  const describe = ({ reach, normalRoot }: Dataset) => JSON.stringify([reach, normalRoot && toHex(normalRoot)]);
+  const agrees = all.some((one) => one.askable.author === author && describe(one) === describe(dataset));
+  if (agrees || judged.outcome === "undecided") {
+    return { ...judged, more: [say("site.text.earlier", { author, index }), ...judged.more] };
+  }
+  return undecided(say("site.text.open.disputed", { author, index }), [judged.says, ...judged.more]);
+}

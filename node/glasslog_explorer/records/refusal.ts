@@ -1,6 +1,9 @@
 /** Why a text cannot be asked for, or an answer shows nothing. */
 
-import type { Said } from "../sentences.ts";
+import { type Said, say } from "../sentences.ts";
+
+/** The longest text or file that can be asked for, and the longest answer. Look at a file's size before reading it. */
+export const BYTES_MAX = 16 << 20;
 
 /** `said` has the cause and the next step. It "contradicts" where proofs that arrived whole do not hold. */
 export class TextRefusal extends Error {
@@ -12,5 +15,12 @@ export class TextRefusal extends Error {
     this.name = "TextRefusal";
     this.state = state;
     this.said = said;
+  }
+}
+
+/** Throw where bytes, or a file that is not read yet, are too many. */
+export function requireSize(of: Uint8Array | { size: number }): void {
+  if ((of instanceof Uint8Array ? of.length : of.size) > BYTES_MAX) {
+    throw new TextRefusal(say("site.text.bad.large", { count: BYTES_MAX >> 20 }));
   }
 }

@@ -47,6 +47,11 @@ def digest_asked(meaning: Meaning, fields: tuple[str, ...]) -> bytes:
     return digest_normal(meaning, fields if isinstance(meaning, dict) else ())
 
 
+def digest_composed(text: str) -> bytes:
+    """Return the digest of the normal form of a text that is in NFC already, and without U+FEFF."""
+    return record_digest("normal", write(_normalise_composed(text)))
+
+
 def _choose(value: Json, fields: tuple[str, ...]) -> Json:
     chosen = {name: value[name] for name in fields if name in value} if isinstance(value, dict) else {}
     if not chosen:
@@ -75,6 +80,10 @@ def _normalise(value: Json) -> Json:
 def _normalise_text(text: str) -> str:
     if not text.isascii():
         text = normalize("NFC", text.replace("\ufeff", ""))
+    return _normalise_composed(text)
+
+
+def _normalise_composed(text: str) -> str:
     text = " ".join(text.split())
     if text[:1] in _FIRST and len(text) <= _NUMBER_CHARACTERS_MAX:
         if _NUMBER.fullmatch(text):

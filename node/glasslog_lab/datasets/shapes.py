@@ -88,6 +88,13 @@ class RecordShapes:
             return f"records there are {' or '.join(kinds)}, and this is {kind}"
         return _compare(alike, members)
 
+    def lack_text(self, fields: Sequence[str]) -> bool:
+        """Whether it is known that no record is a text; of one chosen field, that this is a text in none."""
+        if len(fields) != 1:
+            return bool(self.seen) and all(kind != "bytes" for kind, _ in self.seen)
+        text = (fields[0], _WORDS[str])
+        return bool(self.seen) and all(kind != "typed" and text not in (members or ()) for kind, members in self.seen)
+
 
 def _compare(alike: Sequence[Members], members: Members) -> str:
     names = {tuple(name for name, _ in seen) for seen in alike if seen is not None}

@@ -1,0 +1,121 @@
+/** The digests by which somebody's text is asked for (specs/datasets.md, D2, D15, D19). Python makes the same. */
+
+import STEPS from "../../../protocol/glasslog/records/unicode-14.json" with { type: "json" };
+import { say } from "../sentences.ts";
+import { fromUtf8, sha256, toHex, utf8 } from "../verifier/bytes.ts";
+import { requireSize, TextRefusal } from "./refusal.ts";
+
+export const LINES_MAX = 256;
+/** A file of twice as many has no normal form, and another copy may have more white space. */
+const LONG_BYTES = 1 << 19;
+
+/** A digest in hexadecimal, behind the level that it is of. */
+export type Asked = `${"exact" | "normal"} ${string}`;
+
+export interface AskedText {
+  /** The digests of all of it. */
+  whole: Asked[];
+  /** Those of each different line, by its first number. */
+  lines: Map<number, Asked[]>;
+  /** All that a question asks for. */
+  digests: Set<Asked>;
+  isText: boolean;
+  /** It has more lines than are asked for. */
+  isCut: boolean;
+  /** It looks like an object of JSON. */
+  isRow: boolean;
+  /** Why a missing normal form may say nothing. */
+  doubt: "number" | "newer" | "long" | null;
+}
+
+// biome-ignore lint/suspicious/noControlCharactersInRegex: D15 counts these as white space
+const SPACE = /[\t-\r\x1c- \x85\xa0\u1680\u2000-\u200a\u2028\u2029\u202f\u205f\u3000]+/g;
+const JSON_NUMBER = /^-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?$/;
+const ANY_NUMBER = /^[-+., ]*\d[-+., \deE]*$/;
+/** Characters that Unicode 14 has not, without later emoji and ideographs. `STEPS` lead from edge to edge of their runs. */
+const NEWER = (() => {
+  let edge = 0;
+  const runs = STEPS.map((step, place) => {
+    edge += step;
+    return place % 2 ? `-\\u{${(edge - 1).toString(16)}}` : `\\u{${edge.toString(16)}}`;
+  });
+  return new RegExp(`([${runs.join("")}])`, "u");
+})();
+
+/** Return the digests of a text or any other file. Throws a `TextRefusal` where it is blank or too large. */
+export function digestText(given: string | Uint8Array): AskedText {
+  if (typeof given === "string" && /\p{Cs}/u.test(given)) throw new TextRefusal(say("site.text.bad.half"));
+  const data = typeof given === "string" ? utf8(given) : given;
+  requireSize(data);
+  const text = decode(data);
+  if (text === null) return gather([exact(data)], new Map(), { isText: false });
+  const body = withoutLastEnds(text.replace(/^\ufeff/, "").replace(/\r\n?/g, "\n"));
+  const words = plain(body);
+  if (!words) throw new TextRefusal(say("site.text.bad.blank"));
+  const saved = ["\n", "\r\n"].flatMap((end) => [body, `${body}\n`].map((one) => one.replaceAll("\n", end)));
+  const whole = [exact(data), ...[...new Set(saved)].map((one) => exact(utf8(one)))];
+  const isNumber = ANY_NUMBER.test(words);
+  if (!isNumber) whole.push(normal(body));
+  const doubt = isNumber ? "number" : NEWER.test(body) ? "newer" : utf8(body).length > LONG_BYTES ? "long" : null;
+  const found = body.includes("\n") ? listLines(body) : [];
+  const lines = new Map(found.slice(0, LINES_MAX).map(([line, number]) => [number, [exact(utf8(line)), normal(line)]]));
+  const isRow = /^\{ ?"/.test(words) && words.endsWith("}");
+  return gather(whole, lines, { isCut: found.length > LINES_MAX, isRow, doubt });
+}
+
+/** Return the normal form of a text as Unicode 14 has it, whichever later version the browser knows. */
+export function normalise(text: string): string {
+  const parts = text.replaceAll("\ufeff", "").split(NEWER);
+  const words = plain(parts.map((part, place) => (place % 2 ? part : part.normalize("NFC"))).join(""));
+  if (/^(?:true|false)$/i.test(words)) return words.toLowerCase();
+  if (words.length > 40 || !JSON_NUMBER.test(words)) return words;
+  if (words.length <= 20 && words !== "-0" && /^-?\d+$/.test(words)) return words;
+  return Number.isFinite(Number(words)) ? String(Number(words)) : words;
+}
+
+function gather(whole: Asked[], lines: AskedText["lines"], facts: Partial<AskedText>): AskedText {
+  const digests = new Set([...whole, ...[...lines.values()].flat()]);
+  return { whole, lines, digests, isText: true, isCut: false, isRow: false, doubt: null, ...facts };
+}
+
+function exact(data: Uint8Array): Asked {
+  return `exact ${digestRecord("bytes", data)}`;
+}
+
+function normal(text: string): Asked {
+  return `normal ${digestRecord("normal", utf8(JSON.stringify(normalise(text))))}`;
+}
+
+function digestRecord(kind: string, content: Uint8Array): string {
+  return toHex(sha256(utf8(`glasslog/record/v1\0${kind}\0`), content));
+}
+
+function plain(text: string): string {
+  return text.replaceAll("\ufeff", "").replace(SPACE, " ").replace(/^ | $/g, "");
+}
+
+function withoutLastEnds(text: string): string {
+  let end = text.length;
+  while (text[end - 1] === "\n") end--;
+  return text.slice(0, end);
+}
+
+function decode(data: Uint8Array): string | null {
+  const encoding = { fffe: "utf-16le", feff: "utf-16be" }[toHex(data.subarray(0, 2))];
+  try {
+    const text = encoding ? new TextDecoder(encoding, { fatal: true, ignoreBOM: true }).decode(data) : fromUtf8(data);
+    return text?.includes("\0") ? null : text;
+  } catch {
+    return null;
+  }
+}
+
+/** Return the different lines that are not blank, each with its first number; one more than are asked for. */
+function listLines(body: string): [string, number][] {
+  const found = new Map<string, number>();
+  for (const [place, line] of body.split("\n").entries()) {
+    if (found.size > LINES_MAX) break;
+    if (line && !found.has(line) && plain(line)) found.set(line, place + 1);
+  }
+  return [...found];
+}

@@ -1,0 +1,117 @@
+"""The digests by which somebody's text is asked for (specs/datasets.md, D19). The explorer makes the same."""
+
+from __future__ import annotations
+
+import codecs
+import json
+import re
+from bisect import bisect_right
+from dataclasses import dataclass
+from functools import cache
+from importlib.resources import files
+from itertools import accumulate
+from typing import Literal, TypeAlias
+from unicodedata import normalize
+
+from glasslog.records import record_digest
+from glasslog.records.questions import Asked
+from glasslog_lab.datasets.normal import digest_composed
+from glasslog_lab.datasets.record import TEXT_BYTES_MAX
+
+LINES_MAX = 256
+_LONG_BYTES = TEXT_BYTES_MAX // 2  # a file of twice that has no normal form, and another copy may have more white space
+
+Doubt: TypeAlias = Literal["number", "newer", "long"]
+
+_NUMBER = re.compile(r"[-+., ]*[0-9][-+., 0-9eE]*")
+_ROW = re.compile(r'\{ ?".*\}')
+
+
+@dataclass(frozen=True, slots=True)
+class AskedText:
+    """``whole`` are the digests of all of it; ``lines`` those of each different line, by its first number.
+
+    ``is_cut``: it has more lines. ``doubt``: why a missing normal form may say nothing. ``is_row``: it looks like JSON.
+    """
+
+    whole: tuple[Asked, ...]
+    lines: dict[int, tuple[Asked, ...]]
+    is_text: bool = True
+    is_cut: bool = False
+    is_row: bool = False
+    doubt: Doubt | None = None
+
+    @property
+    def digests(self) -> set[Asked]:
+        """All that a question asks for."""
+        return {*self.whole, *(one for line in self.lines.values() for one in line)}
+
+
+def digest_text(data: bytes) -> AskedText | None:
+    """Return the digests of a text or any other file; None where it is blank."""
+    if (text := _decode(data)) is None:
+        return AskedText((_exact(data),), {}, is_text=False)
+    body = text.removeprefix("\ufeff").replace("\r\n", "\n").replace("\r", "\n").rstrip("\n")
+    if not (plain := _plain(body)):
+        return None
+    saved = [(body + last).replace("\n", end).encode() for end in ("\n", "\r\n") for last in ("", "\n")]
+    whole = [_exact(one) for one in dict.fromkeys([data, *saved])]
+    doubt: Doubt | None = "long" if len(body.encode()) > _LONG_BYTES else None
+    if _NUMBER.fullmatch(plain):
+        doubt = "number"
+    else:
+        whole.append(("normal", digest_normal_text(body)))
+        doubt = "newer" if _find_newer(body) else doubt
+    lines = _list_lines(body)
+    asked = {
+        number: (_exact(line.encode()), ("normal", digest_normal_text(line))) for line, number in lines[:LINES_MAX]
+    }
+    is_cut, is_row = len(lines) > LINES_MAX, bool(_ROW.fullmatch(plain))
+    return AskedText(tuple(whole), asked if "\n" in body else {}, is_cut=is_cut, is_row=is_row, doubt=doubt)
+
+
+def digest_normal_text(text: str) -> bytes:
+    """Return the digest of a text's normal form as Unicode 14 has it, whichever later version is at hand."""
+    text = text.replace("\ufeff", "")
+    newer = _find_newer(text)
+    parts = re.split(f"([{newer}])", text) if newer else [text]
+    return digest_composed("".join(one if at % 2 else normalize("NFC", one) for at, one in enumerate(parts)))
+
+
+def _exact(data: bytes) -> Asked:
+    return "exact", record_digest("bytes", data)
+
+
+def _plain(text: str) -> str:
+    return " ".join(text.replace("\ufeff", "").split())
+
+
+def _decode(data: bytes) -> str | None:
+    encoding = {codecs.BOM_UTF16_LE: "utf-16-le", codecs.BOM_UTF16_BE: "utf-16-be"}.get(data[:2], "utf-8")
+    try:
+        text = data.decode(encoding)
+    except UnicodeDecodeError:
+        return None
+    return None if "\0" in text else text
+
+
+def _list_lines(body: str) -> list[tuple[str, int]]:
+    """Return the different lines that are not blank, each with its first number; one more than are asked for."""
+    found = dict[str, int]()
+    for number, line in enumerate(body.split("\n"), 1):
+        if len(found) > LINES_MAX:
+            break
+        if line not in found and _plain(line):
+            found[line] = number
+    return list(found.items())
+
+
+def _find_newer(text: str) -> str:
+    """Return the characters that Unicode 14 has not, without later emoji and ideographs."""
+    return "".join(one for one in set(text) if bisect_right(_read_edges(), ord(one)) % 2)
+
+
+@cache
+def _read_edges() -> list[int]:
+    """Return where runs of such characters begin and end; the file has the steps from one edge to the next."""
+    return list(accumulate(json.loads((files("glasslog.records") / "unicode-14.json").read_bytes())))

@@ -1,0 +1,74 @@
+"""The round of "Is my text in it?": real commands for the owner, the explorer's code for whoever asks."""
+
+from __future__ import annotations
+
+import io
+import json
+from collections.abc import Mapping
+from contextlib import redirect_stderr, redirect_stdout
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+from glasslog.statement import encode_statement, from_json
+from glasslog_cli.__main__ import run
+
+OWNER = "lab-1.example"
+
+
+def command(*words: object) -> tuple[int, str]:
+    """Run ``glasslog``; return its status and what it printed, or refused with."""
+    with redirect_stdout(io.StringIO()) as out, redirect_stderr(io.StringIO()) as errors:
+        status = run([str(word) for word in words])
+    return status, out.getvalue() or errors.getvalue()
+
+
+def given(text: str | bytes | None) -> object:
+    """Return a typed text, or a file's bytes, as the driver takes them."""
+    return {"hex": text.hex()} if isinstance(text, bytes) else text
+
+
+@dataclass(frozen=True)
+class Attested:
+    """A data set's index, and its statement as JSON."""
+
+    index: Path
+    statement: Mapping[str, Any]
+
+    def stated(self, author: str = OWNER) -> tuple[str, str]:
+        return author, encode_statement(from_json(json.dumps(self.statement))).hex()
+
+    def saying(self, **members: object) -> Attested:
+        """Return it with other members in its predicate; None leaves one out."""
+        predicate = {**self.statement["predicate"], **members}
+        kept = {name: value for name, value in predicate.items() if value is not None}
+        return Attested(self.index, {**self.statement, "predicate": kept})
+
+    def answer(self, question: str) -> bytes:
+        asked, answered = self.index.with_name("question"), self.index.with_name("answer")
+        asked.write_text(question, "utf-8")
+        status, said = command("prove-record", self.index, "--question", asked, "-o", answered)
+        assert status == 0, said
+        return answered.read_bytes()
+
+    def verify(self, answer: bytes, text: str | bytes) -> dict[str, Any]:
+        """Return what ``glasslog verify --json`` says."""
+        files = {"answer": answer, "statement": json.dumps(self.statement), "text": text}
+        for name, data in files.items():
+            self.index.with_name(name).write_bytes(data.encode() if isinstance(data, str) else data)
+        answered, statement, content = map(self.index.with_name, files)
+        status, said = command("verify", answered, "--statement", statement, "--content", content, "--json")
+        value: dict[str, Any] = json.loads(said)
+        assert value["status"] == status
+        return value
+
+
+def attest(folder: Path, files: Mapping[str, str | bytes], *options: object) -> Attested:
+    """State these files as a data set."""
+    (folder / "data").mkdir(parents=True)
+    for name, data in files.items():
+        (folder / "data" / name).write_bytes(data.encode() if isinstance(data, str) else data)
+    where = ["--index", folder / "index", "--source", "synthetic", "--json"]
+    status, said = command("attest", "dataset", folder / "data", *where, *options)
+    assert status == 0, said
+    return Attested(folder / "index", json.loads(said)["statements"][0]["statement"])

@@ -1,0 +1,108 @@
+/** Asks for texts and checks answers as the page does, and tells what it would say in English. */
+
+import { readFileSync } from "node:fs";
+import {
+  checkAnswer,
+  describeDataset,
+  makeQuestion,
+  TextRefusal,
+} from "../../../node/glasslog_explorer/records/index.ts";
+import { digestText, normalise } from "../../../node/glasslog_explorer/records/text.ts";
+import type { Finder } from "../../../node/glasslog_explorer/search/types.ts";
+import { Language } from "../../../node/glasslog_explorer/sentences.ts";
+import { equal, fromHex, sha256, toHex, utf8 } from "../../../node/glasslog_explorer/verifier/bytes.ts";
+import { readStatement } from "../../../node/glasslog_explorer/verifier/statement.ts";
+import type { Entry } from "../../../node/glasslog_explorer/verifier/types.ts";
+import ENGLISH from "../../../protocol/glasslog/sentences/en.json" with { type: "json" };
+
+/** Typed, or the bytes of a file. */
+type Text = string | { hex: string };
+/** Authors, each with a statement in hexadecimal. */
+type Stated = [string, string][];
+type Case =
+  | { do: "digest"; text: Text }
+  | { do: "points"; around: string[] }
+  | { do: "ask"; text: Text; stated: Stated }
+  | { do: "check" | "change"; text: Text | null; stated: Stated; answer: string };
+
+const english = new Language("en", ENGLISH);
+
+function readText(text: Text): string | Uint8Array {
+  return typeof text === "string" ? text : fromHex(text.hex);
+}
+
+function readEntries(stated: Stated): Entry[] {
+  return stated.map(([name, hex], index) => {
+    const author = { name, role: "author", jurisdiction: "DE" } as const;
+    return { index, author, kind: "statement", statement: readStatement(fromHex(hex)), leaf: fromHex(hex) };
+  });
+}
+
+/** Finds among a few entries by their subjects. The test of the whole page has the log's own index. */
+function findAmong(entries: Entry[]): Finder {
+  const unasked = () => Promise.reject(new Error("not needed for an answer"));
+  const find: Finder["find"] = async (query, { most }) => {
+    const isAsked = (digest: unknown) =>
+      query.by === "digest" && digest instanceof Uint8Array && equal(digest, query.digest);
+    const found = entries.filter(({ statement }) =>
+      statement?.subjects.some((one) => Object.values(one.digest).some(isAsked)),
+    );
+    return { entries: found.slice(0, most), hasMore: found.length > most };
+  };
+  return { find, count: unasked, coverage: unasked };
+}
+
+async function check(answer: Uint8Array, text: Text | null, finder: Finder): Promise<unknown> {
+  const verdicts = await checkAnswer(answer, text === null ? null : readText(text), finder);
+  return verdicts.map(({ dataset, outcome, says, more }) => ({
+    index: dataset.index,
+    verdict: outcome,
+    name: says.name,
+    says: english.text(says),
+    more: more.map((one) => english.text(one)),
+  }));
+}
+
+/** Return how often each thing is said, over all changes of one byte: some bits, and the byte left out. */
+async function change(answer: Uint8Array, text: Text | null, finder: Finder): Promise<unknown> {
+  const counts: Record<string, number> = {};
+  for (const [at, byte] of answer.entries()) {
+    for (const put of [[byte ^ 1], [byte ^ (2 << (at % 7))], []]) {
+      const changed = Buffer.concat([answer.subarray(0, at), Uint8Array.from(put), answer.subarray(at + 1)]);
+      const said = JSON.stringify(await check(changed, text, finder).catch(tellRefusal));
+      counts[said] = (counts[said] ?? 0) + 1;
+    }
+  }
+  return counts;
+}
+
+/** Return, for each 4,096 code points, a digest of the normal forms that each has in the place of `?`. */
+function digestPoints(around: string[]): string[] {
+  return Array.from({ length: 0x110 }, (_, block) => {
+    const points = Array.from({ length: 4096 }, (_, at) => block * 4096 + at).filter((one) => one >> 11 !== 27);
+    const texts = points.flatMap((point) => around.map((one) => one.split("?").join(String.fromCodePoint(point))));
+    return toHex(sha256(utf8(texts.map((text) => JSON.stringify(normalise(text))).join(""))));
+  });
+}
+
+async function answer(one: Case): Promise<unknown> {
+  if (one.do === "points") return digestPoints(one.around);
+  if (one.do === "digest") {
+    const { whole, lines, isText, isCut, isRow, doubt } = digestText(readText(one.text));
+    return [[...new Set(whole)].sort(), [...lines], isText, isCut, isRow, doubt];
+  }
+  const entries = readEntries(one.stated);
+  if (one.do !== "ask") return { check, change }[one.do](fromHex(one.answer), one.text, findAmong(entries));
+  const { name, bytes, command, notes } = makeQuestion(readText(one.text), entries);
+  const datasets = entries.map(describeDataset).map((it) => it && [it.canAnswer, it.note.name]);
+  return { name, command, file: new TextDecoder().decode(bytes), notes: notes.map((note) => note.name), datasets };
+}
+
+function tellRefusal(error: unknown): unknown {
+  if (!(error instanceof TextRefusal)) throw error;
+  return { state: error.state, name: error.said.name, says: english.text(error.said) };
+}
+
+const answers = [];
+for (const one of JSON.parse(readFileSync(0, "utf8"))) answers.push(await answer(one).catch(tellRefusal));
+console.log(JSON.stringify(answers));
