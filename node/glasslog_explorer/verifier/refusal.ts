@@ -35,9 +35,9 @@ export class Refusal extends Error {
   readonly reason: Reason;
   readonly file: string | undefined;
   /** Of "fork" and "older": the note that was known, and the other one. `glasslog compare` takes both as files. */
-  readonly notes: readonly [Uint8Array, Uint8Array] | undefined;
+  readonly notes: Uint8Array[] | undefined;
 
-  constructor(reason: Reason, fact: string, file?: string, notes?: readonly [Uint8Array, Uint8Array]) {
+  constructor(reason: Reason, fact: string, file?: string, notes?: Uint8Array[]) {
     super(fact);
     this.name = "Refusal";
     this.reason = reason;
@@ -69,4 +69,11 @@ export function attempt<T>(work: () => T): T | Refusal {
 export function asRefusal(error: unknown): Refusal {
   if (error instanceof Refusal) return error;
   throw error;
+}
+
+/** Return what `work` returns. If it refuses, the refusal names the file. */
+export function about<T>(file: string, work: () => T): T {
+  const found = attempt(work);
+  if (found instanceof Refusal) throw new Refusal(found.reason, found.message, file, found.notes);
+  return found;
 }

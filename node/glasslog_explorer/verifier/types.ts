@@ -53,8 +53,11 @@ export interface Cosigner extends Member {
 export interface Source {
   /** Its address, or what else a reader knows it by. */
   readonly name: string;
-  /** Return a file of at most `most` bytes, null where the copy says that it has none. Else throw a `Refusal`. */
-  read(path: string, most: number): Promise<Uint8Array | null>;
+  /**
+   * Return a file of at most `most` bytes, null where the copy says that it has none. Else throw a `Refusal`.
+   * `isAfresh`: past every cache, since what one gave did not hold.
+   */
+  read(path: string, most: number, isAfresh?: boolean): Promise<Uint8Array | null>;
 }
 
 /** Says where to look for the leaves that close a block or a height. What is found there is verified. */

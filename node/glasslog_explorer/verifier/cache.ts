@@ -1,0 +1,49 @@
+/** Remembers what was fetched and verified. */
+
+/** Callers that ask at once share one making. A failure is forgotten, and so is what was not asked for longest. */
+export class Cache<Key, Kept> {
+  readonly #kept = new Map<Key, { made: Promise<Kept>; weight: number }>();
+  readonly #most: number;
+  readonly #weigh: (kept: Kept) => number;
+  #weight = 0;
+
+  constructor(most: number, weigh: (kept: Kept) => number = () => 1) {
+    this.#most = most;
+    this.#weigh = weigh;
+  }
+
+  has(key: Key): boolean {
+    return this.#kept.has(key);
+  }
+
+  get(key: Key, make: () => Promise<Kept>): Promise<Kept> {
+    const known = this.#kept.get(key);
+    const slot = known ?? { made: make(), weight: 0 };
+    this.#kept.delete(key);
+    this.#kept.set(key, slot);
+    if (known === undefined) {
+      slot.made.then(
+        (kept) => {
+          slot.weight = this.#weigh(kept);
+          this.#weight += slot.weight;
+          this.#trim();
+        },
+        () => this.#kept.delete(key),
+      );
+    }
+    return slot.made;
+  }
+
+  /** Take over what another has made. What either makes later stays its own. */
+  adopt(other: Cache<Key, Kept>): void {
+    for (const [key, { made, weight }] of other.#kept) if (weight) this.get(key, () => made);
+  }
+
+  #trim(): void {
+    for (const [key, { weight }] of this.#kept) {
+      if (this.#weight <= this.#most) return;
+      if (weight) this.#kept.delete(key);
+      this.#weight -= weight;
+    }
+  }
+}

@@ -1,0 +1,142 @@
+/** Who was a member when, as the leaves under a root have it (specs/epochs.md, Y8 and Y16). */
+
+import { sha256 } from "./bytes.ts";
+import { Cache } from "./cache.ts";
+import { HANDOVER_BYTES_MAX, type HandOver, readHandOver } from "./handover.ts";
+import { BLOCK_ENTRIES_MAX, readHeader } from "./header.ts";
+import { kindOf, type LeafOf, readLeafOf } from "./leaves.ts";
+import { type Admitted, MEMBERS_MAX, readMembers, validatorsOf } from "./members.ts";
+import { readCheckpoint, readNote } from "./note.ts";
+import { about, asRefusal, exact, Refusal } from "./refusal.ts";
+import { seek } from "./seeking.ts";
+import type { Tree } from "./tree.ts";
+import type { Validators } from "./validators.ts";
+
+const KEPT_MAX = 64;
+
+export interface Epoch {
+  number: number;
+  /** The size at which the epoch before it ended; 0 for the first. */
+  begins: number;
+  /** The index of its first membership leaf, and all these leaves. */
+  first: number;
+  leaves: Uint8Array[];
+  members: Admitted[];
+  validators: Validators;
+}
+
+export class Epochs {
+  readonly #tree: Tree;
+  readonly #epochs = new Cache<number, Epoch>(KEPT_MAX);
+  readonly #handOvers = new Cache<number, (HandOver & { file: string }) | null>(KEPT_MAX);
+
+  constructor(tree: Tree) {
+    this.#tree = tree;
+  }
+
+  adopt(earlier: Epochs): void {
+    this.#epochs.adopt(earlier.#epochs);
+  }
+
+  async genesis(): Promise<LeafOf<"genesis"> & { hash: Uint8Array }> {
+    const leaf = await this.#tree.leaf(0);
+    return { ...readLeafOf("genesis", leaf), hash: sha256(leaf) };
+  }
+
+  /** Return the number of the newest epoch: that of the last height, or the next one where that height is a change. */
+  async newest(): Promise<number> {
+    const { size } = this.#tree;
+    const last = await this.#tree.leaf(size - 1);
+    if (kindOf(last) === "membership" && size === 1 + (await this.get(1)).leaves.length) return 1;
+    const { epoch, blocks } = readLeafOf("ending", last);
+    const before = blocks ? last : await this.#tree.leaf(size - 2);
+    return exact(kindOf(before) === "membership" ? readLeafOf("membership", before).epoch : epoch);
+  }
+
+  get(number: number): Promise<Epoch> {
+    return this.#epochs.get(number, () => (number === 1 ? this.#founded() : this.#find(number)));
+  }
+
+  /** Return an epoch, which has to be the one that a leaf's height ended in. */
+  async around(index: number, number: number): Promise<Epoch> {
+    const newest = await this.newest();
+    if (number >= 1 && number <= newest) {
+      const [epoch, next] = await Promise.all([this.get(number), number < newest ? this.get(number + 1) : null]);
+      if (epoch.begins <= index && index < (next?.begins ?? Infinity)) return epoch;
+    }
+    throw new Refusal("signature", `leaf ${index} is signed for epoch ${number}, and stands in another`);
+  }
+
+  /** Return the epochs whose validators sign a checkpoint of this size: two where one ends, else one. */
+  async signing(size: number): Promise<Epoch[]> {
+    const newest = await this.newest();
+    const number = newest === 1 ? 1 : await this.#numberAt(size - 1);
+    const [epoch, next] = await Promise.all([this.get(number), number < newest ? this.get(number + 1) : null]);
+    return next?.begins === size ? [next, epoch] : [epoch];
+  }
+
+  /** Return what the copy has as the hand-over that ends an epoch, at a mirror's path or a node's (P10). */
+  handOver(ends: number): Promise<(HandOver & { file: string }) | null> {
+    return this.#handOvers.get(ends, async () => {
+      for (const file of [`handover/${ends}`, `v1/handovers/${ends}`]) {
+        const data = await this.#tree.source.read(file, HANDOVER_BYTES_MAX);
+        if (data !== null) return { ...about(file, () => readHandOver(data)), file };
+      }
+      return null;
+    });
+  }
+
+  async #founded(): Promise<Epoch> {
+    const genesis = await this.genesis();
+    const leaves = await this.#memberLeaves(1, 1);
+    const members = readMembers(leaves, 1, genesis.members);
+    return { number: 1, begins: 0, first: 1, leaves, members, validators: validatorsOf(genesis, members) };
+  }
+
+  /** A hand-over tells where to look, and is believed in nothing. Without one that is right, halving finds the place. */
+  async #find(number: number): Promise<Epoch> {
+    const told = await this.handOver(number - 1)
+      .then((given) => given && readCheckpoint(readNote(given.opening).text).size)
+      .catch((error) => asRefusal(error) && null);
+    const hinted = told !== null && told > 1 && told <= this.#tree.size && (await this.#begunAt(told, number));
+    if (hinted) return hinted;
+    let [before, begins] = [0, this.#tree.size];
+    while (begins - before > 1) {
+      const middle = Math.floor((before + begins) / 2);
+      [before, begins] = (await this.#numberAt(middle)) < number ? [middle, begins] : [before, middle];
+    }
+    const found = await this.#begunAt(begins, number);
+    if (found === null) throw new Refusal("unreadable", `no change of the log begins epoch ${number}`);
+    return found;
+  }
+
+  /** Return the epoch if the change that begins it is the last height below this size. */
+  async #begunAt(begins: number, number: number): Promise<Epoch | null> {
+    const last = await this.#tree.leaf(begins - 1);
+    const ending = kindOf(last) === "ending" ? readLeafOf("ending", last) : null;
+    if (ending?.epoch !== number - 1) return null;
+    const leaves = (await this.#memberLeaves(begins - 2, -1)).reverse();
+    const first = begins - 1 - leaves.length;
+    if (kindOf(await this.#tree.leaf(first - 1)) !== "change") return null;
+    const members = readMembers(leaves, number, ending.members);
+    return { number, begins, first, leaves, members, validators: validatorsOf(await this.genesis(), members) };
+  }
+
+  /** Return the membership leaves that follow one another from an index on, in one direction. */
+  async #memberLeaves(from: number, step: 1 | -1): Promise<Uint8Array[]> {
+    const leaves: Uint8Array[] = [];
+    for (let at = from; at < this.#tree.size && leaves.length <= MEMBERS_MAX; at += step) {
+      const leaf = await this.#tree.leaf(at);
+      if (kindOf(leaf) !== "membership") break;
+      leaves.push(leaf);
+    }
+    return leaves;
+  }
+
+  /** Return the epoch of a leaf's height, by the next leaf that states one. */
+  async #numberAt(index: number): Promise<number> {
+    const found = await seek(this.#tree, ["header", "ending"], [index, index + MEMBERS_MAX + BLOCK_ENTRIES_MAX + 2]);
+    if (found === null) throw new Refusal("unreadable", `neither a block nor a height ends after leaf ${index}`);
+    return kindOf(found.leaf) === "header" ? readHeader(found.leaf).epoch : readLeafOf("ending", found.leaf).epoch;
+  }
+}

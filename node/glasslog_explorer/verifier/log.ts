@@ -1,0 +1,256 @@
+/** A log as one copy serves it: nothing leaves here that does not stand under a quorum's root (U3 to U6). */
+
+import { equal, join } from "./bytes.ts";
+import { Cache } from "./cache.ts";
+import { encode } from "./cbor.ts";
+import { Dating } from "./dating.ts";
+import { type Epoch, Epochs } from "./epochs.ts";
+import { type Header, readEntry, verifyHeader } from "./header.ts";
+import { isEntry, kindOf } from "./leaves.ts";
+import { inclusionPath, root } from "./merkle.ts";
+import { type Checkpoint, NOTE_BYTES_MAX, readCheckpoint, readNote } from "./note.ts";
+import { about, attempt, Refusal } from "./refusal.ts";
+import { findHeader, findHeight, type Height, NEIGHBOURS, type Placed } from "./seeking.ts";
+import { Tree } from "./tree.ts";
+import { CHECKPOINT, checkGenesis, checkSeen, fork, judgeEarlier, judgeOwn, type Served, trust } from "./trusting.ts";
+import type { Cosigner, Entry, EntryDate, Member, Signposts, Source } from "./types.ts";
+import { type Head, judgeNote, readValidators, type Validators } from "./validators.ts";
+
+const BLOCKS_KEPT_MAX = 1024;
+
+/** Where trust begins (U1): the text of a policy, and the genesis-hash of the network. */
+export interface Trust {
+  policy: string;
+  genesis?: Uint8Array;
+}
+
+/** How another copy stands to this one: "behind" where it has fewer leaves. `size` and `cosigners` are its own. */
+export interface Comparison {
+  relation: "same" | "behind" | "ahead";
+  size: number;
+  cosigners: Cosigner[];
+}
+
+/** The names under a witnessed checkpoint of this history (N4). */
+export interface Witnessed {
+  size: number;
+  names: string[];
+  /** A policy of validators has no witness's key. So that these witnesses signed is the server's word alone. */
+  isVerified: false;
+}
+
+/** A block whose header its author signed, over the leaves that stand before it. */
+interface Block {
+  header: Placed & Header;
+  epoch: Epoch;
+  author: Placed & { member: Member };
+}
+
+export class Log {
+  readonly source: Source;
+  readonly origin: string;
+  readonly network: string;
+  readonly genesis: Uint8Array;
+  /** The checkpoint, the note that it stands in, and whose cosignatures hold under it. */
+  readonly size: number;
+  readonly root: Uint8Array;
+  readonly note: Uint8Array;
+  readonly cosigners: Cosigner[];
+  /** The epoch whose validators signed, and their policy. It is a later one than was given if the network changed. */
+  readonly epoch: number;
+  readonly policy: string;
+  readonly quorum: number;
+  readonly validators: Member[];
+  /** Hints only: a wrong one costs time. */
+  signposts: Signposts = NEIGHBOURS;
+
+  readonly #served: Served;
+  readonly #head: Head;
+  readonly #epoch: Epoch;
+  readonly #dating: Dating;
+  readonly #blocks = new Cache<number, Block>(BLOCKS_KEPT_MAX);
+
+  private constructor(served: Served, head: Head, epoch: Epoch, genesis: Uint8Array) {
+    this.#served = served;
+    this.#head = head;
+    this.#epoch = epoch;
+    this.#dating = new Dating(served.tree);
+    this.source = served.tree.source;
+    this.origin = head.origin;
+    this.network = epoch.validators.network;
+    this.genesis = genesis;
+    this.size = head.size;
+    this.root = head.root;
+    this.note = head.note;
+    this.cosigners = head.cosigners;
+    this.epoch = epoch.number;
+    this.policy = epoch.validators.policy;
+    this.quorum = epoch.validators.quorum;
+    this.validators = epoch.validators.signers.map(({ member }) => member);
+  }
+
+  /** Verify a copy's checkpoint. `seen` is the `note` of an earlier visit: the copy has to go on from it. */
+  static async open(source: Source, { policy, genesis }: Trust, seen?: Uint8Array): Promise<Log> {
+    const given = readValidators(policy);
+    return Log.#open(serve(source, await readPublished(source)), given, genesis, seen);
+  }
+
+  static async #open(served: Served, given: Validators, named?: Uint8Array, seen?: Uint8Array | Log): Promise<Log> {
+    const signed = await trust(served, given, named);
+    const goOn = (note: Uint8Array) => checkSeen(served, signed.head, note, [signed.validators, given]);
+    if (seen instanceof Log) {
+      await goOn(seen.note);
+      served.tree.adopt(seen.#served.tree);
+      served.epochs.adopt(seen.#served.epochs);
+    }
+    const genesis = await checkGenesis(served, given, named);
+    const { head, epoch } = await judgeOwn(served, signed);
+    if (seen instanceof Uint8Array) await goOn(seen);
+    return new Log(served, head, epoch, genesis);
+  }
+
+  /** Return the log at the copy's newest checkpoint, which has to go on from this one. What was read is kept. */
+  async refresh(): Promise<Log> {
+    const published = await readPublished(this.source);
+    const isSame = published.size === this.size && equal(published.root, this.root);
+    const served = isSame ? { ...this.#served, note: published.note } : serve(this.source, published);
+    const log = await Log.#open(served, this.#epoch.validators, this.genesis, this);
+    log.#blocks.adopt(this.#blocks);
+    log.signposts = this.signposts;
+    return log;
+  }
+
+  /** Compare with the checkpoint of another copy. Two that quorums signed and that part are a "fork". */
+  async compare(other: Source): Promise<Comparison> {
+    const published = await readPublished(other);
+    if (published.size > this.size) {
+      const served = serve(other, published);
+      const { head, validators } = await trust(served, this.#epoch.validators, this.genesis);
+      await checkSeen(served, head, this.note, [this.#epoch.validators, validators]);
+      return { relation: "ahead", size: head.size, cosigners: head.cosigners };
+    }
+    const head = await judgeEarlier(this.#served, published.note, [this.#epoch.validators]);
+    if (!(await this.#served.tree.beginsWith(head))) throw fork(this.#head, head);
+    return { relation: head.size === this.size ? "same" : "behind", size: head.size, cosigners: head.cosigners };
+  }
+
+  /** Return who is named under the copy's witnessed checkpoint; null where it has none that this log begins with. */
+  async witnesses(): Promise<Witnessed | null> {
+    const file = "witnessed/checkpoint";
+    const note = await this.source.read(file, NOTE_BYTES_MAX);
+    if (note === null) return null;
+    const { text, lines } = about(file, () => readNote(note));
+    const witnessed = about(file, () => readCheckpoint(text));
+    if (witnessed.origin !== this.origin || witnessed.size > this.size) return null;
+    if (!(await this.#served.tree.beginsWith(witnessed))) {
+      const head = attempt(() => judgeNote(note, this.#epoch.validators, true));
+      if (head instanceof Refusal) return null;
+      throw fork(this.#head, head);
+    }
+    const isOwn = (name: string) => name === this.origin || name.endsWith(`/${this.network}`);
+    const names = [...new Set(lines.map(({ name }) => name).filter((name) => !isOwn(name)))];
+    return names.length ? { size: witnessed.size, names, isVerified: false } : null;
+  }
+
+  /** Return all members of the present epoch, in the order of their names. */
+  async members(): Promise<Member[]> {
+    return this.#epoch.members.map(({ member }) => member);
+  }
+
+  /** Return the leaves of an entry bundle: those from index `256 * bundle` on. No author's signature is checked. */
+  leaves(bundle: number): Promise<Uint8Array[]> {
+    return this.#served.tree.leaves(bundle);
+  }
+
+  leaf(index: number): Promise<Uint8Array> {
+    return this.#served.tree.leaf(index);
+  }
+
+  /** Return an entry once its author's signature holds (L6); null where the leaf is no author's entry. */
+  async entry(index: number): Promise<Entry | null> {
+    const leaf = await this.leaf(index);
+    if (!isEntry(kindOf(leaf))) return null;
+    const { header, author } = await this.#block(index);
+    const read = readEntry(leaf, header, index - (header.index - header.count));
+    const statement = read.kind === "statement" ? read.statement : null;
+    return { index, author: author.member, kind: read.kind, statement, leaf };
+  }
+
+  /** Return the time at which a leaf's height ended (O4), and whether that has a lower bound (O5). */
+  async date(index: number): Promise<EntryDate> {
+    const { ending, rules } = await this.#height(index);
+    return { time: ending.time, isBounded: rules.length > 0 };
+  }
+
+  /** Return an entry's bundle of version 2 (L11, L13). `glasslog verify` checks it offline, by `policy`. */
+  async proof(index: number): Promise<Uint8Array> {
+    const { tree, epochs } = this.#served;
+    const entry = await this.entry(index);
+    if (entry === null) throw new Refusal("missing", `leaf ${index} is no author's entry, and so has no proof`);
+    const [{ header, author, epoch }, { ending, before, rules }] = await Promise.all([
+      this.#block(index),
+      this.#height(index),
+    ]);
+    const newest = await epochs.get(await epochs.newest());
+    const least = Math.max(ending.index, newest.begins) + 1;
+    const { size, note } = (rules.length ? null : await this.#dating.keptNote(least, this.#epoch.validators)) ?? this;
+    const place = async (one: Placed) => [one.index, one.leaf, join(await tree.path(one.index, size))];
+    const start = header.index - header.count;
+    const inBlock = join(inclusionPath(index - start, await tree.leafHashes([start, header.index])));
+    const genesis = { index: 0, leaf: await tree.leaf(0) };
+    const [founding, member, own, signed, end, endBefore, ...said] = await Promise.all(
+      [genesis, author, entry, header, ending, before, ...rules].map((one) => one && place(one)),
+    );
+    return encode([
+      "glasslog/bundle/v2",
+      founding?.slice(1) ?? null,
+      rules.length && epoch.number < newest.number ? epoch.leaves : [],
+      member ?? null,
+      [index, index - start, entry.leaf, inBlock, own?.[2] ?? null],
+      signed?.slice(1) ?? null,
+      [end ?? null, endBefore ?? null, said],
+      null,
+      note,
+    ]);
+  }
+
+  async #block(index: number): Promise<Block> {
+    const { tree, epochs } = this.#served;
+    const header = await findHeader(tree, index, this.signposts);
+    return this.#blocks.get(header.index, async () => {
+      const [epoch, hashes] = await Promise.all([
+        epochs.around(header.index, header.epoch),
+        tree.leafHashes([header.index - header.count, header.index]),
+      ]);
+      const at = epoch.members.findIndex(({ member }) => member.name === header.author);
+      const [admitted, leaf] = [epoch.members[at], epoch.leaves[at]];
+      if (!admitted || !leaf) throw new Refusal("signature", `${header.author} is no member in epoch ${epoch.number}`);
+      verifyHeader(header, this.genesis, admitted);
+      if (!equal(root(hashes), header.root)) {
+        throw new Refusal("altered", `the entries of block ${header.block} are not those that ${header.author} signed`);
+      }
+      return { header, epoch, author: { index: epoch.first + at, leaf, member: admitted.member } };
+    });
+  }
+
+  async #height(index: number): Promise<Height & { rules: Placed[] }> {
+    const { tree, epochs } = this.#served;
+    const [height] = await Promise.all([
+      tree.leaf(index).then(() => findHeight(tree, index, this.signposts)),
+      this.#dating.list(),
+    ]);
+    const { validators } = await epochs.around(height.ending.index, height.ending.epoch);
+    return { ...height, rules: await this.#dating.rules(height.before ? height.before.index + 1 : 0, validators) };
+  }
+}
+
+async function readPublished(source: Source): Promise<Checkpoint & { note: Uint8Array }> {
+  const note = await source.read(CHECKPOINT, NOTE_BYTES_MAX);
+  if (note === null) throw new Refusal("missing", "the copy has no checkpoint", CHECKPOINT);
+  return { ...about(CHECKPOINT, () => readCheckpoint(readNote(note).text)), note };
+}
+
+function serve(source: Source, published: Checkpoint & { note: Uint8Array }): Served {
+  const tree = new Tree(source, published);
+  return { note: published.note, tree, epochs: new Epochs(tree) };
+}

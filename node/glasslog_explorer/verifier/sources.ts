@@ -1,0 +1,131 @@
+/** Where a copy's files come from: an address (specs/auditing.md, Over HTTP; specs/mirror.md, P7), or chosen files. */
+
+import { join } from "./bytes.ts";
+import { Refusal } from "./refusal.ts";
+import type { Source } from "./types.ts";
+
+const PASSING = [429, 502, 503, 504];
+/** What a whole copy may lack. Servers that answer every unknown path with a web page say so by that page. */
+const OPTIONAL = /^(dates|handover|v1|witnessed)\/|\.p\/\d+$/;
+
+export interface WebLimits {
+  /** Milliseconds without a byte after which a request is given up. */
+  silence: number;
+  /** Milliseconds that one answer may take in all. */
+  patience: number;
+  /** Milliseconds before the one further try of what may pass. */
+  pause: number;
+  inFlight: number;
+}
+
+const LIMITS: WebLimits = { silence: 15_000, patience: 300_000, pause: 500, inFlight: 24 };
+
+/** A failure that another try may not have. */
+class Passing extends Refusal {}
+
+/** The copy below an absolute address. No cookie and no referrer goes there. */
+export function webSource(url: string, limits: Partial<WebLimits> = {}): Source {
+  const within = { ...LIMITS, ...limits };
+  const base = url.replace(/\/*$/, "/");
+  const waiting: (() => void)[] = [];
+  let free = within.inFlight;
+  return {
+    name: url,
+    async read(path, most, isAfresh = false) {
+      if (free-- <= 0) await new Promise<void>((go) => waiting.push(go));
+      const cache = isAfresh ? "reload" : path.startsWith("tile/") ? "default" : "no-cache";
+      const get = () => request(base, path, most, cache, within);
+      try {
+        return await get().catch(async (error) => {
+          if (!(error instanceof Passing)) throw error;
+          await new Promise((go) => setTimeout(go, within.pause));
+          return get();
+        });
+      } finally {
+        free += 1;
+        waiting.shift()?.();
+      }
+    },
+  };
+}
+
+async function request(base: string, path: string, most: number, cache: RequestCache, within: WebLimits) {
+  const control = new AbortController();
+  const { signal } = control;
+  const deadline = setTimeout(() => control.abort(), within.patience);
+  let quiet: ReturnType<typeof setTimeout> | undefined;
+  const heard = () => {
+    clearTimeout(quiet);
+    quiet = setTimeout(() => control.abort(), within.silence);
+  };
+  let hasBegun = false;
+  try {
+    heard();
+    const answer = await fetch(base + path, { cache, credentials: "omit", referrerPolicy: "no-referrer", signal });
+    const { status } = answer;
+    if (status === 404 || status === 410 || (status === 403 && path !== "checkpoint")) {
+      await answer.body?.cancel();
+      return null;
+    }
+    if (status !== 200) {
+      throw new (PASSING.includes(status) ? Passing : Refusal)("unreachable", `the server answers ${status}`, path);
+    }
+    hasBegun = true;
+    const data = await receive(answer, most, heard);
+    if (isWebPage(answer, data) && !path.endsWith(".html")) {
+      if (OPTIONAL.test(path)) return null;
+      throw new Refusal("unreadable", "a web page stands in the file's place, perhaps one to sign in", path);
+    }
+    return data.length <= most ? data : refuseLength(path, most);
+  } catch (error) {
+    if (error instanceof Refusal) throw error;
+    if (signal.aborted) throw new Refusal("unreachable", "the server takes too long to answer", path);
+    if (hasBegun) throw new Passing("unreadable", "the answer was cut short", path);
+    throw new Passing("unreachable", "the server cannot be reached, or does not let this page read it", path);
+  } finally {
+    clearTimeout(quiet);
+    clearTimeout(deadline);
+    control.abort();
+  }
+}
+
+/** Return the body as far as it is read: to its end, or to the first part that takes it beyond `most`. */
+async function receive(answer: Response, most: number, heard: () => void): Promise<Uint8Array> {
+  const reader = answer.body?.getReader();
+  const parts: Uint8Array[] = [];
+  for (let length = 0; reader !== undefined && length <= most; ) {
+    heard();
+    const { done, value } = await reader.read();
+    if (done) break;
+    parts.push(value);
+    length += value.length;
+  }
+  return join(parts);
+}
+
+/** Both have to say so: some servers call every file HTML, and a hash may begin with anything. */
+function isWebPage(answer: Response, data: Uint8Array): boolean {
+  const begins = new TextDecoder().decode(data.subarray(0, 256));
+  return /html/i.test(answer.headers.get("content-type") ?? "") && /^\s*<[!?a-z][ -~\s]{12}/i.test(begins);
+}
+
+function refuseLength(path: string, most: number): never {
+  throw new Refusal("unreadable", `the file has more than the ${most} bytes that it may have`, path);
+}
+
+/** A copy that a reader chose as a folder: its files by their paths in the copy, such as `tile/entries/000`. */
+export function filesSource(name: string, files: ReadonlyMap<string, Blob>): Source {
+  return {
+    name,
+    async read(path, most) {
+      const file = files.get(path);
+      if (file === undefined) return null;
+      if (file.size > most) refuseLength(path, most);
+      try {
+        return new Uint8Array(await file.arrayBuffer());
+      } catch {
+        throw new Refusal("unreachable", "the file was changed or removed since it was chosen", path);
+      }
+    },
+  };
+}

@@ -1,0 +1,126 @@
+/** The policy that glasslog writes for an epoch's validators, and checkpoints judged by it (specs/log.md, L10; U3). */
+
+import {
+  type Checkpoint,
+  COSIGN,
+  LOG,
+  makeKey,
+  POST_QUANTUM,
+  readCheckpoint,
+  readNote,
+  timeOf,
+  type VerifierKey,
+  writeKey,
+} from "./note.ts";
+import { readPolicy, verifyLines } from "./policy.ts";
+import { exact, Refusal } from "./refusal.ts";
+import type { Cosigner, Member } from "./types.ts";
+
+export interface Signer {
+  member: Member;
+  /** In the order of their lines. */
+  keys: readonly [log: VerifierKey, cosign: VerifierKey, postQuantum: VerifierKey];
+}
+
+export interface Validators {
+  origin: string;
+  network: string;
+  signers: Signer[];
+  quorum: number;
+  /** Their policy, without comments and addresses: equal validators have equal texts. */
+  policy: string;
+}
+
+/** A checkpoint that a quorum cosigned, and the note that it stands in. */
+export interface Head extends Checkpoint {
+  note: Uint8Array;
+  cosigners: Cosigner[];
+}
+
+/** Return q = n - f (specs/agreement.md, A15). */
+export function quorumOf(validators: number): number {
+  return validators - Math.floor((validators - 1) / 3);
+}
+
+/** `raw` has each validator's log key and its two cosigning keys, in the order of their names. */
+export function makeValidators(
+  origin: string,
+  network: string,
+  raw: readonly (readonly [Member, ...(Uint8Array | null | undefined)[]])[],
+): Validators {
+  const signers = raw.map(([member, ...keys]): Signer => {
+    const key = (name: string, type: number, at: number) => makeKey(name, type, keys[at] ?? new Uint8Array());
+    const name = `${member.name}/${network}`;
+    return { member, keys: [key(origin, LOG, 0), key(name, COSIGN, 1), key(name, POST_QUANTUM, 2)] };
+  });
+  const quorum = quorumOf(signers.length);
+  const group = ({ member }: Signer) => `${member.name}@${member.jurisdiction}`;
+  const lines = [
+    ...signers.map(({ keys }) => `log ${writeKey(keys[0])}`),
+    ...signers.flatMap((one) => [
+      `witness ${group(one)}/ed ${writeKey(one.keys[1])}`,
+      `witness ${group(one)}/pq ${writeKey(one.keys[2])}`,
+    ]),
+    ...signers.map((one) => `group ${group(one)} any ${group(one)}/ed ${group(one)}/pq`),
+    `group bft ${quorum === 1 ? "any" : quorum} ${signers.map(group).join(" ")}`,
+    "quorum bft\n",
+  ];
+  return { origin, network, signers, quorum, policy: lines.join("\n") };
+}
+
+/** Return the validators of a policy file. But for comments and addresses it has to be as glasslog writes it (N7). */
+export function readValidators(file: string): Validators {
+  const text = file.replace(/^\ufeff/, "").replaceAll("\r\n", "\n");
+  const { logs, witnesses, groups } = readPolicy(text);
+  const raw = [...groups.keys()].slice(0, -1).map((group, at) => {
+    const [, name = "", jurisdiction = ""] = /^([a-z0-9](?:[a-z0-9.-]*[a-z0-9])?)@([A-Z]{2,8})$/.exec(group) ?? [];
+    const keys = [logs[at], witnesses.get(`${group}/ed`), witnesses.get(`${group}/pq`)].map((one) => one?.key);
+    return [{ name, role: "validator", jurisdiction }, ...keys] as const;
+  });
+  const network = [...witnesses.values()][0]?.name.replace(/^[^/]*\//, "") ?? "";
+  const validators = makeValidators(logs[0]?.name ?? "", network, raw);
+  const lines = text.split("\n").filter((line) => !/^[ \t]*(#|$)/.test(line));
+  const bare = lines.map((line) => `${line.replace(/^((?:log|witness [^ \t]+) [^ \t]+) [^ \t]+$/, "$1")}\n`).join("");
+  if (bare !== validators.policy || !raw.every(([{ name }], at) => name > (raw[at - 1]?.[0].name ?? ""))) {
+    throw new Refusal("unreadable", "the policy is not one of validators alone, as `glasslog trust policy` writes it");
+  }
+  return validators;
+}
+
+/** Tell how many lines of a note are by keys of these validators, and how many by others. None is verified. */
+export function countLines(note: Uint8Array, { signers }: Validators): { known: number; unknown: number } {
+  const labels = new Set(signers.flatMap(({ keys }) => keys.map((key) => key.label)));
+  const { lines } = readNote(note);
+  const known = lines.filter((line) => labels.has(line.label)).length;
+  return { known, unknown: lines.length - known };
+}
+
+/** Return the checkpoint in a note that has the lines of a quorum of these validators, in order, and no other line. */
+export function judgeNote(note: Uint8Array, validators: Validators, mayHaveOthers = false): Head {
+  const { origin, signers, quorum } = validators;
+  const read = readNote(note);
+  const checkpoint = readCheckpoint(read.text);
+  const keys = signers.flatMap((signer) => signer.keys);
+  const verified = verifyLines(read, keys);
+  if (checkpoint.origin !== origin) {
+    throw new Refusal("other-network", `the checkpoint is of ${checkpoint.origin}, the policy is for ${origin}`);
+  }
+  const cosigners = signers.flatMap(({ member, keys: [, ...cosigning] }): Cosigner[] => {
+    const times = cosigning.flatMap((key) => verified.get(key) ?? []).map((line) => Number(timeOf(line.signature)));
+    return times.length
+      ? [{ ...member, time: Math.max(...times) * 1000, isPostQuantum: verified.has(cosigning[1]) }]
+      : [];
+  });
+  if (cosigners.length < quorum) {
+    const fact = `${cosigners.length} of the policy's ${signers.length} validators signed, and ${quorum} are needed`;
+    throw new Refusal("quorum", fact);
+  }
+  if (!signers.some((signer) => verified.has(signer.keys[0]))) {
+    throw new Refusal("quorum", "no validator signed the checkpoint in the log's name");
+  }
+  const inOrder = keys.filter((key) => verified.has(key));
+  if (!mayHaveOthers && read.lines.some((line, at) => line.label !== inOrder[at]?.label)) {
+    throw new Refusal("unreadable", "a line under the checkpoint is by an unknown key, repeated, or out of order");
+  }
+  return { ...checkpoint, size: exact(checkpoint.size), note, cosigners };
+}
