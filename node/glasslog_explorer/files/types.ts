@@ -42,10 +42,16 @@ export interface Imprinted {
   signs: [Signs, Signs];
 }
 
+/** A matrix of a model at hand. `data` is its place in the file `name`, not a copy. */
+export interface Matrix extends Imprinted {
+  name: string;
+  dtype: string;
+  data: Blob;
+}
+
 /** What `compareImprints` needs of a model at hand. Without matrices there is nothing to compare: `notes` say why. */
 export interface Imprint {
-  /** `data` is the matrix's place in its file, not a copy. */
-  matrices: (Imprinted & { dtype: string; data: Blob })[];
+  matrices: Matrix[];
   notes: Said[];
 }
 

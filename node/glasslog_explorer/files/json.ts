@@ -1,0 +1,89 @@
+/** JSON as headers and indexes need it: each key once, and whole numbers exact (specs/weights.md, K16). */
+
+import { demand, Unfit } from "./reading.ts";
+
+/** A whole number is a `bigint`, and any other a `number`. */
+export type Json = null | boolean | number | bigint | string | Json[] | Map<string, Json>;
+
+const DEPTH_MAX = 500;
+const SPACE = /[ \t\n\r]*/y;
+const WORD = /true|false|null|NaN|-?Infinity|-?(?:0|[1-9]\d{0,4299})(\.\d+)?([eE][-+]?\d+)?/y;
+const WORDS: Record<string, Json> = { true: true, false: false, null: null };
+
+/** Return the value of a text that has at most `most` opening brackets, in strings or not. */
+export function parseJson(text: string, most: number): Json {
+  let brackets = 0;
+  for (const _ of text.matchAll(/[[{]/g)) demand(++brackets <= most, "beyond");
+  const parser = new Parser(text);
+  const value = parser.value(0);
+  demand(parser.peek() === undefined);
+  return value;
+}
+
+class Parser {
+  readonly #text: string;
+  #at = 0;
+
+  constructor(text: string) {
+    this.#text = text;
+  }
+
+  peek(): string | undefined {
+    this.#match(SPACE);
+    return this.#text[this.#at];
+  }
+
+  value(depth: number): Json {
+    demand(depth <= DEPTH_MAX, "beyond");
+    if (this.peek() === '"') return this.#string();
+    if (this.#take("[")) {
+      const list: Json[] = [];
+      this.#items("]", () => list.push(this.value(depth + 1)));
+      return list;
+    }
+    if (this.#take("{")) {
+      const map = new Map<string, Json>();
+      this.#items("}", () => {
+        const key = this.#string();
+        demand(this.#take(":") && !map.has(key));
+        map.set(key, this.value(depth + 1));
+      });
+      return map;
+    }
+    const word = this.#match(WORD);
+    demand(word !== "");
+    if (word in WORDS) return WORDS[word] ?? null;
+    return /^-?\d+$/.test(word) ? BigInt(word) : Number(word);
+  }
+
+  #items(end: string, read: () => void): void {
+    if (this.#take(end)) return;
+    do read();
+    while (this.#take(","));
+    demand(this.#take(end));
+  }
+
+  #string(): string {
+    demand(this.#take('"'));
+    const [text, begin] = [this.#text, this.#at - 1];
+    while (this.#at < text.length && text[this.#at] !== '"') this.#at += text[this.#at] === "\\" ? 2 : 1;
+    try {
+      return JSON.parse(text.slice(begin, ++this.#at));
+    } catch {
+      throw new Unfit("damaged");
+    }
+  }
+
+  #take(sign: string): boolean {
+    if (this.peek() !== sign) return false;
+    this.#at++;
+    return true;
+  }
+
+  #match(pattern: RegExp): string {
+    pattern.lastIndex = this.#at;
+    const found = pattern.exec(this.#text)?.[0] ?? "";
+    this.#at += found.length;
+    return found;
+  }
+}

@@ -1,0 +1,65 @@
+/** The header of a safetensors file, of which every byte has to be understood (specs/weights.md, K10, K16). */
+
+import { type Json, parseJson } from "./json.ts";
+import { countElements, demand, type Placed, readBytes, readText, TENSORS_MAX, viewOf } from "./reading.ts";
+
+const PREFIX_BYTES = 8;
+const HEADER_BYTES_MAX = 20_000_000;
+const DIMENSIONS_MAX = 64;
+const TYPES_BY_BITS = {
+  4: "F4",
+  6: "F6_E2M3 F6_E3M2",
+  8: "BOOL U8 I8 F8_E4M3 F8_E5M2 F8_E8M0 F8_E4M3FNUZ F8_E5M2FNUZ",
+  16: "U16 I16 F16 BF16",
+  32: "U32 I32 F32",
+  64: "U64 I64 F64 C64",
+};
+const BITS = new Map(
+  Object.entries(TYPES_BY_BITS).flatMap(([bits, types]) => types.split(" ").map((one) => [one, BigInt(bits)] as const)),
+);
+
+/** Whether a file begins with a length below 4 GiB and a brace. */
+export function isSafetensors(head: Uint8Array): boolean {
+  return head[PREFIX_BYTES] === 0x7b && viewOf(head).getUint32(4) === 0;
+}
+
+/** Return the tensors in the order of their bytes. */
+export async function readSafetensors(file: Blob, head: Uint8Array): Promise<Placed[]> {
+  const start = PREFIX_BYTES + viewOf(head).getUint32(0, true);
+  demand(start <= file.size, "cut");
+  demand(start - PREFIX_BYTES <= HEADER_BYTES_MAX, "beyond");
+  const header = parseJson(readText(await readBytes(file, PREFIX_BYTES, start)), 3 * TENSORS_MAX + 2);
+  demand(header instanceof Map);
+  if (header.has("__metadata__")) {
+    const metadata = header.get("__metadata__");
+    demand(metadata instanceof Map && [...metadata.values()].every((one) => typeof one === "string"));
+    header.delete("__metadata__");
+  }
+  const tensors = [...header].map(([name, entry]) => readTensor(name, entry, start));
+  let last = start;
+  for (const { begin, end } of tensors.sort((one, other) => one.begin - other.begin || one.end - other.end)) {
+    demand(begin === last);
+    last = end;
+  }
+  demand(last === file.size, last > file.size ? "cut" : "damaged");
+  return tensors;
+}
+
+function readTensor(name: string, entry: Json, start: number): Placed {
+  demand(entry instanceof Map && entry.size === 3 && !/\p{Surrogate}/u.test(name));
+  const [dtype, shape] = [entry.get("dtype"), readSizes(entry.get("shape"))];
+  const [begin, end, more] = readSizes(entry.get("data_offsets"));
+  demand(typeof dtype === "string" && begin !== undefined && end !== undefined && more === undefined);
+  const bits = BITS.get(dtype);
+  demand(bits !== undefined, "beyond");
+  demand(countElements(shape) * bits === 8n * (end - begin));
+  return { name, dtype, shape, begin: start + Number(begin), end: start + Number(end) };
+}
+
+function readSizes(value: Json | undefined): bigint[] {
+  demand(Array.isArray(value) && value.length <= DIMENSIONS_MAX);
+  return value.map((size) => {
+    demand(typeof size === "bigint" && size >= 0n && size < 1n << 64n);
+    return size;
+  });
+}
