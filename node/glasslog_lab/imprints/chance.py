@@ -57,7 +57,7 @@ class Projected:
     def find(self, signs: Array) -> float:
         """Look for each row by the first half of its signs, and judge by the other half what was found."""
         half = signs.shape[1] // 2
-        if 2 * half < FOUND_SIGNS_MIN or len(self._rows) < len(signs):
+        if not FOUND_SIGNS_MIN <= 2 * half <= self._rows.shape[1] or len(self._rows) < len(signs):
             return 0.0
         names, rest = self._halve(half)
         sought = signs[:, : 2 * half] * 2.0 - 1

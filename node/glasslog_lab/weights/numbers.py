@@ -170,6 +170,6 @@ PACKINGS: dict[str, Packing] = {
     "GGML_IQ4_NL": Packing(32, 18, lambda one: _half(one, 0) * _IQ4[_nibbles(one[:, 2:])]),
     "GGML_IQ4_XS": Packing(256, 136, _read_iq4_xs),
     "GGML_MXFP4": Packing(
-        32, 17, lambda one: np.exp2(one[:, :1].astype("<f4") - 128) * _FP4_TWICE[_nibbles(one[:, 1:])]
+        32, 17, lambda one: np.ldexp(_FP4_TWICE[_nibbles(one[:, 1:])], one[:, :1].astype("<i4") - 128)
     ),
 }
