@@ -18,7 +18,7 @@ SPECS = ROOT / "specs"
 
 STATED = re.compile(r"^\*\*([A-Z]\d+)\.\*\*", re.MULTILINE)
 _FIRST_LINE = re.compile(r"^\*\*([A-Z]\d+)\.\*\* +(.+)", re.MULTILINE)  # which is the rule's first sentence
-CITED = re.compile(r"\b((?!F(?:16|32|64)\b)[A-HK-Z][1-9]\d?)\b")  # F32 is a type of numbers
+CITED = re.compile(r"\b((?!F(?:16|32|64)\b)[A-HJ-Z][1-9]\d?)\b")  # F32 is a type of numbers
 
 
 def read_prose(source: str) -> list[tuple[int, str]]:

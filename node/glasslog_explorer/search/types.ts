@@ -4,7 +4,7 @@ import type { Entry } from "../verifier/types.ts";
 
 /** `type` narrows a query to statements of one predicate's type. */
 export type Query =
-  /** A digest of any algorithm: of a subject, anywhere in a predicate, or as a statement's id. */
+  /** A digest of any algorithm: of a subject, anywhere in a predicate, or as an id. A sealed entry's is its commitment. */
   | { by: "digest"; digest: Uint8Array; as: readonly ("subject" | "mention" | "id")[]; type?: string }
   /** Statements that have all words of this text among the words of their names. */
   | { by: "name"; text: string; type?: string }
@@ -23,7 +23,7 @@ export interface Paging {
 export interface Found {
   /** Each is verified, and was seen to fit the query. */
   entries: Entry[];
-  /** The index has further hits, which were not read. */
+  /** There are further hits; or the page is short, since a limit ended the search before its end. */
   hasMore: boolean;
 }
 
@@ -32,6 +32,8 @@ export interface Coverage {
   /** Leaves below `stated` are searched by an index that these validators stated, each in the entry at `index`. */
   stated: number;
   statedBy: { author: string; index: number }[];
+  /** Validators who stated another index. It is used all the same, since more stated it than may be faulty. */
+  disputedBy?: { author: string; index: number }[];
   /** Leaves from `stated` to `indexed` are searched by an index that is the server's word alone. */
   indexed: number;
   /** Leaves from `indexed` to `read` are not searched at all; those from `read` to `size` are read whole. */

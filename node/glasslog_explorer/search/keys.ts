@@ -1,0 +1,111 @@
+/** What a leaf is found by, and what a query asks for (specs/search.md, J2 and J3). */
+
+import { fromHex, sha256, toHex, utf8 } from "../verifier/bytes.ts";
+import { isMap } from "../verifier/cbor.ts";
+import { kindOf, readLeaf } from "../verifier/leaves.ts";
+import { attempt, Refusal } from "../verifier/refusal.ts";
+import type { Statement, Value } from "../verifier/types.ts";
+import type { Query } from "./types.ts";
+import { wordsOfName, wordsOfQuery } from "./words.ts";
+
+/** Each role with the kind of its keys, in the order of the roles' numbers. */
+const KINDS = {
+  subject: "digest",
+  mention: "digest",
+  id: "digest",
+  word: "word",
+  author: "author",
+  sealer: "author",
+  type: "type",
+  closing: "leaf",
+} as const;
+
+export type Role = keyof typeof KINDS;
+export const ROLES = Object.keys(KINDS) as Role[];
+
+/** What a leaf has in each role. Digests are in hexadecimal. */
+export type Terms = Readonly<Partial<Record<Role, readonly string[]>>>;
+
+/** A value that a leaf must have, in any of these roles, which are of one kind. */
+export interface Wanted {
+  roles: readonly Role[];
+  value: string;
+}
+
+/** A leaf fits if it has all that is `wanted`, and is a statement of this `type` if there is one. */
+export interface Question {
+  wanted: readonly Wanted[];
+  type?: string | undefined;
+}
+
+export function keyOf(role: Role, value: string): Uint8Array {
+  return sha256(utf8(`${KINDS[role]}\0`), KINDS[role] === "digest" ? fromHex(value) : utf8(value));
+}
+
+/** Return the bytes by which a value of a statement's `digest` is found. */
+export function digestBytes(digest: Uint8Array | string): Uint8Array {
+  if (typeof digest !== "string") return digest;
+  return /^([0-9a-fA-F]{2})+$/.test(digest) ? fromHex(digest) : utf8(digest);
+}
+
+/** Return what a query asks; null where nothing can fit it. The words of a name come longest first. */
+export function questionOf(query: Query): Question | null {
+  const wanted = wantedBy(query);
+  return wanted.length && wanted.every(({ roles }) => roles.length) ? { wanted, type: query.type } : null;
+}
+
+function wantedBy(query: Query): Wanted[] {
+  switch (query.by) {
+    case "digest":
+      return [{ roles: query.as, value: toHex(query.digest) }];
+    case "author":
+      return [{ roles: ["author", "sealer"], value: query.author }];
+    case "type":
+      return [{ roles: ["type"], value: query.type }];
+    case "name":
+      return wordsOfQuery(query.text)
+        .sort((one, other) => other.length - one.length)
+        .map((value) => ({ roles: ["word"], value }));
+  }
+}
+
+export function fits(terms: Terms, { wanted, type }: Question): boolean {
+  if (type !== undefined && terms.type?.[0] !== type) return false;
+  return wanted.every(({ roles, value }) => roles.some((role) => terms[role]?.includes(value)));
+}
+
+export function termsOf(leaf: Uint8Array): Terms {
+  const kind = kindOf(leaf);
+  if (kind === "header" || kind === "ending") return { closing: [kind] };
+  const read = kind === "statement" || kind === "sealed" ? attempt(() => readLeaf(leaf)) : null;
+  if (read === null || read instanceof Refusal) return {};
+  if (read.kind === "sealed") return { sealer: [read.author], id: [toHex(read.commitment)] };
+  return read.kind === "statement" ? termsOfStatement(read.author, read.statement) : {};
+}
+
+function termsOfStatement(author: string, { id, type, subjects, predicate }: Statement): Terms {
+  const names = [...subjects.map(({ name }) => name), predicate.name].filter((name) => typeof name === "string");
+  let words: string[] | undefined;
+  return {
+    subject: subjects.flatMap(({ digest }) => digestsIn(digest)),
+    mention: mentionsIn(predicate),
+    id: [toHex(id)],
+    author: [author],
+    type: [type],
+    get word() {
+      words ??= names.flatMap(wordsOfName);
+      return words;
+    },
+  };
+}
+
+function mentionsIn(value: Value): string[] {
+  if (Array.isArray(value)) return value.flatMap(mentionsIn);
+  return isMap(value) ? [...digestsIn(value.digest), ...Object.values(value).flatMap(mentionsIn)] : [];
+}
+
+function digestsIn(digests: Value | undefined): string[] {
+  return Object.values(isMap(digests) ? digests : {}).flatMap((one) =>
+    (typeof one === "string" || one instanceof Uint8Array) && one.length ? [toHex(digestBytes(one))] : [],
+  );
+}

@@ -1,0 +1,58 @@
+/** Visits mirrors, whose servers may give other files than they have, and searches them. */
+
+import { text } from "node:stream/consumers";
+import { openFinder } from "../../../node/glasslog_explorer/search/index.ts";
+import type { Finder, Paging, Query } from "../../../node/glasslog_explorer/search/types.ts";
+import { fromHex } from "../../../node/glasslog_explorer/verifier/bytes.ts";
+import { Log } from "../../../node/glasslog_explorer/verifier/log.ts";
+import { asRefusal } from "../../../node/glasslog_explorer/verifier/refusal.ts";
+import { folderSource } from "./folder.ts";
+
+/** A digest is in hexadecimal. */
+type Search =
+  | { query: Query & { digest?: string }; paging: Paging }
+  | { count: Query & { by: "author" | "type" } }
+  | { all: Search[] };
+
+interface Visit {
+  folder: string;
+  policy: string;
+  files: Record<string, string | null>;
+  searches: Search[];
+}
+
+function refused(error: unknown) {
+  const { reason, file, message } = asRefusal(error);
+  return { refusal: { reason, file, message } };
+}
+
+async function search(finder: Finder, asked: Search): Promise<unknown> {
+  if ("all" in asked) return Promise.all(asked.all.map((one) => search(finder, one)));
+  if ("count" in asked) return finder.count(asked.count);
+  const { query, paging } = asked;
+  const { entries, hasMore } = await finder.find({ ...query, digest: fromHex(query.digest ?? "") } as Query, paging);
+  return { indexes: entries.map(({ index }) => index), hasMore };
+}
+
+async function visit({ folder, policy, files, searches }: Visit) {
+  const source = folderSource(folder);
+  const read = async (path: string, most: number) => {
+    const served = files[path];
+    return served === undefined ? source.read(path, most) : served === null ? null : fromHex(served);
+  };
+  const finder = await openFinder(await Log.open({ name: folder, read }, { policy }));
+  const [answers, reads] = [[] as unknown[], [] as unknown[]];
+  for (const asked of searches) {
+    const before = source.reads.length;
+    answers.push(await search(finder, asked).catch(refused));
+    reads.push(source.reads.slice(before));
+  }
+  const coverage = await finder.coverage().catch(refused);
+  const bytes = source.reads.reduce((sum, [, length]) => sum + length, 0);
+  return { answers, reads, coverage, bytes, requests: source.reads.length };
+}
+
+const visits: Visit[] = JSON.parse(await text(process.stdin));
+const results = [];
+for (const one of visits) results.push(await visit(one).catch(refused));
+console.log(JSON.stringify(results));

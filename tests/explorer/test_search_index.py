@@ -1,0 +1,227 @@
+"""The search index is a function of the leaves, whatever happens to its writer, and a false one is found out."""
+
+from __future__ import annotations
+
+import os
+import random
+import shutil
+from collections.abc import Callable
+from dataclasses import replace
+from hashlib import sha256
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from audit_ledger import LAB, World, make_validator
+from explorer.indexed import bundles_of, vouch
+from explorer.searched import INSTITUTES, fill
+from glasslog.searching.lists import Head
+from glasslog.searching.shards import LARGE, SMALL, Range, cut_ranges
+from glasslog.searching.words import list_words
+from glasslog_explorer import index
+from glasslog_explorer.index import Checked, Indexed, check_index, judge_path, update_index
+from glasslog_host.errors import StoreError
+
+
+def update(folder: Path, leaves: list[bytes], size: int | None = None) -> Indexed:
+    return update_index(folder, len(leaves) if size is None else size, bundles_of(leaves))
+
+
+def check(folder: Path, leaves: list[bytes]) -> Checked:
+    return check_index(folder, len(leaves), bundles_of(leaves))
+
+
+def read_all(folder: Path) -> dict[str, bytes]:
+    return {path.relative_to(folder).as_posix(): path.read_bytes() for path in folder.rglob("*") if path.is_file()}
+
+
+@pytest.fixture(autouse=True)
+def spare_the_disk(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(os, "fsync", lambda _descriptor: None)
+
+
+@pytest.fixture(scope="module")
+def leaves(tmp_path_factory: pytest.TempPathFactory) -> list[bytes]:
+    """Three ranges and a tail. The first institute stated the first range."""
+    world = World(speak=True)
+    fill(world, SMALL + 100)
+    vouch(world, update(tmp_path_factory.mktemp("stated"), world.leaves), INSTITUTES[0])
+    fill(world, 3 * SMALL + 300)
+    return world.leaves
+
+
+@pytest.fixture(scope="module")
+def whole(leaves: list[bytes], tmp_path_factory: pytest.TempPathFactory) -> Path:
+    update(folder := tmp_path_factory.mktemp("whole"), leaves)
+    return folder
+
+
+def test_ranges_are_large_then_small() -> None:
+    """J1."""
+    assert cut_ranges(SMALL - 1) == []
+    assert cut_ranges(LARGE - 1) == [Range(start, SMALL) for start in range(0, LARGE - SMALL, SMALL)]
+    assert cut_ranges(2 * LARGE + SMALL + 5) == [Range(0, LARGE), Range(LARGE, LARGE), Range(2 * LARGE, SMALL)]
+
+
+@pytest.mark.parametrize(
+    ("name", "words"),
+    [
+        ("TinyLlama-1.1B", "tinyllama tiny llama 1 b"),
+        ("Modèle_v2", "modele v 2"),
+        ("Mode\u0300le \uff36\uff12", "modele v 2"),
+        ("通义千问", "通 义 千 问 通义 义千 千问"),
+        ("Ёжик/ΛΌΓΟΣ", "ежик λογοσ"),
+        ("\u202egpt\u202c \u2014 \U0001f917", "gpt"),
+    ],
+)
+def test_words(name: str, words: str) -> None:
+    """J4."""
+    assert list_words(name) == set(words.split())
+
+
+def test_the_format_never_changes(leaves: list[bytes]) -> None:
+    """J2 to J7: digests of what every character and these leaves give, on any version of Python and Unicode."""
+    every = " ".join(
+        f"a{chr(code)}{chr(code)}B" for code in (*range(0xD800), *range(0xE000, 0x10000), 0x1F000, 0x20000)
+    )
+    assert sha256(" ".join(sorted(list_words(every))).encode()).hexdigest()[:16] == "e6ef753d820a5644"
+    head = Head()
+    (stated,) = head.take(leaves)
+    assert stated.digest.hex()[:16] == "7dc87d18f6ca5a79"
+
+
+class Killed(BaseException):
+    pass
+
+
+def kill_after(patch: pytest.MonkeyPatch, changes: int) -> None:
+    """Let so many changes to files happen, and then none, not even to clean up."""
+    left = [changes]
+
+    def guard(change: Callable[..., Any]) -> Callable[..., Any]:
+        def guarded(*arguments: Any, **options: Any) -> Any:
+            left[0] -= 1
+            if left[0] < 0:
+                raise Killed
+            return change(*arguments, **options)
+
+        return guarded
+
+    for owner, name in [(os, "replace"), (os, "unlink"), (os, "rmdir"), (os, "mkdir"), (Path, "write_bytes")]:
+        patch.setattr(owner, name, guard(getattr(owner, name)))
+
+
+def test_mirrors_made_apart_are_equal(leaves: list[bytes], whole: Path, tmp_path: Path) -> None:
+    """J10: one is made in one go, the other in steps that are killed. After each kill, all that has a name is whole."""
+    wanted, draw, kills = read_all(whole), random.Random(24), 0
+    for size in (300, SMALL, SMALL + 103, 2 * SMALL + 7, 3 * SMALL - 1, len(leaves)):
+        for changes in sorted([*draw.sample(range(6), 2), *draw.sample(range(60, 80), 2), 10_000]):
+            with pytest.MonkeyPatch.context() as patch:
+                kill_after(patch, changes)
+                try:
+                    update(tmp_path, leaves, size)
+                except Killed:
+                    kills += 1
+            found = read_all(tmp_path)
+            for folder in tmp_path.glob("index/4096/*"):
+                assert read_all(folder) == read_all(whole / folder.relative_to(tmp_path))
+            if "index/head" in found:
+                head = Head.parse(found["index/head"])
+                assert {f"index/list/{head.size}", *(f"{one.folder}/0" for one in cut_ranges(head.size))} <= {*found}
+    assert kills >= 12
+    assert found.keys() - wanted.keys() == {f"index/list/{2 * SMALL}"}  # for readers of the head before
+    assert wanted.items() <= found.items()
+
+
+def test_what_nobody_needs_is_removed(leaves: list[bytes], tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """J10, with large ranges of two small ones. The stated range stays, and the others for one change more."""
+    monkeypatch.setattr("glasslog.searching.shards.LARGE", 2 * SMALL)
+
+    def kept(size: int) -> set[str]:
+        update(tmp_path, unstated, size)
+        return {path.relative_to(tmp_path / "index").as_posix() for path in tmp_path.glob("index/*/*")}
+
+    unstated = [*leaves, *[leaves[200]] * 3 * SMALL]
+    stated = {"list/4096", "4096/0", "8192/0"}
+    assert kept(3 * SMALL) == {*stated, "list/12288", "4096/2"}
+    assert kept(4 * SMALL) == kept(4 * SMALL + 9) == {*stated, "list/12288", "4096/2", "list/16384", "8192/1"}
+    assert kept(5 * SMALL) == {*stated, "list/16384", "8192/1", "list/20480", "4096/4"}
+
+
+def test_a_later_run_reads_only_what_is_new(leaves: list[bytes], whole: Path, tmp_path: Path) -> None:
+    shutil.copytree(whole, tmp_path, dirs_exist_ok=True)
+    longer, read = [*leaves, leaves[200]], set[int]()
+    update_index(tmp_path, len(longer), lambda bundle: read.add(bundle) or bundles_of(longer)(bundle))
+    assert read == {len(leaves) // 256}
+
+
+def test_little_memory_gives_the_same(leaves: list[bytes], tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(index, "_MEMORY_BYTES", 1_000)
+    assert update(tmp_path, leaves, SMALL).digest == Head().take(leaves)[0].digest
+
+
+@pytest.mark.parametrize("has_head", [True, False])
+def test_nothing_of_another_log_is_taken(leaves: list[bytes], whole: Path, tmp_path: Path, has_head: bool) -> None:
+    update(tmp_path, [*leaves[:100], *reversed(leaves[100:SMALL])])
+    if not has_head:
+        (tmp_path / "index/head").unlink()
+    update(tmp_path, leaves)
+    assert read_all(whole).items() <= read_all(tmp_path).items()
+
+
+def test_damage_is_named_and_mended(leaves: list[bytes], whole: Path, tmp_path: Path) -> None:
+    """J11."""
+    shutil.copytree(whole, tmp_path, dirs_exist_ok=True)
+    (tmp_path / "index/4096/1/7").unlink()
+    damaged = ("index/head", "index/4096/2/63", "index/list/4096")
+    for name in (*damaged, "index/4096/1/summary"):
+        (tmp_path / name).write_bytes((whole / name).read_bytes()[:-1])
+    checked = check(tmp_path, leaves)
+    assert (checked.missing, checked.differing, checked.is_sound) == (("index/4096/1/7",), damaged, False)
+    shutil.rmtree(tmp_path / "index/4096/2")
+    update(tmp_path, leaves)
+    assert read_all(tmp_path) == read_all(whole)
+
+
+def test_a_false_statement_is_named(tmp_path: Path) -> None:
+    """J8 and J11: of validators only, also of one that has left, and whether or not an index is served."""
+    world = World(speak=True, governs=True)
+    fill(world, SMALL + 20)
+    true = update(tmp_path, world.leaves)
+    vouch(world, true, *INSTITUTES[:2])
+    vouch(world, replace(true, digest=bytes(32)), INSTITUTES[3], LAB)
+    vouch(world, replace(true, size=2 * SMALL), INSTITUTES[1])
+    world.change([make_validator(4, speaks=True, governs=True)], drop=[INSTITUTES[3]])
+    assert [(one.author, one.size) for one in update(tmp_path, world.leaves).stated] == [
+        (author, SMALL) for author in INSTITUTES[:2]
+    ]
+    checked = check(tmp_path, world.leaves)
+    assert (checked.size, checked.files, checked.missing, checked.differing) == (SMALL, 66, (), ())
+    assert [one.author for one in checked.true_statements] == INSTITUTES[:2]
+    assert [one.author for one in checked.false_statements] == [INSTITUTES[3], INSTITUTES[1]]
+    assert not checked.is_sound
+    unserved = check_index(lambda _path, _most: None, len(world.leaves), bundles_of(world.leaves))
+    assert unserved == replace(checked, size=0, files=1, missing=("index/head",))
+
+
+def test_a_head_may_be_behind_or_ahead(leaves: list[bytes], whole: Path) -> None:
+    behind, ahead = check(whole, [*leaves, *[leaves[200]] * SMALL]), check(whole, leaves[: SMALL + 200])
+    assert (behind.is_sound, behind.size, ahead.is_sound, ahead.size) == (True, 3 * SMALL, True, 0)
+
+
+def test_paths(whole: Path) -> None:
+    kinds = {name: judge_path(name) for name in read_all(whole)}
+    assert {name for name, kind in kinds.items() if kind != "immutable"} == {
+        "index/head", *(f"index/4096/{number}/summary" for number in range(3))
+    }  # fmt: skip
+    assert kinds["index/head"] == "changing"
+    assert not any(map(judge_path, ["index/4096/../1", "index/list/01", "index/list/1\n", "index/.unfinished/1"]))
+
+
+def test_a_short_bundle_or_a_bad_folder_is_refused(leaves: list[bytes], tmp_path: Path) -> None:
+    with pytest.raises(ValueError, match="entry bundle 1 has 44 leaves where 256"):
+        update(tmp_path, leaves[:300], SMALL)
+    (tmp_path / "index").touch()
+    with pytest.raises(StoreError, match="MIRROR-06"):
+        update(tmp_path, leaves)
