@@ -6,7 +6,7 @@ import { encode } from "./cbor.ts";
 import { Dating } from "./dating.ts";
 import { type Epoch, Epochs } from "./epochs.ts";
 import { type Header, readEntry, verifyHeader } from "./header.ts";
-import { isEntry, kindOf } from "./leaves.ts";
+import { isEntry, kindOf, readLeafOf } from "./leaves.ts";
 import { inclusionPath, root } from "./merkle.ts";
 import { type Checkpoint, NOTE_BYTES_MAX, readCheckpoint, readNote } from "./note.ts";
 import { about, attempt, Refusal } from "./refusal.ts";
@@ -174,6 +174,11 @@ export class Log {
     const read = readEntry(leaf, header, index - (header.index - header.count));
     const statement = read.kind === "statement" ? read.statement : null;
     return { index, author: author.member, kind: read.kind, statement, leaf };
+  }
+
+  /** Return the public key that an entry's author had when it signed that entry. */
+  async authorKey(entry: Entry): Promise<Uint8Array | null> {
+    return readLeafOf("membership", (await this.#block(entry.index)).author.leaf).keys.author;
   }
 
   /** Return the time at which a leaf's height ended (O4), and whether that has a lower bound (O5). */
