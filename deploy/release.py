@@ -1,7 +1,8 @@
 """Make a release of the commit that is checked out: ``deploy/run release [FOLDER]``, by default ``dist/``.
 
-A wheel, the list by which pip installs it with everything it needs, each file by its SHA-256, and ``SHA256SUMS`` over
-both, which ``sha256sum -c`` reads. One commit makes the same bytes on any machine, whatever else lies in the tree.
+A wheel, the list by which pip installs it with everything it needs, each file by its SHA-256, the explorer's page as it
+is before a network is filled in, and ``SHA256SUMS`` over all three, which ``sha256sum -c`` reads. One commit makes the
+same bytes on any machine, whatever else lies in the tree.
 """
 
 from __future__ import annotations
@@ -16,6 +17,7 @@ import tarfile
 import tempfile
 from hashlib import sha256
 from pathlib import Path
+from zipfile import ZipFile
 
 ROOT = Path(__file__).resolve().parents[1]
 # As deploy/run installs them: two are published as source, pure Python both.
@@ -36,7 +38,9 @@ def main(folder: Path) -> None:
             archive.extractall(scratch, filter="data")
         wheel = build_wheel(Path(scratch), folder, int(_ask_git("log", "-1", "--format=%ct")))
         lock = write_list(wheel, Path(scratch) / "deploy")
-    sums = "".join(f"{sha256(path.read_bytes()).hexdigest()}  {path.name}\n" for path in (wheel, lock))
+    sums = "".join(
+        f"{sha256(path.read_bytes()).hexdigest()}  {path.name}\n" for path in (wheel, lock, write_page(wheel))
+    )
     (folder / "SHA256SUMS").write_text(sums)
     sys.stdout.write(f"{folder}, of commit {_ask_git('rev-parse', 'HEAD').decode().strip()}:\n{sums}")
 
@@ -56,13 +60,25 @@ def build_wheel(source: Path, folder: Path, time: int) -> Path:
 
 def write_list(wheel: Path, lists: Path) -> Path:
     """Write beside a wheel the list that installs it, out of those that deploy/run goes by."""
-    name = f"{'-'.join(wheel.name.split('-')[:2])}.lock"
+    name = f"{_name_release(wheel)}.lock"
     head = _HEAD.format(name=name, wheel=wheel.name, digest=sha256(wheel.read_bytes()).hexdigest())
     _, pins = (lists / "requirements.lock").read_text().split("\n", 1)  # the first line says what it is for
     tools = _PIN.findall((lists / "requirements-build.lock").read_text())
     shared = "".join(pin for pin in tools if pin.startswith(_SHARED))
     wheel.with_name(name).write_text(head + pins + shared)
     return wheel.with_name(name)
+
+
+def write_page(wheel: Path) -> Path:
+    """Write beside a wheel the page that is in it: ``sha256sum -c`` needs a file for each line."""
+    path = wheel.with_name(f"{_name_release(wheel)}-explorer.html")
+    with ZipFile(wheel) as files:
+        path.write_bytes(files.read("glasslog_explorer/built/explorer.html"))
+    return path
+
+
+def _name_release(wheel: Path) -> str:
+    return "-".join(wheel.name.split("-")[:2])
 
 
 def _ask_git(*words: str) -> bytes:

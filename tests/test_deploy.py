@@ -14,7 +14,7 @@ from zipfile import ZipFile
 import pytest
 from packaging.requirements import Requirement
 from packaging.utils import canonicalize_name
-from release import build_wheel, write_list
+from release import build_wheel, write_list, write_page
 
 ROOT = Path(__file__).parents[1]
 DEPLOY = ROOT / "deploy"
@@ -85,9 +85,10 @@ def test_release_is_the_same_bytes_wherever_it_is_made(tmp_path: Path) -> None:
     for number, mode in enumerate((0o644, 0o600)):
         tree = tmp_path / f"tree-{number}"
         for name in ("protocol", "node"):
-            shutil.copytree(
-                ROOT / name, tree / name, ignore=shutil.ignore_patterns("__pycache__"), copy_function=shutil.copyfile
-            )
+            left_out = shutil.ignore_patterns("__pycache__", "node_modules")
+            shutil.copytree(ROOT / name, tree / name, ignore=left_out, copy_function=shutil.copyfile)
+        (tree / "node/glasslog_explorer/node_modules/some").mkdir(parents=True)
+        (tree / "node/glasslog_explorer/node_modules/some/gyp.py").touch()
         for name in ("pyproject.toml", "README.md", "LICENSE"):
             shutil.copyfile(ROOT / name, tree / name)
         for path in tree.rglob("*.py"):
@@ -102,7 +103,9 @@ def test_release_is_the_same_bytes_wherever_it_is_made(tmp_path: Path) -> None:
     sources = {
         path.relative_to(tree) for top in ("protocol", "node") for path in (tree / top).rglob("*") if path.is_file()
     }
-    assert named == {Path(*path.parts[1:]).as_posix() for path in sources}
+    shipped = re.compile(r"(?!glasslog_explorer/).*|glasslog_explorer/(\w+\.py|py\.typed|built/.+)")
+    assert named == set(filter(shipped.fullmatch, (Path(*path.parts[1:]).as_posix() for path in sources)))
+    assert write_page(wheel).read_bytes() == (ROOT / "node/glasslog_explorer/built/explorer.html").read_bytes()
 
 
 @pytest.mark.parametrize("script", ["run", "bare-debian-test"])

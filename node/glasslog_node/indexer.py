@@ -16,7 +16,7 @@ from glasslog_host.errors import OperatingError
 from glasslog_host.log_folder import LogFolder
 from glasslog_node.store.store import Store
 
-_NICENESS = 19
+_NICENESS = 10  # a tenth of a processor that the node wants too: the index lags, and does not starve
 
 
 def _update(store: Store, folder: Path, parent: int) -> Indexed:

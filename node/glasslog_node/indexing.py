@@ -68,9 +68,9 @@ class IndexKeeper:
 
     async def _follow(self) -> str:
         """Have the index made whenever the log has grown; return the last words of the process that did it."""
-        pipe = subprocess.PIPE
+        pipe = subprocess.PIPE  # and a group of its own: Ctrl-C is for the node, which ends this
         process = await trio.lowlevel.open_process(
-            self._command, stdin=pipe, stdout=pipe, stderr=subprocess.STDOUT, start_new_session=True
+            self._command, stdin=pipe, stdout=pipe, stderr=subprocess.STDOUT, process_group=0
         )
         assert process.stdio is not None, "both are pipes"
         try:

@@ -14,12 +14,21 @@ import httpx
 import pytest
 
 from glasslog.tiles import entries_path, tile_path
+from glasslog_node.api.reads import IMMUTABLE
 from node.api_world import bound
 from small_log import SmallLog, make_checkpoint, make_validators
 
 CONF = Path(__file__).parents[2] / "deploy" / "nginx-mirror.conf"
 NGINX = shutil.which("nginx", path=f"{os.environ.get('PATH', '')}:/usr/sbin")
 SIZE = 700
+OCTETS = "application/octet-stream"
+SITE = {
+    "index.html": ("text/html; charset=utf-8", "no-cache"),
+    "policy": ("text/plain; charset=utf-8", "no-cache"),
+    "handover/1": ("application/cbor", "no-cache"),
+    "index/head": (OCTETS, "no-cache"),
+    **dict.fromkeys(["index/list/4096", "index/4096/0/63", "index/65536/1/0"], (OCTETS, IMMUTABLE["cache-control"])),
+}
 
 
 @pytest.fixture(scope="module")
@@ -33,6 +42,7 @@ def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[httpx.Client]:
     for name in ("checkpoint", "witnessed/checkpoint"):
         log.files[name] = make_checkpoint(log.checkpoint, make_validators(3))
     log.files |= {".mirror.lock": b"", "tile/0/001.partial": b"half"}
+    log.files |= dict.fromkeys([*SITE, "index/4096/0/summary", "index/.unfinished/0"], b"what is served" * 50)
     for name, data in log.files.items():
         (mirror / name).parent.mkdir(parents=True, exist_ok=True)
         (mirror / name).write_bytes(data)
@@ -104,6 +114,25 @@ def test_only_entry_bundles_are_compressed(site: httpx.Client) -> None:
     assert "content-encoding" not in site.get(tile_path(0, 0), headers={"accept-encoding": "gzip"}).headers
 
 
-@pytest.mark.parametrize("name", [".mirror.lock", "", "tile/0/003", "tile/0/001.partial", "../nginx.conf"])
+@pytest.mark.parametrize("name", [*SITE, ""])
+def test_explorer_is_served_to_any_page_and_inside_none(site: httpx.Client, name: str) -> None:
+    answer = site.get(name)
+    assert answer.content == b"what is served" * 50
+    assert (answer.headers["content-type"], answer.headers["cache-control"]) == SITE[name or "index.html"]
+    assert (answer.headers["access-control-allow-origin"], answer.headers["x-content-type-options"]) == ("*", "nosniff")
+    assert answer.headers["content-security-policy"] == "frame-ancestors 'none'"
+
+
+@pytest.mark.parametrize("name", ["tile/0/003", "witnessed/tile/0/003", "index/4096/1/0", "handover/2", "other"])
+def test_pages_may_read_that_a_file_is_missing_and_no_cache_keeps_that(site: httpx.Client, name: str) -> None:
+    answer = site.get(name)
+    assert answer.status_code == 404
+    assert (answer.headers["access-control-allow-origin"], answer.headers["cache-control"]) == ("*", "no-store")
+
+
+@pytest.mark.parametrize(
+    "name",
+    [".mirror.lock", "tile/0/001.partial", "../nginx.conf", "index/", "index/4096/0/summary", "index/.unfinished/0"],
+)
 def test_nothing_else_is_served(site: httpx.Client, name: str) -> None:
     assert site.get(name).status_code in (400, 403, 404)

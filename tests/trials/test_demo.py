@@ -21,6 +21,8 @@ from glasslog.predicates.values import HEAD, STATEMENT
 from glasslog.statement import encode_statement, from_json
 from glasslog_cli.trials import demo as demo_command
 from glasslog_host.errors import OperatingError
+from glasslog_reader.files import load_policy
+from glasslog_reader.mirror.checking import check_site
 from glasslog_trials.demo import training
 from glasslog_trials.demo.lineage import Follower
 from glasslog_trials.demo.screen import Screen
@@ -217,6 +219,8 @@ def test_a_model_of_ones_own_is_attested_and_six_lies_are_caught(run: Path, tmp_
     assert all(re.fullmatch(r"[A-Z]+(-\d+|\d+)", lie["code"]) for lie in value["lies"])
     assert "diverged at step 33" in value["lies"][4]["says"]
     assert "training" not in value
+    assert value["site"] == str(tmp_path / "kept" / "site")
+    assert check_site(value["site"], load_policy(Path(value["policy"])), ()).verdict == "sound"
 
 
 @pytest.mark.parametrize(

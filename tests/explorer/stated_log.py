@@ -1,0 +1,51 @@
+"""A log with a search index that validators stated, as a store and as a site."""
+
+from __future__ import annotations
+
+from functools import cache
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+from audit_ledger import LAB, World
+from glasslog_explorer.index import Indexed, update_index
+from glasslog_explorer.page import Copy
+from glasslog_explorer.site import state_site
+from glasslog_node.store import Store, create_mark, default_mark_path
+
+COPIES = (Copy("a.example", "https://a.example/"), Copy("b.example", "https://b.example/log/"))
+LISTED = "".join(f"{name} {address}\n" for name, address in COPIES)
+
+
+def make_indexed_world() -> World:
+    """Return a log of one range and a little more, which can change."""
+    world = World(speak=True, governs=True)
+    world.add_height(world.make_blocks(LAB, (2_100, 2_100)))
+    world.publish()
+    return world
+
+
+@cache
+def find_indexed() -> Indexed:
+    leaves = make_indexed_world().leaves
+    with TemporaryDirectory() as folder:
+        return update_index(Path(folder), len(leaves), lambda bundle: leaves[bundle * 256 : bundle * 256 + 256])
+
+
+def state(world: World, validators: range, page: bytes = b"", indexed: Indexed | None = None) -> list[str]:
+    """Let validators state an index, the true one unless another is given; return their names."""
+    names = [world.membership.validators[each].name for each in validators]
+    world.add_height([world.say(name, state_site(indexed or find_indexed(), page)) for name in names])
+    world.publish()
+    return names
+
+
+def write_store(world: World, folder: Path) -> Path:
+    create_mark(default_mark_path(folder), world.membership.genesis_hash)
+    with Store.open(folder, create=True, genesis=world.genesis) as store:
+        for records in world.records:
+            store.commit(records)
+    return folder
+
+
+def list_files(folder: Path) -> dict[str, bytes]:
+    return {path.relative_to(folder).as_posix(): path.read_bytes() for path in folder.rglob("*") if path.is_file()}

@@ -1,0 +1,207 @@
+"""A node as a site: it serves what a mirror has, keeps the index, and states it once (P7, P14 to P16)."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncGenerator
+from contextlib import asynccontextmanager
+from hashlib import sha256
+from pathlib import Path
+
+import httpx
+import psutil  # type: ignore[import-untyped]  # publishes no types
+import pytest
+import trio
+from structlog.testing import capture_logs
+
+from audit_ledger import LAB, make_statement
+from explorer.stated_log import COPIES, LISTED, list_files, make_indexed_world, state, write_store
+from glasslog.entry import StatementEntry, decode_leaf
+from glasslog.membership import read_genesis
+from glasslog.searching.lists import Head
+from glasslog.statement import encode_statement
+from glasslog_explorer.index import Indexed
+from glasslog_explorer.page import find_network
+from glasslog_explorer.site import state_site
+from glasslog_node.api.app import public_app
+from glasslog_node.api.site import site_routes
+from glasslog_node.batches import batch_of
+from glasslog_node.config import NodeConfig, parse_config
+from glasslog_node.indexing import IndexKeeper, Pace
+from glasslog_node.reader import StoreReader
+from glasslog_node.site import Site, open_site
+from glasslog_node.store import Store
+from glasslog_reader.mirror.site import SiteWish
+from glasslog_reader.mirror.syncing import sync_mirror
+from glasslog_reader.sources import open_source
+from node.api_world import TOKEN, Api, with_api
+from node.author_world import Office, until
+
+CORS = "access-control-allow-origin"
+QUICK = Pace(look=0.01, state=0.0, retry=0.01)
+
+
+def configure(folder: Path) -> NodeConfig:
+    table = {"name": "a", "network": {"listen": "127.0.0.1:1"}, "http": {"bind": "127.0.0.1:2"}}
+    return parse_config({**table, "explorer": {"copies": "copies"}}, folder / "config.toml")
+
+
+def has_read(site: Site, size: int) -> bool:
+    head = site.read("index/head")
+    return head is not None and Head.parse(head).read == size
+
+
+@pytest.mark.processes
+def test_node_and_mirror_serve_equal_bytes(tmp_path: Path) -> None:
+    world, config, mirror = make_indexed_world(), configure(tmp_path), tmp_path / "mirror"
+    state(world, range(3))
+    world.change(renew=["institute-1.example"])
+    world.add_height(world.make_blocks(LAB, (2,)))
+    world.publish()
+    (tmp_path / "copies").write_text(LISTED)
+    with open_source(str(write_store(world, config.data))) as source:
+        sync_mirror(source, mirror, None, lambda *_: None, threads=1, wish=SiteWish(is_asked=True, copies=COPIES))
+    files = list_files(mirror)
+    del files[".mirror.lock"], files["index/4096/0/summary"]
+    assert {"index.html", "policy", "handover/1", "change/1", "index/list/4096", "index/4096/0/63"} < files.keys()
+
+    async def main(store: Store) -> None:
+        site, before = open_site(config, store, world.founded), set(psutil.Process().children())
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(IndexKeeper(store, config.data, site, None, QUICK).run)
+            with trio.fail_after(300):
+                await until(lambda: has_read(site, len(world.leaves)))
+            (child,) = set(psutil.Process().children()) - before
+            assert child.nice() > psutil.Process().nice()
+            nursery.cancel_scope.cancel()
+        assert not child.is_running()
+        transport = httpx.ASGITransport(public_app(StoreReader(store), site_routes(site)))
+        async with httpx.AsyncClient(transport=transport, base_url="http://node") as client:
+            for path, data in {**files, "": files["index.html"]}.items():
+                answer = await client.get(f"/{path}")
+                assert (answer.content, answer.headers[CORS]) == (data, "*"), path
+                assert answer.headers["x-content-type-options"] == "nosniff"
+                is_kept = path.startswith(("tile/", "dates/2", "index/4096/", "index/list/"))
+                assert ("immutable" in answer.headers["cache-control"]) == is_kept, path
+            assert (answer.headers["content-encoding"], answer.headers["x-frame-options"]) == ("gzip", "DENY")
+            plain = await client.get("/", headers={"accept-encoding": "identity"})
+            assert (plain.content, plain.headers["content-type"]) == (answer.content, "text/html; charset=utf-8")
+            assert (await client.get("/", headers={"if-none-match": answer.headers["etag"]})).status_code == 304
+            for path in ("4096/0/summary", "4096/1/0", "%2e%2e/.mirror.lock", "%2e%2e/%2e%2e/copies", "4096", ""):
+                assert (await client.get(f"/index/{path}")).status_code == 404
+
+    with Store.open(config.data, readonly=True) as store:
+        trio.run(main, store)
+
+
+def test_list_of_copies_that_cannot_be_used_stops_no_node(tmp_path: Path) -> None:
+    office = Office.new(tmp_path / "data")
+    (tmp_path / "copies").write_text("a.example http://a.example")
+    with capture_logs() as logged:
+        site = open_site(configure(tmp_path), office.store, read_genesis(office.world.genesis)[0])
+    assert [(line["log_level"], line["code"]) for line in logged] == [("error", "SITE-01")]
+    network = find_network(site.front().page)
+    assert network is not None
+    assert network.copies == ()
+    office.close()
+
+
+def test_pages_may_read_refusals_but_nothing_of_private_routes(tmp_path: Path) -> None:
+    async def work(api: Api) -> None:
+        for path in ("/checkpoint", "/tile/0/900", "/tile/x", "/v1/entries/900", "/dates/2000-01-01", "/other"):
+            answer = await api.client.get(path)
+            assert (answer.status_code, answer.headers[CORS]) == (404, "*"), path
+        for method in ("GET", "POST", "OPTIONS"):
+            for path in ("/v1/status", "/ready", "/metrics", "/v1/submissions", "/v1/submissions/a/bundles/0"):
+                for headers in ({}, {"authorization": f"Bearer {TOKEN}"}):
+                    assert CORS not in (await api.client.request(method, path, headers=headers)).headers, path
+
+    office = Office.new(tmp_path / "data")
+    with_api(office, work)
+    office.close()
+
+
+class Validator:
+    """An author that keeps and states the index; the test says when its entries become final."""
+
+    def __init__(self, folder: Path) -> None:
+        self.office = Office.new(folder / "data")
+        self.site = Site(self.office.store, read_genesis(self.office.world.genesis)[0], (), folder / "data.site")
+        self.count = 0
+
+    @asynccontextmanager
+    async def run(self, pace: Pace = QUICK) -> AsyncGenerator[IndexKeeper]:
+        office = self.office
+        keeper = IndexKeeper(office.store, office.path, self.site, office.author, pace)
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(keeper.run)
+            yield keeper
+            nursery.cancel_scope.cancel()
+
+    async def grow(self, count: int) -> None:
+        statements = [make_statement(self.count + number) for number in range(count)]
+        self.count += count
+        await self.office.author.submit(batch_of(statements, as_is=True), key=None)
+        await self.publish()
+
+    async def publish(self) -> None:
+        while self.office.store.spool_depth().unfinal:
+            await until(lambda: bool(self.office.store.unfinal_blocks()))
+            self.office.finalize()
+        self.office.publish()
+
+    async def rest(self) -> None:
+        """Return once the index has all that is published, and the keeper has looked at it again."""
+        for _ in range(2):
+            await self.grow(1)
+            await until(lambda: has_read(self.site, self.office.store.published_size))
+        await self.publish()
+
+    def list_stated(self) -> list[bytes]:
+        entries = [decode_leaf(leaf) for leaf in self.office.statements() if b"search-index" in leaf]
+        return [entry.statement for entry in entries if isinstance(entry, StatementEntry)]
+
+    def make_statement(self, size: int) -> bytes:
+        indexed = Indexed(size, sha256(self.site.read(f"index/list/{size}") or b"").digest())
+        return encode_statement(state_site(indexed, self.site.front().page))
+
+
+@pytest.mark.processes
+def test_each_range_is_stated_once_and_not_too_often_and_a_fault_is_outlasted(tmp_path: Path) -> None:
+    validator = Validator(tmp_path)
+
+    async def play() -> None:
+        async with validator.run():
+            await validator.grow(10)
+            await trio.sleep(10 * QUICK.look)
+            assert not validator.site.folder.exists()
+            await trio.Path(validator.site.folder).write_text("in the way")
+            await validator.grow(4_100)
+            await until(lambda: any("MIRROR-06" in line.get("reason", "") for line in logged))
+            await trio.Path(validator.site.folder).unlink()
+            await validator.rest()
+        first = validator.make_statement(4096)
+        assert validator.list_stated() == [first]
+        async with validator.run(Pace(look=0.01, state=3_600)) as keeper:
+            await validator.rest()
+            assert validator.list_stated() == [first], "not again after a restart"
+            await validator.grow(4_100)
+            await validator.rest()
+            second = validator.make_statement(8192)
+            await validator.grow(4_100)
+            await validator.rest()
+            assert validator.list_stated() == [first, second], "not again so soon"
+            keeper._silent_until = 0
+            await until(lambda: keeper._stated != second)
+            await validator.rest()
+        assert validator.list_stated() == [first, second, validator.make_statement(12_288)]
+
+    async def main() -> None:
+        with trio.fail_after(300):
+            async with trio.open_nursery() as nursery:
+                nursery.start_soon(validator.office.author.run)
+                await play()
+                nursery.cancel_scope.cancel()
+
+    with capture_logs() as logged:
+        trio.run(main)
+    validator.office.close()
