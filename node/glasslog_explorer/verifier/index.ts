@@ -2,8 +2,13 @@
 
 export { fromHex, toHex } from "./bytes.ts";
 export { followHandOver } from "./handover.ts";
-export { type Leaf, readLeaf } from "./leaves.ts";
-export { type Comparison, Log, type Trust, type Witnessed } from "./log.ts";
+export { type Leaf, readLeaf, type SignedStatement } from "./leaves.ts";
+export { type Comparison, Log, type Witnessed } from "./log.ts";
+export type { Checkpoint } from "./note.ts";
+export { type Verified, verifyBundle } from "./offline.ts";
+export type { Opened } from "./openings.ts";
+export { type Receipted, type ReceiptTrust, verifyReceipt, verifyReceipts, verifyTransparent } from "./receipts.ts";
 export { type Reason, Refusal } from "./refusal.ts";
 export { filesSource, type WebLimits, webSource } from "./sources.ts";
+export { verifyTlogProof } from "./tlog-proof.ts";
 export type * from "./types.ts";

@@ -1,8 +1,8 @@
 /** A log as one copy serves it: nothing leaves here that does not stand under a quorum's root (U3 to U6). */
 
-import { equal, join } from "./bytes.ts";
+import { writeBundle } from "./bundle.ts";
+import { equal } from "./bytes.ts";
 import { Cache } from "./cache.ts";
-import { encode } from "./cbor.ts";
 import { Dating } from "./dating.ts";
 import { type Epoch, Epochs } from "./epochs.ts";
 import { type Header, readEntry, verifyHeader } from "./header.ts";
@@ -13,16 +13,10 @@ import { about, attempt, Refusal } from "./refusal.ts";
 import { findHeader, findHeight, type Height, NEIGHBOURS, type Placed } from "./seeking.ts";
 import { Tree } from "./tree.ts";
 import { CHECKPOINT, checkGenesis, checkSeen, fork, judgeEarlier, judgeOwn, type Served, trust } from "./trusting.ts";
-import type { Cosigner, Entry, EntryDate, Member, Signposts, Source } from "./types.ts";
+import type { Cosigner, Entry, EntryDate, Member, Signposts, Source, Trust } from "./types.ts";
 import { type Head, judgeNote, readValidators, type Validators } from "./validators.ts";
 
 const BLOCKS_KEPT_MAX = 1024;
-
-/** Where trust begins (U1): the text of a policy, and the genesis-hash of the network. */
-export interface Trust {
-  policy: string;
-  genesis?: Uint8Array;
-}
 
 /** How another copy stands to this one: "behind" where it has fewer leaves. `size` and `cosigners` are its own. */
 export interface Comparison {
@@ -199,24 +193,27 @@ export class Log {
     const newest = await epochs.get(await epochs.newest());
     const least = Math.max(ending.index, newest.begins) + 1;
     const { size, note } = (rules.length ? null : await this.#dating.keptNote(least, this.#epoch.validators)) ?? this;
-    const place = async (one: Placed) => [one.index, one.leaf, join(await tree.path(one.index, size))];
+    const prove = async (one: Placed) => ({ ...one, path: await tree.path(one.index, size) });
     const start = header.index - header.count;
-    const inBlock = join(inclusionPath(index - start, await tree.leafHashes([start, header.index])));
-    const genesis = { index: 0, leaf: await tree.leaf(0) };
-    const [founding, member, own, signed, end, endBefore, ...said] = await Promise.all(
-      [genesis, author, entry, header, ending, before, ...rules].map((one) => one && place(one)),
-    );
-    return encode([
-      "glasslog/bundle/v2",
-      founding?.slice(1) ?? null,
-      rules.length && epoch.number < newest.number ? epoch.leaves : [],
-      member ?? null,
-      [index, index - start, entry.leaf, inBlock, own?.[2] ?? null],
-      signed?.slice(1) ?? null,
-      [end ?? null, endBefore ?? null, said],
-      null,
-      note,
+    const [genesis, member, own, signed, end, endBefore, said, hashes] = await Promise.all([
+      tree.leaf(0).then((leaf) => prove({ index: 0, leaf })),
+      prove(author),
+      prove(entry),
+      prove(header),
+      prove(ending),
+      before && prove(before),
+      Promise.all(rules.map(prove)),
+      tree.leafHashes([start, header.index]),
     ]);
+    return writeBundle({
+      genesis,
+      members: rules.length && epoch.number < newest.number ? epoch.leaves : [],
+      author: member,
+      entry: { ...own, position: index - start, inBlock: inclusionPath(index - start, hashes) },
+      header: signed,
+      date: { ending: end, before: endBefore, rules: said },
+      note,
+    });
   }
 
   async #block(index: number): Promise<Block> {

@@ -49,6 +49,12 @@ export interface Cosigner extends Member {
   isPostQuantum: boolean;
 }
 
+/** Where trust begins (U1): the text of a policy, and the genesis-hash of the network. */
+export interface Trust {
+  policy: string;
+  genesis?: Uint8Array;
+}
+
 /** Where the files of a copy come from. Nothing that it gives is believed. */
 export interface Source {
   /** Its address, or what else a reader knows it by. */

@@ -1,0 +1,129 @@
+/** Verifies a bundle without a log: each part against another, the checkpoint against a policy (L11, L13; U6). */
+
+import { equal, sha256 } from "./bytes.ts";
+import { type Bundle, type DateProof, type Proved, readBundle } from "./bundle.ts";
+import { readEntry, readHeader, verifyHeader } from "./header.ts";
+import { readLeafOf } from "./leaves.ts";
+import { readMembers, validatorsOf } from "./members.ts";
+import { isIncluded, leafHash } from "./merkle.ts";
+import { type Opened, open, readOpenings } from "./openings.ts";
+import { attempt, exact, Refusal } from "./refusal.ts";
+import type { Cosigner, Entry, EntryDate, Member, Trust } from "./types.ts";
+import { countLines, type Head, judgeNote, readValidators, type Validators } from "./validators.ts";
+import { readVote } from "./votes.ts";
+
+/** What a bundle shows. It does not show that the statement is true, or that nothing later withdraws it (U9). */
+export interface Verified extends Entry {
+  origin: string;
+  network: string;
+  genesis: Uint8Array;
+  /** The bundle's own checkpoint. `Log.open` takes `note` as one that was seen, and so shows that it is of a history. */
+  size: number;
+  root: Uint8Array;
+  note: Uint8Array;
+  cosigners: Cosigner[];
+  quorum: number;
+  validators: Member[];
+  /** The entry's number among its author's, and that of its block. */
+  number: number;
+  block: number;
+  /** Milliseconds since 1970: the author's own word, and a time that is no earlier than an honest validator's. */
+  authorTime: number;
+  noLaterThan: number;
+  /** Null in a bundle of version 1. */
+  date: EntryDate | null;
+  /** Null unless the entry is sealed and came with an opening. */
+  opened: Opened | null;
+}
+
+/** Verify a bundle of version 1 or 2. `openings` is a file of openings of its entry, which has to be sealed. */
+export function verifyBundle(data: Uint8Array, trust: Trust, openings?: Uint8Array): Verified {
+  const validators = readValidators(trust.policy);
+  const bundle = readBundle(data);
+  const genesis = sha256(bundle.genesis.leaf);
+  const isForeign = trust.genesis !== undefined && !equal(trust.genesis, genesis);
+  const head = judgeCheckpoint(bundle.note, validators, isForeign);
+  const { origin, network } = readLeafOf("genesis", place(head, { ...bundle.genesis, index: 0 }, "the genesis"));
+  if (isForeign || origin !== head.origin) refuseNetwork();
+  const admitted = readLeafOf("membership", place(head, bundle.author, "the author's membership"));
+  const { index, position, leaf, inBlock } = bundle.entry;
+  place(head, bundle.entry, "the entry");
+  const header = readHeader(bundle.header.leaf);
+  verifyHeader(header, genesis, admitted);
+  if (position > index || !isIncluded(position, header.count, leafHash(leaf), inBlock, header.root)) {
+    throw new Refusal("altered", `the entry is not among those that ${header.author} signed in block ${header.block}`);
+  }
+  if (bundle.author.index > index) throw new Refusal("signature", "the author was admitted only after the entry");
+  const block = [index - position, index - position + header.count] as const;
+  place(head, { ...bundle.header, index: block[1] }, "the block header");
+  const entry = readEntry(leaf, header, position);
+  const shown = [bundle.opening && [bundle.opening], openings && readOpenings(openings)].flatMap((some) => {
+    if (some && entry.kind !== "sealed") throw new Refusal("unreadable", "an opening of an entry that is not sealed");
+    return some && entry.kind === "sealed" ? open(some, entry, genesis) : [];
+  });
+  const { size, root, note, cosigners } = head;
+  const { quorum, signers } = validators;
+  const times = cosigners.map(({ time }) => time).sort((one, other) => one - other);
+  return {
+    ...{ origin, network, genesis, size, root, note, cosigners, quorum, index, leaf },
+    validators: signers.map(({ member }) => member),
+    author: admitted.member,
+    kind: entry.kind,
+    statement: entry.kind === "statement" ? entry.statement : null,
+    number: header.first + position,
+    block: header.block,
+    authorTime: header.time,
+    noLaterThan: times[signers.length - quorum] ?? Number.NaN,
+    date: bundle.date && verifyDate(bundle, bundle.date, block, head, validators),
+    opened: shown.at(-1) ?? null,
+  };
+}
+
+/** Where keys that the policy does not know stand under the checkpoint, say what may be the cause. */
+function judgeCheckpoint(note: Uint8Array, validators: Validators, isForeign: boolean): Head {
+  const head = attempt(() => judgeNote(note, validators));
+  if (!(head instanceof Refusal)) return head;
+  const mayBeOthers = head.reason === "quorum" || head.reason === "unreadable";
+  if (!mayBeOthers || countLines(note, validators).unknown < 2) throw head;
+  if (isForeign) refuseNetwork();
+  throw new Refusal("epoch", "keys that the policy does not know signed: it may be the policy of another epoch");
+}
+
+function refuseNetwork(): never {
+  throw new Refusal("other-network", "the bundle is of another network");
+}
+
+/** Return a leaf once its path leads to the checkpoint's root. */
+function place(head: Head, { index, leaf, path }: Proved, what: string): Uint8Array {
+  if (isIncluded(index, head.size, leafHash(leaf), path, head.root)) return leaf;
+  throw new Refusal("altered", `${what} does not lead to the checkpoint's root as leaf ${index}`);
+}
+
+function verifyDate(
+  { members }: Bundle,
+  { ending, before, rules }: DateProof,
+  [first, last]: readonly [number, number],
+  head: Head,
+  signing: Validators,
+): EntryDate {
+  const refuse = (fault: string): never => {
+    throw new Refusal("altered", `the proof of the date does not hold: ${fault}`);
+  };
+  const end = readLeafOf("ending", place(head, ending, "the end of the height"));
+  const earlier = before ? readLeafOf("ending", place(head, before, "the end of the height before")).height : 0;
+  const begins = before ? before.index + 1 : 0;
+  if (exact(end.height) !== earlier + 1 || first < begins || ending.index <= last) {
+    refuse("its two ends are not those of the entry's height");
+  }
+  const voting = members.length ? validatorsOf(signing, readMembers(members, end.epoch, end.members)) : signing;
+  const silent = new Set(voting.signers.map(({ member }) => member.name));
+  for (const [at, rule] of rules.entries()) {
+    const vote = readVote(place(head, rule, "a statement about votes"));
+    if (!vote?.follows || !silent.delete(vote.author)) refuse(`leaf ${rule.index} is not another validator's word`);
+    if (rule.index >= (rules[at + 1]?.index ?? begins)) refuse(`leaf ${rule.index} is out of order, or too late`);
+  }
+  if (rules.length > voting.quorum || (members.length && rules.length < voting.quorum)) {
+    refuse("it holds what no date rests on");
+  }
+  return { time: end.time, isBounded: rules.length === voting.quorum };
+}
