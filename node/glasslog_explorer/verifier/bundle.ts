@@ -70,7 +70,11 @@ function readLeafBytes(fields: Fields): Uint8Array {
 }
 
 function readProved(fields: Fields): Proved {
-  return fields.array("placed leaf", (one) => ({ index: one.uint("index"), leaf: readLeafBytes(one), path: one.path() }));
+  return fields.array("placed leaf", (one) => ({
+    index: one.uint("index"),
+    leaf: readLeafBytes(one),
+    path: one.path(),
+  }));
 }
 
 function readDate(fields: Fields): DateProof {

@@ -1,7 +1,7 @@
 /** Verifies a bundle without a log: each part against another, the checkpoint against a policy (L11, L13; U6). */
 
-import { equal, sha256 } from "./bytes.ts";
 import { type Bundle, type DateProof, type Proved, readBundle } from "./bundle.ts";
+import { equal, sha256 } from "./bytes.ts";
 import { readEntry, readHeader, verifyHeader } from "./header.ts";
 import { readLeafOf } from "./leaves.ts";
 import { readMembers, validatorsOf } from "./members.ts";

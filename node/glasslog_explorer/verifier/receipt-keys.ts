@@ -40,7 +40,10 @@ function readCoseKey(item: Item): [kid: string, key: Omit<ReceiptKey, "owner">] 
     return one instanceof Uint8Array && one.length === 32 ? one : refuse("a key is neither of P-256 nor of Ed25519");
   };
   const [x, y] = [coordinate(X), item.has(Y) ? coordinate(Y) : null];
-  const own = new Map<Key, Item>().set(KTY, y ? 2 : 1).set(CRV, y ? 1 : 6).set(X, x);
+  const own = new Map<Key, Item>()
+    .set(KTY, y ? 2 : 1)
+    .set(CRV, y ? 1 : 6)
+    .set(X, x);
   if (y) own.set(Y, y);
   const [kid, algorithm] = [sha256(encode(own)), y ? ES256 : EDDSA];
   if (item.has(KID)) own.set(KID, kid);

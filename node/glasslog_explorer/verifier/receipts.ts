@@ -59,7 +59,10 @@ function labelled(item: Item, ...labels: Key[]): Fields {
   if (!(item instanceof Map) || item.size !== labels.length || !labels.every((label) => item.has(label))) {
     refuse(`a header has other labels than ${labels.join(", ")}`);
   }
-  return new Fields(labels.map((label) => item.get(label) ?? null), "a receipt");
+  return new Fields(
+    labels.map((label) => item.get(label) ?? null),
+    "a receipt",
+  );
 }
 
 function readProtected(fields: Fields): Pick<Receipt, "algorithm" | "kid" | "issuer" | "checkpoint"> {
@@ -148,7 +151,13 @@ export function readTransparent(data: Uint8Array): { leaf: Uint8Array; receipts:
   while (at > 0 && parts.length < 4) [parts[parts.length], at] = readItem(data, at, true);
   const [kept, unprotected, payload = null, signature] = parts;
   const isBytes = (one: Item | undefined) => one instanceof Uint8Array;
-  if (at !== data.length || !(unprotected instanceof Map) || !isBytes(kept) || !isBytes(signature) || !(payload === null || isBytes(payload))) {
+  if (
+    at !== data.length ||
+    !(unprotected instanceof Map) ||
+    !isBytes(kept) ||
+    !isBytes(signature) ||
+    !(payload === null || isBytes(payload))
+  ) {
     throw new Refusal("unreadable", "not a signed statement: that is tag 18 on a COSE_Sign1");
   }
   const leaf = encode(new Tagged(COSE_SIGN1, [kept, new Map(), payload, signature]));

@@ -13,7 +13,10 @@ const FORM = /^c2sp\.org\/tlog-proof@v1(?:\nextra ([^\n]+))?\nindex (0|[1-9][0-9
 export function readTlogProof(data: Uint8Array): { index: number; path: Uint8Array[]; note: Uint8Array } {
   const blank = data.length > PROOF_BYTES_MAX ? -1 : data.findIndex((byte, at) => byte === 10 && data[at + 1] === 10);
   const [, extra, index, lines = ""] = FORM.exec(fromUtf8(data.subarray(0, Math.max(blank, 0))) ?? "") ?? [];
-  const path = lines.split("\n").slice(1).map((line) => fromBase64(line) ?? new Uint8Array());
+  const path = lines
+    .split("\n")
+    .slice(1)
+    .map((line) => fromBase64(line) ?? new Uint8Array());
   const isPath = path.length <= PATH_HASHES_MAX && path.every((hash) => hash.length === HASH_BYTES);
   if (index === undefined || BigInt(index) >= 2n ** 63n || !isPath || (extra && !fromBase64(extra))) {
     throw new Refusal("unreadable", "not a tlog-proof, or one that is cut short");
