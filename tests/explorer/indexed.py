@@ -1,4 +1,4 @@
-"""Logs with a search index. ``python -m explorer.indexed FOLDER [ENTRIES]`` makes a long one, to measure the page by."""
+"""Logs with a search index. ``python -m explorer.indexed FOLDER [ENTRIES]`` makes a long one for measurements."""
 
 from __future__ import annotations
 

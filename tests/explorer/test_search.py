@@ -1,4 +1,4 @@
-"""The page's search finds what a plain scan finds, and notices an index that hides a hit (specs/search.md, J12 to J14)."""
+"""Search finds what a plain scan finds, and notices an index that hides a hit (specs/search.md, J12 to J14)."""
 
 from __future__ import annotations
 
@@ -164,6 +164,14 @@ def forge(mirror: Mirror, size: int, folder: str, mark: bytes, rows: bytes = b""
     return files | {f"index/list/{size}": mirror.read(f"index/list/{size}").replace(true_root, root)}
 
 
+def rename(forged: dict[str, bytes | None]) -> dict[str, bytes | None]:
+    """Call a forged list a newer one, of which nobody stated anything."""
+    listed, larger = f"index/list/{STATED}", STATED + SMALL
+    name, _, ranges = codec.decode(forged[listed], size_max=1_000)
+    newer = codec.encode([name, larger, [*ranges, ranges[-1]]])
+    return forged | {listed: None, f"index/list/{larger}": newer, "index/head": Head(larger).encode()}
+
+
 def mark_of_id(leaf: bytes) -> bytes:
     return next(mark for mark in list_marks(leaf) if mark[6] == 2)
 
@@ -185,6 +193,7 @@ def test_a_hidden_hit_is_noticed(long: Mirror, entries: list[Scanned]) -> None:
         (forged, ("index", listed)),
         (forged | long.head(hide_newest), ("index", listed)),  # the statements stand among the last leaves
         (forged | long.head(lambda _last: {}), ("index", listed)),
+        (rename(forged) | {listed: long.read(listed)}, ("index", listed)),
         ({shard: long.read(f"index/65536/0/{int(shard.rpartition('/')[2]) ^ 1}")}, ("index", shard)),
         ({shard: None}, ("missing", shard)),
         ({listed: None}, ("missing", listed)),
@@ -197,15 +206,12 @@ def test_a_hidden_hit_is_noticed(long: Mirror, entries: list[Scanned]) -> None:
 
 
 def test_rows_that_lead_nowhere_end_in_a_limit(long: Mirror, entries: list[Scanned]) -> None:
-    """This server shows no statement, and calls its list a newer one. So its rows may be anything."""
-    hit, larger = next(one for one in entries if one.index > 60_000), STATED + SMALL
+    """A list that nobody stated is the server's word, and its rows may be anything."""
+    hit = next(one for one in entries if one.index > 60_000)
     mark, search = mark_of_id(long.leaves[hit.index]), {"query": by_digest(hit.id, "id"), "paging": ALL}
     visits = []
     for row in (b"\x00\x00\xff" + bytes(range(256)), b"\x00\x00\xff"):
-        files = forge(long, STATED, "index/65536/0", mark, mark[1:] + row)
-        name, _, ranges = codec.decode(files[f"index/list/{STATED}"], size_max=1_000)
-        files[f"index/list/{larger}"] = codec.encode([name, larger, [*ranges, ranges[-1]]])
-        files |= {f"index/list/{STATED}": None, "index/head": Head(larger).encode()}
+        files = rename(forge(long, STATED, "index/65536/0", mark, mark[1:] + row))
         visits.append(long.visit(search, files=files))
     endless, cut = ask("search", visits)
     assert refusal_of(endless) == ("limit", None)

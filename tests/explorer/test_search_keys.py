@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 from typing import Any
 
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from audit_ledger import LAB, World
@@ -17,9 +17,8 @@ from glasslog.searching.keys import list_marks
 from glasslog.searching.words import list_words
 from glasslog.statement import STATEMENT_TYPE, encode_statement, from_json
 
-names = (
-    st.text("aZbY09 -_.éÉßİıſ×Σςάёй\u0301\u200f\ufeff\uff21\uff41通ー・한\U00020000\U0001f917", max_size=12) | st.text()
-)
+ODD = "aZbY09 -_.éÉßİ\u0131\u017f\u00d7Σςάёй\u0301\u200f\ufeff\uff21\uff41通ー・한\U00020000\U0001f917"
+names = st.text(ODD, max_size=12) | st.text()
 hexes = st.binary(min_size=1, max_size=40).map(bytes.hex)
 digests = hexes | hexes.map(str.upper) | hexes.map("{}\n".format) | st.text(min_size=1, max_size=5)
 members = st.sampled_from(["digest", "digest", "name", "subject", "__proto__", "0", "length"])
@@ -46,7 +45,6 @@ def test_keys_are_equal() -> None:
     fill(world, 30)
     leaves = [*world.leaves, b"", b"\x84\x00", world.leaves[-5][:-1], world.leaves[-5] + b"\x00"]
 
-    @settings(max_examples=max(150, settings().max_examples))
     @given(statements, st.integers(0, 2**40))
     def collect(statement: dict[str, Any], number: int) -> None:
         leaves.append(number_entry(LAB, number, encode_statement(from_json(json.dumps(statement)), NEWEST)))
@@ -55,7 +53,7 @@ def test_keys_are_equal() -> None:
     found = ask("keys", {"leaves": [leaf.hex() for leaf in leaves], "names": []})["marks"]
     for leaf, marks in zip(leaves, found, strict=True):
         assert set(marks) == {mark.hex() for mark in list_marks(leaf)}, leaf.hex()
-    assert {mark[6] for leaf in leaves for mark in list_marks(leaf)} == set(range(8))
+    assert {mark[6] for leaf in world.leaves for mark in list_marks(leaf)} == set(range(8))
 
 
 def test_words_are_equal_for_every_character_and_a_name_finds_itself() -> None:

@@ -1,23 +1,57 @@
-/** The terms of the leaves in entry bundles, worked out once. */
+/** Entry bundles, and the leaves in them that fit a question. */
 
+import { fromHex, join, utf8 } from "../verifier/bytes.ts";
 import { Cache } from "../verifier/cache.ts";
-import { kindOf } from "../verifier/leaves.ts";
+import { type Kind, kindOf } from "../verifier/leaves.ts";
 import type { Log } from "../verifier/log.ts";
 import { Refusal } from "../verifier/refusal.ts";
 import { range, WIDTH } from "../verifier/tree.ts";
-import { type Terms, termsOf } from "./keys.ts";
+import { fits, isDigest, type Question, type Terms, termsOf, type Wanted } from "./keys.ts";
 
 /** So many bundles are asked for at once. */
 export const WAVE = 8;
 export const BYTES_MAX = 2 ** 27;
 
-export interface Bundle {
-  /** The log index of its first leaf. */
-  first: number;
-  terms: Terms[];
-  bytes: number;
-  sealed: number;
-  signed: number;
+const BYTEWISE = new TextDecoder("latin1");
+
+export class Bundle {
+  readonly bytes: number;
+  readonly sealed: number;
+  readonly signed: number;
+  readonly #first: number;
+  readonly #leaves: readonly Uint8Array[];
+  /** All its bytes, a character each. */
+  readonly #text: string;
+  #terms: Terms[] | undefined;
+
+  constructor(number: number, leaves: readonly Uint8Array[]) {
+    const count = (kind: Kind) => leaves.filter((leaf) => kindOf(leaf) === kind).length;
+    this.#first = number * WIDTH;
+    this.#leaves = leaves;
+    this.#text = BYTEWISE.decode(join(leaves));
+    this.bytes = this.#text.length;
+    this.sealed = count("sealed");
+    this.signed = count("signed");
+  }
+
+  /** Return the leaves that fit, in the order of the log. Most bundles are ruled out without being decoded. */
+  hits(question: Question): { index: number; terms: Terms }[] {
+    if (!this.#has(utf8(question.type ?? "")) || !question.wanted.every((one) => this.#mayHave(one))) return [];
+    this.#terms ??= this.#leaves.map(termsOf);
+    return this.#terms.flatMap((terms, at) => (fits(terms, question) ? [{ index: this.#first + at, terms }] : []));
+  }
+
+  /** Ids and words are worked out. Every other value stands in its leaf, a digest perhaps in hexadecimal (J3). */
+  #mayHave(wanted: Wanted): boolean {
+    const { roles, value } = wanted;
+    if (roles.includes("id") || roles.includes("word")) return true;
+    if (!isDigest(wanted)) return this.#has(utf8(value));
+    return this.#has(fromHex(value)) || new RegExp(value.slice(0, 64), "i").test(this.#text);
+  }
+
+  #has(bytes: Uint8Array): boolean {
+    return this.#text.includes(BYTEWISE.decode(bytes));
+  }
 }
 
 export class Bundles {
@@ -29,17 +63,7 @@ export class Bundles {
   }
 
   get(bundle: number): Promise<Bundle> {
-    return this.#kept.get(bundle, async () => {
-      const leaves = await this.#log.leaves(bundle);
-      const terms = leaves.map(termsOf);
-      return {
-        first: bundle * WIDTH,
-        terms,
-        bytes: leaves.reduce((sum, leaf) => sum + leaf.length, 0),
-        sealed: terms.filter(({ sealer }) => sealer).length,
-        signed: leaves.filter((leaf) => kindOf(leaf) === "signed").length,
-      };
-    });
+    return this.#kept.get(bundle, async () => new Bundle(bundle, await this.#log.leaves(bundle)));
   }
 
   /** Return the numbers of the bundles from the one that begins with this leaf to the log's last. */

@@ -31,8 +31,8 @@ export interface Range {
 /** What the head says. None of it is believed. */
 export interface Head {
   size: number;
-  /** The log indexes of validators' statements, the newest first. */
-  hints: number[];
+  /** Where validators' statements stand, those of the largest lists first. */
+  hints: { author: string; index: number; size: number }[];
 }
 
 /** So many leaves have a key in this role, in these entry bundles of the log. */
@@ -122,13 +122,12 @@ function readHead(data: Uint8Array): Head {
     for (const name of ["last-hash", "epoch", "validators"]) fields.item(name);
     const hints = fields.list("statements", 128, (list) =>
       list.array("statement", (one) => {
-        one.name("author");
-        const index = one.uint("index");
-        for (const name of ["size", "digest"]) one.item(name);
-        return index;
+        const hint = { author: one.name("author"), index: one.uint("index"), size: one.uint("size") };
+        one.hash("digest");
+        return hint;
       }),
     );
-    return { size: read - (read % SMALL), hints: hints.sort((one, other) => other - one) };
+    return { size: read - (read % SMALL), hints: hints.sort((one, other) => other.size - one.size) };
   });
 }
 

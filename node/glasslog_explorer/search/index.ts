@@ -1,13 +1,11 @@
 /** Searches a verified log by its static index, and by its last leaves (specs/search.md, J12 to J14). */
 
-import { Cache } from "../verifier/cache.ts";
 import type { Log } from "../verifier/log.ts";
-import { Refusal } from "../verifier/refusal.ts";
 import { WIDTH } from "../verifier/tree.ts";
 import type { Signposts } from "../verifier/types.ts";
 import { Bundles } from "./bundles.ts";
-import { type Head, IndexFolder, listPath, type Range, SMALL } from "./folder.ts";
-import { fits, questionOf, type Role } from "./keys.ts";
+import { type Head, IndexFolder, type Range, SMALL } from "./folder.ts";
+import { questionOf, type Role } from "./keys.ts";
 import type { Coverage, Finder, Found, Paging, Query } from "./types.ts";
 import { differ, type Voucher, type Vouchers, Vouching } from "./vouching.ts";
 import { type Ground, Walk } from "./walk.ts";
@@ -25,7 +23,7 @@ const COUNTED_AT_ONCE = 32;
 export async function openFinder(log: Log): Promise<Finder> {
   const [folder, bundles] = [new IndexFolder(log.source), new Bundles(log)];
   const heading = log.size < SMALL ? null : folder.head();
-  for (const bundle of bundles.numbers(log.size - (log.size % SMALL)).reverse()) void bundles.get(bundle);
+  for (const bundle of bundles.numbers(log.size - (log.size % SMALL))) void bundles.get(bundle);
   const head = await heading;
   const vouching = new Vouching(log, folder, bundles);
   if (head?.size) log.signposts = signpostsOf(folder, head);
@@ -34,23 +32,12 @@ export async function openFinder(log: Log): Promise<Finder> {
     (most: Range[], { ranges }) => (ranges && endOf(ranges) > endOf(most) ? ranges : most),
     [],
   );
-  const judged = new Cache<null, Vouchers>(1);
-  const judge = () =>
-    judged.get(null, async () =>
-      vouching.judge(stated, head ? [...hinted, ...(await vouching.search(head.size))] : []),
-    );
-  const judging = judge();
-  if (hinted.some(({ ranges }) => !ranges || differ(ranges, stated))) await judging;
+  const judge = async (unstated: readonly Range[]) =>
+    vouching.judge(stated, unstated, head ? [...hinted, ...(await vouching.search(head.size))] : []);
+  if (hinted.some(({ ranges }) => !ranges || differ(ranges, stated))) await judge([]);
   const unstated = head && log.size - endOf(stated) > UNSTATED_LEAVES_READ ? await folder.ranges(head.size) : [];
-  if (differ(stated, unstated)) {
-    throw new Refusal(
-      "index",
-      "the newest list of the search index contradicts a stated one",
-      listPath(endOf(unstated)),
-    );
-  }
   const further = unstated.filter(({ end }) => endOf(stated) < end && end <= log.size);
-  return new IndexFinder(log, folder, bundles, { stated, further, judge });
+  return new IndexFinder(log, folder, bundles, { stated, further, judge: () => judge(unstated) });
 }
 
 /** The ranges that validators stated, those behind them that nobody did, and what all statements say of the first. */
@@ -105,8 +92,8 @@ class IndexFinder implements Finder {
       const asked = left.splice(0, COUNTED_AT_ONCE).map((range) => this.#folder.rows(range, wanted, question.type));
       for (const { role, count } of (await Promise.all(asked)).flat()) add(role, count);
     }
-    for (const { terms } of await this.#bundles.from(this.#ground.read)) {
-      for (const one of terms) if (fits(one, question)) add(one.sealer ? "sealer" : "author", 1);
+    for (const bundle of await this.#bundles.from(this.#ground.read)) {
+      for (const { terms } of bundle.hits(question)) add(terms.sealer ? "sealer" : "author", 1);
     }
     await this.#lists.judge();
     return counts;

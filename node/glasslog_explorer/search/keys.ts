@@ -42,6 +42,10 @@ export function keyOf(role: Role, value: string): Uint8Array {
   return sha256(utf8(`${KINDS[role]}\0`), KINDS[role] === "digest" ? fromHex(value) : utf8(value));
 }
 
+export function isDigest({ roles }: Wanted): boolean {
+  return roles.some((role) => KINDS[role] === "digest");
+}
+
 /** Return the bytes by which a value of a statement's `digest` is found. */
 export function digestBytes(digest: Uint8Array | string): Uint8Array {
   if (typeof digest !== "string") return digest;

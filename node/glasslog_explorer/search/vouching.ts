@@ -1,16 +1,17 @@
 /** Which list of the index validators stated, and whether any of them states another (specs/search.md, J8 and J12). */
 
 import { equal, sha256 } from "../verifier/bytes.ts";
+import { Cache } from "../verifier/cache.ts";
 import { isFloat } from "../verifier/cbor.ts";
 import type { Log } from "../verifier/log.ts";
 import { HASH_BYTES } from "../verifier/merkle.ts";
 import { Refusal } from "../verifier/refusal.ts";
-import { bundleOf, WIDTH } from "../verifier/tree.ts";
-import type { Bundles } from "./bundles.ts";
-import { type IndexFolder, lacks, listPath, type Range, SMALL } from "./folder.ts";
-import type { Terms } from "./keys.ts";
+import { bundleOf } from "../verifier/tree.ts";
+import type { Bundle, Bundles } from "./bundles.ts";
+import { type Head, type IndexFolder, lacks, listPath, type Range, SMALL } from "./folder.ts";
+import type { Question } from "./keys.ts";
 
-const TYPE = "urn:glasslog:predicate:search-index:v1";
+const STATEMENTS: Question = { wanted: [{ roles: ["type"], value: "urn:glasslog:predicate:search-index:v1" }] };
 /** Of the head's hints below the leaves that are read anyway, so many are followed. */
 const FAR_HINTS_MAX = 4;
 
@@ -34,6 +35,7 @@ export class Vouching {
   readonly #bundles: Bundles;
   /** Where the leaves begin that no index can have. */
   readonly #tail: number;
+  readonly #searched = new Cache<number, Voucher[]>(1);
 
   constructor(log: Log, folder: IndexFolder, bundles: Bundles) {
     this.#log = log;
@@ -43,35 +45,35 @@ export class Vouching {
   }
 
   /** Return the validators' statements that stand where the head says. */
-  async follow(hints: readonly number[]): Promise<Voucher[]> {
-    const near = hints.filter((index) => this.#tail <= index && index < this.#log.size);
-    const far = hints.filter((index) => index < this.#tail).slice(0, FAR_HINTS_MAX);
+  async follow(hints: Head["hints"]): Promise<Voucher[]> {
+    const named = hints.filter(({ author }) => this.#isValidator(author));
+    const near = named.filter(({ index }) => this.#tail <= index && index < this.#log.size);
+    const far = named.filter(({ index }) => index < this.#tail).slice(0, FAR_HINTS_MAX);
     const found = await Promise.all(
-      [...near, ...far].map(async (index) => {
-        const { terms } = await this.#bundles.get(bundleOf(index));
-        return this.#speaker(terms[index % WIDTH]) ? this.#verify(index, true) : null;
+      [...near, ...far].map(async ({ index, size }) => {
+        this.#folder.list(size).catch(() => {}); // on its way while the statement is verified
+        const bundle = await this.#bundles.get(bundleOf(index));
+        return this.#spoken(bundle).some(([, at]) => at === index) ? this.#verify(index, true) : null;
       }),
     );
     return found.filter((one) => one !== null);
   }
 
   /** Return each validator's last statement among the last leaves, which no server can hide. */
-  async search(newest: number): Promise<Voucher[]> {
-    const last = new Map<string, number>();
-    for (const { first, terms } of await this.#bundles.from(this.#tail)) {
-      for (const [at, one] of terms.entries()) {
-        const author = this.#speaker(one);
-        if (author) last.set(author, first + at);
-      }
-    }
+  search(newest: number): Promise<Voucher[]> {
+    return this.#searched.get(newest, () => this.#search(newest));
+  }
+
+  async #search(newest: number): Promise<Voucher[]> {
+    const last = new Map((await this.#bundles.from(this.#tail)).flatMap((bundle) => this.#spoken(bundle)));
     const found = await Promise.all([...last.values()].map((index) => this.#verify(index, false, newest)));
     return found.filter((one) => one !== null);
   }
 
-  /** Sort statements by what they say of a list. Refuse it if one disputes it, unless an honest one must have stated it. */
-  judge(ranges: readonly Range[], vouchers: readonly Voucher[]): Vouchers {
-    const size = ranges.at(-1)?.end ?? 0;
-    const disputes = (one: Voucher) => one.ranges === null || differ(one.ranges, ranges);
+  /** Sort statements by what they say of the lists in use. Refuse these if one disputes and no more than f agree. */
+  judge(stated: readonly Range[], unstated: readonly Range[], vouchers: readonly Voucher[]): Vouchers {
+    const size = stated.at(-1)?.end ?? 0;
+    const disputes = ({ ranges }: Voucher) => ranges === null || differ(ranges, stated) || differ(ranges, unstated);
     const disputing = lastOfEach(vouchers.filter(disputes));
     const agreeing = lastOfEach(vouchers.filter((one) => !disputes(one) && one.size === size && size > 0));
     const [first] = disputing;
@@ -82,9 +84,16 @@ export class Vouching {
     return { agreeing, disputing };
   }
 
-  #speaker(terms: Terms | undefined): string | undefined {
-    const author = terms?.type?.[0] === TYPE ? terms.author?.[0] : undefined;
-    return this.#log.validators.find(({ name }) => name === author)?.name;
+  /** Return the author and the log index of each statement that a validator made of an index. */
+  #spoken(bundle: Bundle): [string, number][] {
+    return bundle
+      .hits(STATEMENTS)
+      .map(({ index, terms }): [string, number] => [terms.author?.[0] ?? "", index])
+      .filter(([author]) => this.#isValidator(author));
+  }
+
+  #isValidator(author: string): boolean {
+    return this.#log.validators.some(({ name }) => name === author);
   }
 
   /** Return null for a statement of no list there can be, and for one that the copy need not have. */

@@ -4,7 +4,7 @@ import { Refusal } from "../verifier/refusal.ts";
 import { WIDTH } from "../verifier/tree.ts";
 import { type Bundles, BYTES_MAX, tooManyBytes, WAVE } from "./bundles.ts";
 import type { IndexFolder, Range } from "./folder.ts";
-import { fits, type Question } from "./keys.ts";
+import { isDigest, type Question } from "./keys.ts";
 import type { Paging } from "./types.ts";
 
 /** Of a name's words, so many are looked up. All are compared with the leaves. */
@@ -55,7 +55,7 @@ export class Walk {
       for (const { lead, reading } of wave.map((lead) => ({ lead, reading: this.#bundles.get(lead.bundle) }))) {
         if (indexes.length > most) break;
         const bundle = await reading;
-        const hits = bundle.terms.flatMap((terms, at) => (fits(terms, this.#question) ? [bundle.first + at] : []));
+        const hits = bundle.hits(this.#question).map(({ index }) => index);
         indexes.push(...this.#inOrder(hits).filter((index) => this.#isAhead(index, index + 1)));
         if (lead.hits && !hits.length) inVain += 1;
         bytes += bundle.bytes;
@@ -68,10 +68,10 @@ export class Walk {
     const whole = this.#arrange(this.#bundles.numbers(read).map((bundle) => ({ bundle, hits: 0 })));
     if (this.#paging.newestFirst) yield* whole;
     const left = this.#inOrder(parts.filter(({ range, from }) => this.#isAhead(from, range.end)));
-    const isDigest = ["subject", "mention", "id"].includes(this.#question.wanted[0]?.roles[0] ?? "");
+    const ahead = this.#question.wanted.some(isDigest) ? AHEAD_FOR_DIGESTS : AHEAD;
     const asked: Promise<Lead[]>[] = [];
     while (left.length || asked.length) {
-      for (const { range, from } of left.splice(0, (isDigest ? AHEAD_FOR_DIGESTS : AHEAD) - asked.length)) {
+      for (const { range, from } of left.splice(0, ahead - asked.length)) {
         const asking = this.#ask(range, from);
         asking.catch(() => {}); // it counts only if the page needs this range
         asked.push(asking);
