@@ -83,7 +83,7 @@ export class Language {
 
   #time(time: number, clock = false): string {
     if (Number.isNaN(new Date(time).getTime())) return String(time);
-    const style = { dateStyle: "long", timeZone: "UTC", ...(clock && { timeStyle: "long" }) } as const;
+    const style = { dateStyle: "long", timeStyle: clock ? "long" : undefined, timeZone: "UTC" } as const;
     return new Intl.DateTimeFormat(this.tag, style).format(time);
   }
 
