@@ -14,7 +14,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from audit_ledger import LAB, OTHER_LAB
-from claims_ledger import Said, Step, Story, names, root, subject
+from claims_ledger import Said, Step, Story, names, root, subject, withdrawal_of
 from glasslog.claims import Answer, Judgement, Outcome, assess
 from glasslog.claims.findings import Examination, list_examinations
 from glasslog.detection.checking import count_tries, tell_odds, work_out
@@ -240,6 +240,13 @@ def test_withdrawn_finding_is_told_as_that_and_links_nothing() -> None:
         assert (told.links, told.brief.startswith(f"Withdrawn by {EXAMINER} from 2027-03-01 on")) == (links, not links)
         failed = {one.rule.name for one in judgement.results if one.outcome is Outcome.FAIL}
         assert failed == ({"undeclared-derivation"} if links else set())
+
+
+def test_finding_is_withdrawn_too_by_what_has_its_subjects_and_names_it_as_the_target() -> None:
+    """That is what ``attest withdrawal --about FINDING`` writes."""
+    story = make_story().add("found", Step(EXAMINER, graded())).add("gone", Step(EXAMINER, withdrawal_of("found")))
+    *_, told = list_examinations(story.about("gone", subject(TENSORS, "student")).tell().claims, None)
+    assert (told.grade, told.links) == ("nothing", False)
 
 
 def test_findings_of_one_examiner_on_one_suspect_follow_one_another() -> None:

@@ -123,9 +123,7 @@ def _list_withdrawals(claims: Claims, author: str, stated: Sequence[Claim[Predic
     """Return what those took back who stated the weights (Q6): the first ``author`` first, and by id too."""
     makers = {one.author for one in stated if isinstance(one.said, Model | Release | TrainingSegment)}
     own = [one for one in stated if one.author == author and isinstance(one.said, Model | Release)]
-    found = {
-        one.index: one for each in own for one in claims.of(Withdrawal, STATEMENT, each.id) if one.author == author
-    }
+    found = {one.index: one for each in own for one in claims.withdrawing(each)}
     found |= {one.index: cast("Claim[Withdrawal]", one) for one in stated
               if isinstance(one.said, Withdrawal) and one.author in makers}  # fmt: skip
     return sorted(found.values(), key=lambda one: (one.author != author, one.index))[:_LISTED]

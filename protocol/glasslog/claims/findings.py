@@ -20,7 +20,6 @@ from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.examining import GradedFinding
 from glasslog.predicates.model import Model
 from glasslog.predicates.values import STATEMENT, Resource
-from glasslog.predicates.withdrawal import Withdrawal
 from glasslog.sentences import say
 
 _WORDS_MAX = 1_000  # characters of an examiner's words; the log has all
@@ -118,7 +117,7 @@ def examine(claims: Claims, claim: Claim[GradedFinding], test: int | None = None
         values = {"test": say(f"finding.test.{said.test}"), "suspect": call_part(suspect)}
         brief = say("finding.measured", author=claim.author, index=test, **values)
     brief = " ".join([brief, *_tell_interest(claims, claim, suspect, reference)])
-    withdrawn = next((one for one in claims.of(Withdrawal, STATEMENT, claim.id) if one.author == claim.author), None)
+    withdrawn = next(iter(claims.withdrawing(claim)), None)
     if withdrawn is not None:
         values = {"since": withdrawn.said.since, "reason": withdrawn.said.reason}
         brief = say("finding.withdrawn", author=claim.author, told=brief, **values)

@@ -22,6 +22,7 @@ from glasslog.predicates.schema import load_record
 from glasslog.predicates.search_index import SearchIndex
 from glasslog.predicates.values import HEAD, ORDER, RECORDS, SEALED, STATEMENT, STEPS, TENSORS
 from glasslog.predicates.vocabulary import BY_TYPE
+from glasslog.predicates.withdrawal import Withdrawal
 from glasslog.statement import Statement
 
 _SOUGHT_MAX = 10_000  # ids of statements of other types: anybody may refer to as many as there are
@@ -253,6 +254,13 @@ class Claims(Listener):
     def naming(self, algorithm: str, digest: bytes) -> list[Claim[Predicate]]:
         """Return what refers to this digest, in the order of the log."""
         return [self._read(index) for index in self.shelf.mentioning((algorithm, digest))]
+
+    def withdrawing(self, claim: Claim[Predicate]) -> list[Claim[Withdrawal]]:
+        """Return what its own author took a statement back by (Q6): its id is the subject of these, or their target."""
+        naming = self.mentioning(Withdrawal, STATEMENT, claim.id)
+        found = {one.index: one for one in naming if digest_of(one.said.target, STATEMENT) == claim.id}
+        found |= {one.index: one for one in self.of(Withdrawal, STATEMENT, claim.id)}
+        return [found[index] for index in sorted(found) if found[index].author == claim.author]
 
     def is_stated(self, algorithm: str, digest: bytes, *, besides: int | None = None) -> bool:
         """Say whether a statement has this id, or one is about this digest that does not stand at ``besides``."""
