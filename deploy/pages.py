@@ -1,7 +1,7 @@
 """Write the parts of the manual that are made from the code: ``.venv/bin/python deploy/pages.py``.
 
 These are ``specs/statements/``, ``specs/errors.md``, ``specs/rules.md``, and the tables of rules in
-``specs/auditing.md`` and ``specs/claims.md``.
+``specs/auditing.md`` and ``specs/claims.md``. The explorer's table of the predicates is written with them.
 """
 
 from __future__ import annotations
@@ -11,6 +11,7 @@ from collections.abc import Iterable, Sequence
 from pathlib import Path
 
 from citations import write_rules
+from declarations import to_typescript
 from grammars import to_cddl, to_json_schema, to_record_table, to_table
 
 from glasslog.audit.rules import RULES
@@ -35,8 +36,9 @@ A message may give a better next step than this page, since it knows your files 
 
 
 def render() -> dict[str, str]:
-    """Return every written file by its path below ``specs/``."""
+    """Return every written file by its path from ``specs/``."""
     pages = {f"statements/{name}": text for name, text in _render_statements().items()}
+    pages["../node/glasslog_explorer/claims/declarations.ts"] = to_typescript()
     pages["errors.md"] = _render_errors()
     pages["rules.md"] = write_rules()
     pages["auditing.md"] = _fill_table(

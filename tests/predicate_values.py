@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from functools import cache
 from typing import Any
 
+from hypothesis import HealthCheck, Phase, given, settings
 from hypothesis import strategies as st
 
 from glasslog.codec import INT_MAX, Map, Value
@@ -97,6 +99,20 @@ def bars(arguments: dict[str, st.SearchStrategy[Any]]) -> st.SearchStrategy[Eval
 
 def predicates(kinds: tuple[type[Predicate], ...]) -> st.SearchStrategy[Predicate]:
     return st.sampled_from(kinds).flatmap(records)
+
+
+@cache
+def generate(kind: type[Predicate]) -> list[Predicate]:
+    """A few predicates of one type, the same ones each time: for a test that asks another program about all."""
+    found = list[Predicate]()
+
+    @settings(max_examples=3, derandomize=True, phases=[Phase.generate], suppress_health_check=list(HealthCheck))
+    @given(records(kind))
+    def take(said: Predicate) -> None:
+        found.append(said)
+
+    take()
+    return found
 
 
 def list_paths(value: Value, path: tuple[str | int, ...] = ()) -> Iterator[tuple[str | int, ...]]:

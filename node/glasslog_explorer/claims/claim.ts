@@ -1,0 +1,85 @@
+/** One statement of ours as it stands in the log: where, by whom, and what it says (specs/claims.md, Q4). */
+
+import { equal } from "../verifier/bytes.ts";
+import type { Entry, Subject } from "../verifier/types.ts";
+import type { Digests, Predicates } from "./declarations.ts";
+import { type Kind, kindOf, readPredicate } from "./reading.ts";
+import type { Thing } from "./types.ts";
+
+export const TENSORS = "glasslogTensorsV1";
+export const RECORDS = "glasslogRecordsV1";
+export const HEAD = "glasslogHeadV1";
+export const STATEMENT = "glasslogStatementV1";
+
+/** The digest that each kind of thing is known by (specs/statements.md, V5). */
+export const ALGORITHMS = { model: TENSORS, run: HEAD, dataset: RECORDS } satisfies Record<Thing["kind"], string>;
+
+export type Claim<K extends Kind = Kind> = {
+  [One in K]: {
+    kind: One;
+    said: Predicates[One];
+    index: number;
+    author: string;
+    id: Uint8Array;
+    subjects: Subject[];
+    entry: Entry;
+  };
+}[K];
+
+/** Whatever names or fixes something by digests: a subject, a resource, a commitment, a file. */
+export type Digested = { digest?: Digests } | undefined;
+
+const READ = new WeakMap<Entry, Claim | null>();
+
+/** Return what an entry claims, null where it is no readable statement of ours. */
+export function readClaim(entry: Entry): Claim | null {
+  if (!READ.has(entry)) {
+    const { statement, index } = entry;
+    const kind = statement && kindOf(statement);
+    const said = kind && readPredicate(kind, statement.predicate);
+    const claim = said && { kind, said, index, author: entry.author.name, id: statement.id, entry };
+    READ.set(entry, claim && ({ ...claim, subjects: statement?.subjects } as Claim));
+  }
+  return READ.get(entry) ?? null;
+}
+
+export function only<K extends Kind>(claims: readonly Claim[], ...kinds: K[]): Claim<K>[] {
+  return claims.filter((one) => kinds.includes(one.kind as K)) as Claim<K>[];
+}
+
+export function digestOf(what: Digested, algorithm: string): Uint8Array | null {
+  const digest = what?.digest?.[algorithm];
+  return digest instanceof Uint8Array ? digest : null;
+}
+
+/** Return the first of a statement's subjects' digests of one algorithm. */
+export function subjectOf(claim: { subjects: Subject[] }, algorithm: string): Uint8Array | null {
+  return claim.subjects.map((one) => digestOf(one, algorithm)).find((one) => one !== null) ?? null;
+}
+
+/** Tell whether something has this digest under this algorithm, or under any where that is null. */
+export function has(what: Digested, algorithm: string | null, digest: Uint8Array): boolean {
+  const digests = algorithm === null ? Object.values(what?.digest ?? {}) : [what?.digest?.[algorithm]];
+  return digests.some((one) => one instanceof Uint8Array && equal(one, digest));
+}
+
+/** Return the first item of each key, in their order. */
+export function distinct<T>(items: readonly T[], key: (item: T) => unknown): T[] {
+  const seen = new Set<unknown>();
+  return items.filter((item) => !seen.has(key(item)) && seen.add(key(item)));
+}
+
+/** Return each entry once, in the order of the log. */
+export function inOrder<T extends { index: number }>(items: readonly T[]): T[] {
+  return distinct(items, (one) => one.index).sort((one, other) => one.index - other.index);
+}
+
+/** Return those first of which this holds; else the order stays. */
+export function firstThose<T>(items: readonly T[], isFirst: (item: T) => boolean): T[] {
+  return [...items.filter(isFirst), ...items.filter((item) => !isFirst(item))];
+}
+
+/** Ask about all at once, and return the answers one after another. */
+export async function gather<T, R>(items: readonly T[], ask: (item: T) => Promise<readonly R[]>): Promise<R[]> {
+  return (await Promise.all(items.map(ask))).flat();
+}

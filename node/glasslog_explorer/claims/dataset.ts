@@ -1,0 +1,114 @@
+/** All that a data set's page tells: where it is from, on which terms, and who used it (specs/claims.md, Q5, Q6). */
+
+import type { Finder } from "../search/types.ts";
+import { type Said, say } from "../sentences.ts";
+import type { Log } from "../verifier/log.ts";
+import { collect } from "./answers.ts";
+import { type Claim, firstThose, only } from "./claim.ts";
+import { growDown, growUp, listIndices } from "./family.ts";
+import { listExaminations } from "./findings.ts";
+import { Claims } from "./ledger.ts";
+import { trace } from "./lineage.ts";
+import { warnOfLinks, warnOfParts } from "./model.ts";
+import { findAsked, type Part, toThing } from "./part.ts";
+import { listNames, sayClaim } from "./saying.ts";
+import { listRights, tellGrant, tellLicences, tellSource } from "./terms.ts";
+import type { Answer, DatasetStory, Told } from "./types.ts";
+import { warnOfKeys } from "./warnings.ts";
+import { callResource, inRow, when } from "./words.ts";
+
+type Stated = Claim<"dataset:v1">;
+
+/** Sentences of one answer. The others are counted. */
+const LISTED = 12;
+
+/** Return null where no statement says what this data set is. `log` tells which key signed an entry, and when. */
+export async function tellDataset(finder: Finder, digest: Uint8Array, log: Log): Promise<DatasetStory | null> {
+  const claims = new Claims(finder);
+  const [part] = await Promise.all([findAsked(claims, "dataset", digest), claims.cover()]);
+  const [first] = only(part.stated ?? [], "dataset:v1");
+  if (first === undefined) return null;
+  const [answers, lineage, below, examinations, withdrawn, notices] = await Promise.all([
+    answer(claims.within(), part, first),
+    trace(claims, part),
+    growDown(claims, part),
+    listExaminations(claims, [part]),
+    warnOfParts(claims, [part]),
+    warnOfKeys(claims, log, [first]),
+  ]);
+  const warnings = [...withdrawn, ...notices, ...warnOfLinks([part], examinations)];
+  const trainedBy = { ...below, branches: below.branches.filter((one) => one.thing.kind === "run") };
+  const down = { ...below, branches: below.branches.filter((one) => one.thing.kind !== "run") };
+  const up = growUp(lineage);
+  const all = new Set([
+    ...[...answers, ...warnings].flatMap((one) => one.indices),
+    ...listIndices(up),
+    ...listIndices(below),
+  ]);
+  const indices = [...all].sort((one, other) => one - other);
+  return {
+    thing: toThing(part),
+    warnings,
+    answers,
+    trainedBy,
+    up,
+    down,
+    indices,
+    isCut: claims.isCut,
+  };
+}
+
+/** The log does not know who owns data. So the word of who stated it first stands apart from that of all others. */
+async function answer(claims: Claims, part: Part, first: Stated): Promise<Answer[]> {
+  const [licences, rights] = await Promise.all([tellLicences(claims, part), listRights(claims, part)]);
+  const grants = rights.map((one) => {
+    const grant = tellGrant(part, one);
+    return { ...grant, said: inRow(grant.said, sayClaim(one)) };
+  });
+  const { author } = first;
+  const stated = firstThose(only(part.stated ?? [], "dataset:v1"), (one) => one.author === author);
+  const each = (tell: (one: Stated) => Said | undefined): Told[] =>
+    stated.flatMap((one) => [tell(one) ?? []].flat().map((said) => ({ said, indices: [one.index] })));
+  const ask = (question: Said, told: Told[]) => collect(question, told, claims.isCut, LISTED);
+  return [
+    ask(say("site.claims.data.source"), tellOrigin(part, first)),
+    ask(say("site.claims.data.licence"), licences),
+    ask(
+      say("site.claims.data.grants.own", { author }),
+      grants.filter((one) => one.isOwn),
+    ),
+    ask(
+      say("site.claims.data.grants"),
+      grants.filter((one) => !one.isOwn),
+    ),
+    ask(say("site.claims.data.reserved"), each(tellReservation)),
+    ask(say("site.claims.data.personal"), [...each(tellPersonal), ...each(tellConsent)]),
+  ];
+}
+
+function tellOrigin(part: Part, { author, index, said }: Stated): Told[] {
+  const { sources, collected, records, declaredUnverified } = said;
+  const more = [
+    sources.length > 0 && say("site.claims.data.taken", { author, names: listNames(sources.map(callResource)) }),
+    records !== undefined && say("site.claims.data.records", { author, count: records }),
+    collected?.end !== undefined &&
+      say("site.claims.data.collected", { author, start: when(collected.start), end: when(collected.end) }),
+    declaredUnverified.length > 0 && say("site.claims.data.unchecked", { author }),
+  ];
+  return [...tellSource(part), ...more.flatMap((one) => (one ? [{ said: one, indices: [index] }] : []))];
+}
+
+function tellReservation({ author, said: { reservation } }: Stated): Said | undefined {
+  if (reservation === undefined) return undefined;
+  const where =
+    reservation.protocols.length > 0 && say("site.claims.data.looked", { names: listNames(reservation.protocols) });
+  return inRow(say(`site.claims.data.reserved.${reservation.reserved}`, { author }), where);
+}
+
+function tellPersonal({ author, said }: Stated): Said | undefined {
+  return said.personalData && say(`site.claims.data.personal.${said.personalData}`, { author });
+}
+
+function tellConsent({ author, said: { consent } }: Stated): Said | undefined {
+  return consent && say("site.claims.data.ground", { author, ground: say(`site.claims.ground.${consent.basis}`) });
+}

@@ -1,0 +1,351 @@
+/** The members of our predicates. deploy/pages.py writes this from protocol/glasslog/predicates. */
+// biome-ignore-all format: a program writes this file
+
+import type { ValueMap } from "../verifier/types.ts";
+
+export type Digests = Readonly<Record<string, Uint8Array | string>>;
+
+export interface Author { organisation: Organisation;
+    roles: ("provider" | "deployer" | "distributor" | "data-provider" | "evaluator" | "auditor" | "regulator")[];
+    keys: Key[]; evidence: Resource[]; }
+export interface Organisation { name: string; lei?: string; jurisdiction?: string; domain?: string; }
+export interface Key { algorithm: string; publicKey: string; digest: Digests;
+    use: "blocks" | "signed-statements" | "models" | "disclosure" | "governance"; validFrom: string;
+    validUntil?: string; compromisedSince?: string; }
+export interface Resource { name?: string; uri?: string; digest?: Digests; mediaType?: string;
+    downloadLocation?: string; annotations?: ValueMap; }
+export interface Model { name: string; version?: string; format: string; contentRoot?: Commitment;
+    optimizerRoot?: Commitment; tensors?: number | bigint; parameters?: number | bigint; files: File[];
+    manifest?: Resource; digestsReused?: boolean; architecture?: string; tokenizer?: Resource; baseModel: Resource[];
+    baseModelRelation?: "finetune" | "adapter" | "merge" | "quantized" | "distilled"; recorded: RecordedState[];
+    operations: Operation[]; license?: string; description?: string; evidence: Resource[]; }
+export interface Commitment { digest: Digests; }
+export interface File { name: string; bytes: number | bigint; digest: Digests; }
+export interface RecordedState { run: Commitment; step: number | bigint; paramsRoot: Commitment; }
+export interface Operation {
+    name: "tied" | "renamed" | "part" | "adapter" | "cast" | "merged-adapter" | "average" | "moving-average";
+    parameters?: ValueMap; repeated: "exact" | "rounding" | "no"; }
+export interface Dataset { name: string; version?: string; identifier?: string; issuer?: Organisation;
+    description?: string; metadata?: Resource; recordsRoot?: Commitment; orderRoot?: Commitment;
+    normalForms?: NormalForms; overlap?: OverlapIndex; blinded?: boolean; recordForm?: string;
+    reading?: number | bigint; records?: number | bigint; bytes?: number | bigint; files: File[]; manifest?: Resource;
+    size: SizeBand[];
+    sourceCategory: ("public-dataset" | "licensed-private" | "other-private" | "crawled" | "user-data" | "synthetic" | "other")[];
+    sources: Resource[]; collected?: Period; issued?: string; previouslyIssued?: string; generationMethod?: string;
+    generatedBy: Resource[]; derivedFrom: Resource[]; languages: string[]; originGeography: string[];
+    storageGeography: string[]; processingAllowed: string[]; processingExcluded: string[]; license?: string;
+    rights: Resource[]; reservation?: Reservation; consent?: Consent;
+    personalData?: "none" | "pseudonymised" | "present" | "unknown"; privacyMeasures: string[];
+    confidentiality?: string; proprietary: ("copyright" | "patent" | "trademark")[]; intendedUse?: string;
+    declaredUnverified: string[]; evidence: Resource[]; }
+export interface NormalForms { root: Commitment; version: number | bigint; fields: string[]; }
+export interface OverlapIndex { root: Commitment; kept: number | bigint; oneIn: number | bigint; epoch: Commitment; }
+export interface SizeBand { modality: "text" | "image" | "audio" | "video" | "tabular" | "other"; band: string;
+    exact?: Quantity; }
+export interface Period { start: string; end?: string; }
+export interface Reservation { reserved: "none-found" | "honoured" | "licensed" | "not-checked"; protocols: string[];
+    checked?: string; }
+export interface Consent {
+    basis: "consent" | "contract" | "legal-obligation" | "legitimate-interest" | "public-domain" | "not-applicable";
+    documentation?: Resource; }
+export interface Quantity { unit: string; amount: string; }
+export interface Rights { kind: "offer" | "agreement" | "policy"; assigner: Organisation; assignee?: Organisation;
+    target: Resource[]; permissions: Rule[]; prohibitions: Rule[]; duties: Duty[]; territory: string[]; valid?: Period;
+    license?: string; exclusive?: boolean; agreement?: Resource; evidence: Resource[]; }
+export interface Rule {
+    action: "train" | "finetune" | "distil" | "evaluate" | "infer" | "reproduce" | "distribute" | "derive" | "mine" | "index" | "commercial-use";
+    constraints: Constraint[]; duties: Duty[]; }
+export interface Duty {
+    action: "attribute" | "compensate" | "inform" | "delete" | "share-alike" | "report-usage" | "watermark";
+    description?: string; }
+export interface Constraint { left: string; operator: "eq" | "neq" | "lt" | "lteq" | "gt" | "gteq"; right: string; }
+export interface ApiUsage { agreement: Resource; side: string; counterpart?: Organisation; period: Period;
+    volumes: Quantity[]; sketches: Sketch[]; evidence: Resource[]; }
+export interface Sketch { method: string; of: string; commitment: Commitment; }
+export interface TrainingRun { name: string; buildDefinition: BuildDefinition; operator?: Organisation;
+    level: "L0" | "L2"; commits: ("parameters" | "gradients" | "optimizer")[]; initialWeights?: Commitment;
+    parent?: Resource; datasets: Resource[]; dataOrder?: Commitment; seeds?: Commitment; environment?: Commitment;
+    environmentFacts?: ValueMap; worldSize: number | bigint; plannedSteps?: number | bigint; plannedFlop?: string;
+    segmentSteps?: number | bigint; segmentSeconds?: number | bigint; started: string; evidence: Resource[]; }
+export interface BuildDefinition { buildType: string; externalParameters: ValueMap; internalParameters?: ValueMap;
+    resolvedDependencies: Resource[]; }
+export interface TrainingSegment { run: Commitment; number: number | bigint; firstStep: number | bigint;
+    lastStep: number | bigint; previousHead: Commitment; head: Commitment; stepsRoot: Commitment;
+    paramsRoot?: Commitment; optimizerRoot?: Commitment; checkpoint?: Resource; records: number | bigint;
+    skipped: number | bigint; tokens?: string; flop?: string; seams: Seam[];
+    closed: "continues" | "checkpoint" | "finished" | "aborted"; ended: string; evidence: Resource[]; }
+export interface Seam { kind: "resume" | "rollback" | "gap"; step: number | bigint; lost: number | bigint;
+    reason?: string; }
+export interface EvaluationBar { metric?: string; comparator?: "lt" | "lte" | "gt" | "gte" | "eq"; threshold?: string;
+    dataset?: Resource; seed?: string; harness?: Resource; sampleSize?: string; due?: string; note?: string;
+    sealed?: SealedBar; evidence: Resource[]; }
+export interface SealedBar { commitment: Commitment; openBy: string; }
+export interface Evaluation { metric: string; value: string; comparator?: "lt" | "lte" | "gt" | "gte" | "eq";
+    threshold?: string; passed?: boolean; sampleSize?: string; uncertainty?: string; dataset: Resource;
+    harness: Resource; seed?: string; bar?: Resource; evaluator?: Organisation;
+    assuranceLevel: "self-reported" | "reproduced" | "independent" | "witnessed"; anchors: Resource[];
+    measured?: string; evidence: Resource[]; }
+export interface Release { purl: string; version: string; provider?: Organisation; model: Resource; runs: Resource[];
+    evaluations: Resource[]; contentSummary?: Resource; license: string; placed: string; territories: string[];
+    access: "weights" | "interface" | "product"; evidence: Resource[]; }
+export interface ContentSummary { version: string; provider: Organisation; representative?: Organisation;
+    models: string[]; baseModels: Resource[]; placed?: string; size: SizeBand[]; latestData?: string;
+    continuous?: boolean; languages: string[]; characteristics?: string; sources: Source[]; reservationMeasures: string;
+    illegalContentMeasures: string; other?: string; compute?: string; evidence: Resource[]; }
+export interface Source {
+    category: "public-dataset" | "licensed-private" | "other-private" | "crawled" | "user-data" | "synthetic" | "other";
+    datasets: Resource[]; size: SizeBand[]; description?: string; crawlers: string[]; collected?: Period;
+    domains: string[]; domainsListed?: Resource; services: string[]; models: Resource[]; }
+export interface Replay { run: Commitment; examiner?: Organisation; beacon: Resource; segments: number | bigint;
+    sampled: ReplayedSegment[]; detectionProbability: string; tolerance?: string;
+    outcome: "exact" | "within-tolerance" | "diverged" | "unable"; environment?: Commitment;
+    sameEnvironment: "same" | "different" | "unknown"; note?: string; evidence: Resource[]; }
+export interface ReplayedSegment { segment: Commitment; outcome: "exact" | "within-tolerance" | "diverged" | "unable";
+    largestDifference?: string; divergedAt?: number | bigint; reason?: string; }
+export interface Finding { suspect: Resource; reference: Resource; access: "weights" | "logits" | "text" | "metadata";
+    method: Method; statistic: string; threshold: string; nullCalibration: NullCalibration;
+    outcome: "linked" | "not-linked" | "inconclusive"; examiner: Organisation; limitations: string;
+    evidence: Resource[]; }
+export interface Method { name: string; program?: Resource; parameters?: string; }
+export interface NullCalibration { pairs: string; described: string; falsePositiveRate: string; evidence?: Resource; }
+export interface Withdrawal { target: Resource;
+    reason: "error" | "superseded" | "rights" | "consent-revoked" | "safety" | "order" | "contamination" | "other";
+    since: string; supersededBy?: Resource; description?: string; evidence: Resource[]; }
+export interface AuditReport { question: string; scope: string; origin: string; genesis: Commitment;
+    size: number | bigint; root: Commitment; policy: Commitment; policySource: string;
+    ledger: "intact" | "broken" | "unable"; signer: "known" | "unknown" | "unable";
+    claims: "consistent" | "inconsistent" | "unable"; world: "not assessed"; rules: RuleResult[]; ruleSet: string;
+    software: Resource; report: Resource; examiner: Organisation; finished: string; reply?: Resource;
+    evidence: Resource[]; }
+export interface RuleResult { rule: string; severity: "critical" | "major" | "minor" | "note";
+    result: "pass" | "fail" | "not-applicable" | "unable"; indices: (number | bigint)[]; note?: string; }
+export interface CompromiseNotice { key: Commitment;
+    use: "blocks" | "votes" | "cosignatures" | "signed-statements" | "network" | "governance" | "disclosure" | "receipts";
+    since: string; lastTrustedEntry?: number | bigint;
+    cause: "theft" | "leak" | "loss" | "insider" | "algorithm" | "unknown"; successor?: Commitment; incident?: Resource;
+    description?: string; evidence: Resource[]; }
+export interface Disclosure { to: DisclosedTo; at: string; fields: string[]; file: Commitment; evidence: Resource[]; }
+export interface DisclosedTo { name: string; digest: Digests; }
+export interface DeclaredReceiptKey { key: string; proof: string; evidence: Resource[]; }
+export interface ValidatorRules { times: number | bigint; evidence: Resource[]; }
+export interface ImportRecord { format: string; verdict: "declared" | "enclosed-key" | "signed" | "rehashed";
+    signers: Commitment[]; unchecked: string[]; statements: Resource[]; runs: ImportedRun[]; evidence: Resource[]; }
+export interface ImportedRun { name: string; buildType: string; builder?: string; invocation?: string; started?: string;
+    finished?: string; parameters?: ValueMap; metrics?: ValueMap; environment?: ValueMap; withheld: number | bigint; }
+export interface Beacon { random: string; after: number | bigint; previous?: Commitment; evidence: Resource[]; }
+export interface CoinsPlan { texts?: Commitment; prompts?: Commitment; inputs?: Commitment; references: Resource[];
+    tokenizer?: Commitment; program: Resource; window: number | bigint; layers: number | bigint; weighting: string;
+    skipped?: number | bigint; kept?: number | bigint; places?: number | bigint; length?: number | bigint;
+    temperature?: string; suspects?: NamedSuspects; evidence: Resource[]; }
+export interface NamedSuspects { list: Commitment; count: number | bigint; }
+export interface Coins { secret: Commitment; plan: Resource; institute?: string; use: "text" | "labels" | "dataset";
+    evidence: Resource[]; }
+export interface CoinsSecret { secret: string; group?: string; evidence: Resource[]; }
+export interface GradedFinding { test: "coins" | "imprint" | "overlap" | "draws"; suspect: Resource;
+    reference: Resource; access: "weights" | "logits" | "text" | "records"; method: Method;
+    outcome: "linked" | "not-linked" | "inconclusive" | "unable" | "pending"; grade: "evidence" | "lead" | "nothing";
+    statistic?: string; threshold?: string; log10Bound?: string; tries: Tries[]; share?: Share;
+    nullCalibration?: NullCalibration; plan?: Resource; measurement?: Commitment; rules: TestedRule[];
+    examiner: Organisation; says: string; doesNotShow: string; evidence: Resource[]; }
+export interface Tries { what: string; count: string; note?: string; }
+export interface Share { estimate: string; low: string; high: string; confidence: string; asked?: number | bigint;
+    found?: number | bigint; }
+export interface TestedRule { rule: string; state: "held" | "broken" | "unknown"; note?: string; }
+export interface Imprint { method: string; epoch: string; of: "trained" | "initial"; dimensions: number | bigint;
+    matrices: MatrixSize[]; leftOut: MatricesLeftOut[]; signs: string; evidence: Resource[]; }
+export interface MatrixSize { rows: number | bigint; columns: number | bigint; }
+export interface MatricesLeftOut { rows: number | bigint; columns: number | bigint; count: number | bigint; }
+export interface SearchIndex { size: number | bigint; evidence: Resource[]; }
+
+/** By what follows `urn:glasslog:predicate:` in their type. */
+export interface Predicates { "author:v1": Author; "model:v1": Model; "dataset:v1": Dataset; "rights:v1": Rights;
+    "api-usage:v1": ApiUsage; "training-run:v1": TrainingRun; "training-segment:v1": TrainingSegment;
+    "evaluation-bar:v1": EvaluationBar; "evaluation:v1": Evaluation; "release:v1": Release;
+    "content-summary:v1": ContentSummary; "replay:v1": Replay; "finding:v1": Finding; "withdrawal:v1": Withdrawal;
+    "audit-report:v1": AuditReport; "compromise-notice:v1": CompromiseNotice; "disclosure:v1": Disclosure;
+    "receipt-key:v1": DeclaredReceiptKey; "validator-rules:v1": ValidatorRules; "import-record:v1": ImportRecord;
+    "beacon:v1": Beacon; "coins-plan:v1": CoinsPlan; "coins:v1": Coins; "coins-secret:v1": CoinsSecret;
+    "finding:v2": GradedFinding; "imprint:v1": Imprint; "search-index:v1": SearchIndex; }
+
+/** Records whose members have to go together. */
+export interface Conditioned { Resource: Resource; Period: Period; EvaluationBar: EvaluationBar; }
+
+/** Texts of which a pattern cannot say all. */
+export type Judged =
+  | "a date (RFC 3339 full-date)"
+  | "a legal entity identifier with its check digits (ISO 17442)"
+  | "a time in UTC to the second (RFC 3339)";
+
+export const LIST_ITEMS_MAX = 4096;
+
+export const RECORD_OF: Record<keyof Predicates, string> = { "author:v1": "Author", "model:v1": "Model",
+    "dataset:v1": "Dataset", "rights:v1": "Rights", "api-usage:v1": "ApiUsage", "training-run:v1": "TrainingRun",
+    "training-segment:v1": "TrainingSegment", "evaluation-bar:v1": "EvaluationBar", "evaluation:v1": "Evaluation",
+    "release:v1": "Release", "content-summary:v1": "ContentSummary", "replay:v1": "Replay", "finding:v1": "Finding",
+    "withdrawal:v1": "Withdrawal", "audit-report:v1": "AuditReport", "compromise-notice:v1": "CompromiseNotice",
+    "disclosure:v1": "Disclosure", "receipt-key:v1": "DeclaredReceiptKey", "validator-rules:v1": "ValidatorRules",
+    "import-record:v1": "ImportRecord", "beacon:v1": "Beacon", "coins-plan:v1": "CoinsPlan", "coins:v1": "Coins",
+    "coins-secret:v1": "CoinsSecret", "finding:v2": "GradedFinding", "imprint:v1": "Imprint",
+    "search-index:v1": "SearchIndex", };
+
+export const TEXTS: [most: number, pattern?: RegExp, judged?: Judged][] = [
+  [255],
+  [20, /^(?:[0-9A-Z]{18}[0-9]{2})$/, "a legal entity identifier with its check digits (ISO 17442)"],
+  [8, /^(?:[A-Z]{2,8})$/],
+  [253, /^(?:([a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?\.)+[a-z][a-z0-9-]{0,61}[a-z0-9])$/],
+  [60000, /^(?:([A-Za-z0-9+/]{4})*([A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=)?)$/],
+  [20, /^(?:[0-9]{4}-(0[1-9]|1[0-2])-(0[1-9]|[12][0-9]|3[01])T([01][0-9]|2[0-3]):[0-5][0-9]:[0-5][0-9]Z)$/, "a time in UTC to the second (RFC 3339)"],
+  [2000, /^(?:[A-Za-z][A-Za-z0-9+.-]*:[!-~]+)$/],
+  [500, /^(?:[A-Za-z0-9.+:() -]+)$/],
+  [2000],
+  [1000],
+  [10, /^(?:[0-9]{4}-(0[1-9]|1[0-2])-(0[1-9]|[12][0-9]|3[01]))$/, "a date (RFC 3339 full-date)"],
+  [35, /^(?:[a-z]{2,3}(-[A-Za-z0-9]{1,8})*)$/],
+  [80, /^(?:-?(0|[1-9][0-9]{0,40})(\.[0-9]{1,36})?)$/],
+  [41, /^(?:0|[1-9][0-9]{0,40})$/],
+  [1000, /^(?:pkg:[a-z][a-z0-9.+-]*\/[!-~]+)$/],
+  [44, /^(?:[A-Za-z0-9+/]{43}=)$/],
+];
+
+/**
+ * A member's form begins with `!` (needed) or `?`, then `*` for a list, and ends with its kind: a record's name,
+ * `$` and a place in TEXTS, `#` and the least integer, `=` and words, or `flag`, `digests`, `object`.
+ */
+export const FORMS: Record<string, Record<string, string>> = {
+  Author: { organisation: "!Organisation",
+    roles: "!*=provider|deployer|distributor|data-provider|evaluator|auditor|regulator", keys: "!*Key",
+    evidence: "?*Resource", },
+  Organisation: { name: "!$0", lei: "?$1", jurisdiction: "?$2", domain: "?$3", },
+  Key: { algorithm: "!$0", publicKey: "!$4", digest: "!digests",
+    use: "!=blocks|signed-statements|models|disclosure|governance", validFrom: "!$5", validUntil: "?$5",
+    compromisedSince: "?$5", },
+  Resource: { name: "?$0", uri: "?$6", digest: "?digests", mediaType: "?$0", downloadLocation: "?$6",
+    annotations: "?object", },
+  Model: { name: "!$0", version: "?$0", format: "!$0", contentRoot: "?Commitment", optimizerRoot: "?Commitment",
+    tensors: "?#0", parameters: "?#0", files: "?*File", manifest: "?Resource", digestsReused: "?flag",
+    architecture: "?$0", tokenizer: "?Resource", baseModel: "?*Resource",
+    baseModelRelation: "?=finetune|adapter|merge|quantized|distilled", recorded: "?*RecordedState",
+    operations: "?*Operation", license: "?$7", description: "?$8", evidence: "?*Resource", },
+  Commitment: { digest: "!digests", },
+  File: { name: "!$9", bytes: "!#0", digest: "!digests", },
+  RecordedState: { run: "!Commitment", step: "!#0", paramsRoot: "!Commitment", },
+  Operation: { name: "!=tied|renamed|part|adapter|cast|merged-adapter|average|moving-average", parameters: "?object",
+    repeated: "!=exact|rounding|no", },
+  Dataset: { name: "!$0", version: "?$0", identifier: "?$6", issuer: "?Organisation", description: "?$8",
+    metadata: "?Resource", recordsRoot: "?Commitment", orderRoot: "?Commitment", normalForms: "?NormalForms",
+    overlap: "?OverlapIndex", blinded: "?flag", recordForm: "?$0", reading: "?#0", records: "?#0", bytes: "?#0",
+    files: "?*File", manifest: "?Resource", size: "?*SizeBand",
+    sourceCategory: "!*=public-dataset|licensed-private|other-private|crawled|user-data|synthetic|other",
+    sources: "?*Resource", collected: "?Period", issued: "?$10", previouslyIssued: "?$10", generationMethod: "?$8",
+    generatedBy: "?*Resource", derivedFrom: "?*Resource", languages: "?*$11", originGeography: "?*$2",
+    storageGeography: "?*$2", processingAllowed: "?*$2", processingExcluded: "?*$2", license: "?$7",
+    rights: "?*Resource", reservation: "?Reservation", consent: "?Consent",
+    personalData: "?=none|pseudonymised|present|unknown", privacyMeasures: "?*$0", confidentiality: "?$0",
+    proprietary: "?*=copyright|patent|trademark", intendedUse: "?$8", declaredUnverified: "?*$0",
+    evidence: "?*Resource", },
+  NormalForms: { root: "!Commitment", version: "!#0", fields: "?*$0", },
+  OverlapIndex: { root: "!Commitment", kept: "!#0", oneIn: "!#0", epoch: "!Commitment", },
+  SizeBand: { modality: "!=text|image|audio|video|tabular|other", band: "!$0", exact: "?Quantity", },
+  Period: { start: "!$10", end: "?$10", },
+  Reservation: { reserved: "!=none-found|honoured|licensed|not-checked", protocols: "?*$0", checked: "?$10", },
+  Consent: { basis: "!=consent|contract|legal-obligation|legitimate-interest|public-domain|not-applicable",
+    documentation: "?Resource", },
+  Quantity: { unit: "!$0", amount: "!$12", },
+  Rights: { kind: "!=offer|agreement|policy", assigner: "!Organisation", assignee: "?Organisation",
+    target: "!*Resource", permissions: "?*Rule", prohibitions: "?*Rule", duties: "?*Duty", territory: "?*$2",
+    valid: "?Period", license: "?$7", exclusive: "?flag", agreement: "?Resource", evidence: "?*Resource", },
+  Rule: { action: "!=train|finetune|distil|evaluate|infer|reproduce|distribute|derive|mine|index|commercial-use",
+    constraints: "?*Constraint", duties: "?*Duty", },
+  Duty: { action: "!=attribute|compensate|inform|delete|share-alike|report-usage|watermark", description: "?$8", },
+  Constraint: { left: "!$0", operator: "!=eq|neq|lt|lteq|gt|gteq", right: "!$12", },
+  ApiUsage: { agreement: "!Resource", side: "!$0", counterpart: "?Organisation", period: "!Period",
+    volumes: "!*Quantity", sketches: "?*Sketch", evidence: "?*Resource", },
+  Sketch: { method: "!$0", of: "!$0", commitment: "!Commitment", },
+  TrainingRun: { name: "!$0", buildDefinition: "!BuildDefinition", operator: "?Organisation", level: "!=L0|L2",
+    commits: "?*=parameters|gradients|optimizer", initialWeights: "?Commitment", parent: "?Resource",
+    datasets: "?*Resource", dataOrder: "?Commitment", seeds: "?Commitment", environment: "?Commitment",
+    environmentFacts: "?object", worldSize: "!#0", plannedSteps: "?#0", plannedFlop: "?$13", segmentSteps: "?#0",
+    segmentSeconds: "?#0", started: "!$5", evidence: "?*Resource", },
+  BuildDefinition: { buildType: "!$6", externalParameters: "!object", internalParameters: "?object",
+    resolvedDependencies: "?*Resource", },
+  TrainingSegment: { run: "!Commitment", number: "!#0", firstStep: "!#0", lastStep: "!#0", previousHead: "!Commitment",
+    head: "!Commitment", stepsRoot: "!Commitment", paramsRoot: "?Commitment", optimizerRoot: "?Commitment",
+    checkpoint: "?Resource", records: "!#0", skipped: "!#0", tokens: "?$13", flop: "?$13", seams: "?*Seam",
+    closed: "!=continues|checkpoint|finished|aborted", ended: "!$5", evidence: "?*Resource", },
+  Seam: { kind: "!=resume|rollback|gap", step: "!#0", lost: "!#0", reason: "?$8", },
+  EvaluationBar: { metric: "?$0", comparator: "?=lt|lte|gt|gte|eq", threshold: "?$12", dataset: "?Resource",
+    seed: "?$13", harness: "?Resource", sampleSize: "?$13", due: "?$10", note: "?$8", sealed: "?SealedBar",
+    evidence: "?*Resource", },
+  SealedBar: { commitment: "!Commitment", openBy: "!$10", },
+  Evaluation: { metric: "!$0", value: "!$12", comparator: "?=lt|lte|gt|gte|eq", threshold: "?$12", passed: "?flag",
+    sampleSize: "?$13", uncertainty: "?$12", dataset: "!Resource", harness: "!Resource", seed: "?$13", bar: "?Resource",
+    evaluator: "?Organisation", assuranceLevel: "!=self-reported|reproduced|independent|witnessed",
+    anchors: "?*Resource", measured: "?$5", evidence: "?*Resource", },
+  Release: { purl: "!$14", version: "!$0", provider: "?Organisation", model: "!Resource", runs: "?*Resource",
+    evaluations: "?*Resource", contentSummary: "?Resource", license: "!$7", placed: "!$10", territories: "?*$2",
+    access: "!=weights|interface|product", evidence: "?*Resource", },
+  ContentSummary: { version: "!$0", provider: "!Organisation", representative: "?Organisation", models: "!*$0",
+    baseModels: "?*Resource", placed: "?$10", size: "!*SizeBand", latestData: "?$10", continuous: "?flag",
+    languages: "?*$11", characteristics: "?$8", sources: "!*Source", reservationMeasures: "!$8",
+    illegalContentMeasures: "!$8", other: "?$8", compute: "?$13", evidence: "?*Resource", },
+  Source: { category: "!=public-dataset|licensed-private|other-private|crawled|user-data|synthetic|other",
+    datasets: "?*Resource", size: "?*SizeBand", description: "?$8", crawlers: "?*$0", collected: "?Period",
+    domains: "?*$3", domainsListed: "?Resource", services: "?*$0", models: "?*Resource", },
+  Replay: { run: "!Commitment", examiner: "?Organisation", beacon: "!Resource", segments: "!#0",
+    sampled: "!*ReplayedSegment", detectionProbability: "!$12", tolerance: "?$12",
+    outcome: "!=exact|within-tolerance|diverged|unable", environment: "?Commitment",
+    sameEnvironment: "!=same|different|unknown", note: "?$8", evidence: "?*Resource", },
+  ReplayedSegment: { segment: "!Commitment", outcome: "!=exact|within-tolerance|diverged|unable",
+    largestDifference: "?$12", divergedAt: "?#0", reason: "?$8", },
+  Finding: { suspect: "!Resource", reference: "!Resource", access: "!=weights|logits|text|metadata", method: "!Method",
+    statistic: "!$12", threshold: "!$12", nullCalibration: "!NullCalibration",
+    outcome: "!=linked|not-linked|inconclusive", examiner: "!Organisation", limitations: "!$8", evidence: "?*Resource",
+    },
+  Method: { name: "!$8", program: "?Resource", parameters: "?$8", },
+  NullCalibration: { pairs: "!$13", described: "!$8", falsePositiveRate: "!$12", evidence: "?Resource", },
+  Withdrawal: { target: "!Resource",
+    reason: "!=error|superseded|rights|consent-revoked|safety|order|contamination|other", since: "!$10",
+    supersededBy: "?Resource", description: "?$8", evidence: "?*Resource", },
+  AuditReport: { question: "!$8", scope: "!$8", origin: "!$0", genesis: "!Commitment", size: "!#0", root: "!Commitment",
+    policy: "!Commitment", policySource: "!$8", ledger: "!=intact|broken|unable", signer: "!=known|unknown|unable",
+    claims: "!=consistent|inconsistent|unable", world: "!=not assessed", rules: "?*RuleResult", ruleSet: "!$0",
+    software: "!Resource", report: "!Resource", examiner: "!Organisation", finished: "!$5", reply: "?Resource",
+    evidence: "?*Resource", },
+  RuleResult: { rule: "!$0", severity: "!=critical|major|minor|note", result: "!=pass|fail|not-applicable|unable",
+    indices: "?*#0", note: "?$8", },
+  CompromiseNotice: { key: "!Commitment",
+    use: "!=blocks|votes|cosignatures|signed-statements|network|governance|disclosure|receipts", since: "!$5",
+    lastTrustedEntry: "?#0", cause: "!=theft|leak|loss|insider|algorithm|unknown", successor: "?Commitment",
+    incident: "?Resource", description: "?$8", evidence: "?*Resource", },
+  Disclosure: { to: "!DisclosedTo", at: "!$5", fields: "?*$8", file: "!Commitment", evidence: "?*Resource", },
+  DisclosedTo: { name: "!$0", digest: "!digests", },
+  DeclaredReceiptKey: { key: "!$4", proof: "!$4", evidence: "?*Resource", },
+  ValidatorRules: { times: "!#1", evidence: "?*Resource", },
+  ImportRecord: { format: "!$0", verdict: "!=declared|enclosed-key|signed|rehashed", signers: "?*Commitment",
+    unchecked: "?*$8", statements: "?*Resource", runs: "?*ImportedRun", evidence: "?*Resource", },
+  ImportedRun: { name: "!$0", buildType: "!$6", builder: "?$6", invocation: "?$0", started: "?$5", finished: "?$5",
+    parameters: "?object", metrics: "?object", environment: "?object", withheld: "!#0", },
+  Beacon: { random: "!$15", after: "!#0", previous: "?Commitment", evidence: "?*Resource", },
+  CoinsPlan: { texts: "?Commitment", prompts: "?Commitment", inputs: "?Commitment", references: "?*Resource",
+    tokenizer: "?Commitment", program: "!Resource", window: "!#0", layers: "!#0", weighting: "!$0", skipped: "?#0",
+    kept: "?#0", places: "?#0", length: "?#0", temperature: "?$12", suspects: "?NamedSuspects", evidence: "?*Resource",
+    },
+  NamedSuspects: { list: "!Commitment", count: "!#0", },
+  Coins: { secret: "!Commitment", plan: "!Resource", institute: "?$0", use: "!=text|labels|dataset",
+    evidence: "?*Resource", },
+  CoinsSecret: { secret: "!$15", group: "?$0", evidence: "?*Resource", },
+  GradedFinding: { test: "!=coins|imprint|overlap|draws", suspect: "!Resource", reference: "!Resource",
+    access: "!=weights|logits|text|records", method: "!Method",
+    outcome: "!=linked|not-linked|inconclusive|unable|pending", grade: "!=evidence|lead|nothing", statistic: "?$12",
+    threshold: "?$12", log10Bound: "?$12", tries: "?*Tries", share: "?Share", nullCalibration: "?NullCalibration",
+    plan: "?Resource", measurement: "?Commitment", rules: "?*TestedRule", examiner: "!Organisation", says: "!$8",
+    doesNotShow: "!$8", evidence: "?*Resource", },
+  Tries: { what: "!$0", count: "!$13", note: "?$8", },
+  Share: { estimate: "!$12", low: "!$12", high: "!$12", confidence: "!$12", asked: "?#0", found: "?#0", },
+  TestedRule: { rule: "!$0", state: "!=held|broken|unknown", note: "?$8", },
+  Imprint: { method: "!$0", epoch: "!$0", of: "!=trained|initial", dimensions: "!#0", matrices: "!*MatrixSize",
+    leftOut: "?*MatricesLeftOut", signs: "!$4", evidence: "?*Resource", },
+  MatrixSize: { rows: "!#0", columns: "!#0", },
+  MatricesLeftOut: { rows: "!#0", columns: "!#0", count: "!#0", },
+  SearchIndex: { size: "!#0", evidence: "?*Resource", },
+};

@@ -1,0 +1,134 @@
+/** Graded findings with what the log knows of both sides, and what they are worth (specs/findings.md, Z3 to Z5). */
+
+import { type Said, say } from "../sentences.ts";
+import { toHex } from "../verifier/bytes.ts";
+import { ALGORITHMS, type Claim, digestOf, distinct, gather, has, STATEMENT, subjectOf, TENSORS } from "./claim.ts";
+import type { Resource } from "./declarations.ts";
+import { type Grade, WORTH, workOut } from "./grading.ts";
+import type { Claims } from "./ledger.ts";
+import { about, findPart, keyOfPart, type Part, toThing } from "./part.ts";
+import { tellFinding, tellWorth } from "./testing.ts";
+import type { Thing, Told } from "./types.ts";
+import { callResource, cut, inRow, sinceAndWhy } from "./words.ts";
+
+type Graded = Claim<"finding:v2">;
+
+/** Findings that one story tells, and the secrets of one model whose findings are looked for. */
+const FINDINGS_MAX = 24;
+const SECRETS_MAX = 8;
+const SUSPECTS = ["model", "dataset"] as const;
+
+/** `grade` is what its own numbers bear, and nothing where it is withdrawn. `facts` say what that rests on. */
+export interface Examination {
+  claim: Graded;
+  grade: Grade;
+  suspect: Thing;
+  reference: Thing;
+  brief: Said;
+  facts: Said[];
+  isTestedLater: boolean;
+  withdrawnAt: number | undefined;
+}
+
+/** Return the findings about these parts, and those that looked for the first in others, by examiner and suspect. */
+export async function listExaminations(claims: Claims, parts: readonly Part[]): Promise<Examination[]> {
+  const suspects = parts.filter((part) => part.kind !== "run" && part.stated !== null);
+  const found = await Promise.all([
+    gather(suspects, (part) => about(claims, part, "finding:v2", null)),
+    gather(suspects.slice(0, 1), (part) => listLookingFor(claims, part)),
+  ]);
+  const all = distinct(found.flat(), (one) => one.index);
+  const kept = claims.bound(all, FINDINGS_MAX, (one) => workOut(one.said).grade !== "nothing");
+  const told = await Promise.all(kept.map((one) => examine(claims, one, findTest(one, all))));
+  const groupOf = ({ suspect, claim }: Examination) =>
+    JSON.stringify([keyOfPart(suspect), suspect.name, claim.author, claim.said.examiner.name]);
+  const groups = told.map(groupOf);
+  const place = (one: Examination) => groups.indexOf(groupOf(one));
+  return told.sort((one, other) => place(one) - place(other) || one.claim.index - other.claim.index);
+}
+
+/** Return them with what weighs most first. */
+export function byWorth(examinations: readonly Examination[]): Examination[] {
+  return examinations.toSorted((one, other) => WORTH[other.grade] - WORTH[one.grade]);
+}
+
+/** Tell a finding with all that its grade rests on, and what no link shows. */
+export function tellWhole({ brief, facts, claim }: Examination): Told {
+  return { said: inRow(brief, ...facts, say("site.claims.no-verdict")), indices: [claim.index] };
+}
+
+/** `test` is the log index of the finding that tests what this one measured. */
+export async function examine(claims: Claims, claim: Graded, test?: number): Promise<Examination> {
+  const { said, author } = claim;
+  const [suspect, reference, named, [withdrawal]] = await Promise.all([
+    findMeant(claims, { ...said.suspect, name: said.suspect.name ?? claim.subjects[0]?.name }),
+    findMeant(claims, said.reference),
+    claims.byId(digestOf(said.reference, STATEMENT)),
+    claims.withdrawing(claim),
+  ]);
+  const borne = workOut(said);
+  const measured = { author, test: say(`finding.test.${said.test}`), suspect: cut(suspect.name) };
+  const told = inRow(
+    test === undefined
+      ? tellFinding(said, author, borne, suspect.name, cut(reference.name))
+      : say("finding.measured", { ...measured, index: String(test) }),
+    (author === reference.author || author === named?.author) && say("finding.interest.reference", { author }),
+    author === suspect.author && say("finding.interest.suspect", { author }),
+  );
+  return {
+    claim,
+    grade: withdrawal ? "nothing" : borne.grade,
+    suspect,
+    reference,
+    brief: withdrawal ? say("finding.withdrawn", { author, told, ...sinceAndWhy(withdrawal.said) }) : told,
+    facts: tellWorth(said, borne),
+    isTestedLater: test !== undefined,
+    withdrawnAt: withdrawal?.index,
+  };
+}
+
+/** Return the model or data set that is meant; of coins, the model whose answers they fell in. Else it has no digest. */
+async function findMeant(claims: Claims, what: Resource): Promise<Thing> {
+  for (const kind of SUSPECTS) {
+    const digest = digestOf(what, ALGORITHMS[kind]);
+    if (digest !== null) return toThing({ ...(await findPart(claims, kind, digest)), called: what.name });
+  }
+  let named = await claims.byId(digestOf(what, STATEMENT));
+  if (named?.kind === "coins:v1") {
+    const plan = await claims.byId(digestOf(named.said.plan, STATEMENT));
+    named = plan?.kind === "coins-plan:v1" ? plan : null;
+  }
+  for (const algorithm of SUSPECTS.map((kind) => ALGORITHMS[kind])) {
+    const digest = named && subjectOf(named, algorithm);
+    if (digest)
+      return findMeant(claims, { name: what.name || named?.subjects[0]?.name, digest: { [algorithm]: digest } });
+  }
+  return { kind: "model", digest: new Uint8Array(), name: callResource(what), author: null, index: null };
+}
+
+/** Return the findings of tests that looked for something in others: for itself, or for coins in a model's answers. */
+async function listLookingFor(claims: Claims, part: Part): Promise<Graded[]> {
+  const { author } = toThing(part);
+  const isOwn = (one: Claim) => one.author === author;
+  const [naming, plans] = await Promise.all([
+    claims.mentioning("finding:v2", part.digest),
+    claims.of("coins-plan:v1", TENSORS, part.digest, author),
+  ]);
+  const secrets = await gather(claims.bound(plans, SECRETS_MAX, isOwn), (plan) =>
+    claims.mentioning("coins:v1", plan.id),
+  );
+  const byCoins = await gather(claims.bound(secrets, SECRETS_MAX, isOwn), (one) =>
+    claims.mentioning("finding:v2", one.id),
+  );
+  return [...naming.filter((one) => has(one.said.reference, ALGORITHMS[part.kind], part.digest)), ...byCoins];
+}
+
+/** Return which finding tests what a pending one measured: the next on the same file by the same author. */
+function findTest(pending: Graded, all: readonly Graded[]): number | undefined {
+  if (pending.said.outcome !== "pending" || pending.said.measurement === undefined) return undefined;
+  const fileOf = ({ author, said }: Graded) =>
+    JSON.stringify([author, said.measurement?.digest], (_, one) => (one instanceof Uint8Array ? [toHex(one)] : one));
+  const later = all.filter((one) => one.index > pending.index && one.said.outcome !== "pending");
+  const tests = later.filter((one) => fileOf(one) === fileOf(pending)).map((one) => one.index);
+  return tests.length ? Math.min(...tests) : undefined;
+}

@@ -1,0 +1,118 @@
+/** What a finding's own numbers bear: bound, share and grade, worked out again (specs/findings.md, Z2 and Z5). */
+
+import { type Filling, type Said, say } from "../sentences.ts";
+import type { GradedFinding, Share, Tries } from "./declarations.ts";
+
+export type Grade = GradedFinding["grade"];
+
+/** The grade that its numbers bear, never above the stated one. `faults` say where the statement claims more. */
+export interface Borne {
+  grade: Grade;
+  log10Bound: number | null;
+  faults: Said[];
+}
+
+export const WORTH: Record<Grade, number> = { nothing: 0, lead: 1, evidence: 2 };
+/** Decimal logarithms of the chance of a false accusation. */
+const EVIDENCE_BOUND = -6;
+const LEAD_BOUND = -3;
+/** Nothing is told as rarer: by then something else is likelier to be wrong. */
+const RAREST = -9;
+/** What each test can come to at best, and the rules that a finding has to name for that. */
+const TESTS: Record<GradedFinding["test"], { atBest: Grade; rules: string[] }> = {
+  coins: { atBest: "evidence", rules: [1, 2, 3, 4, 5, 6, 7, 8].map((number) => `COINS-0${number}`) },
+  overlap: { atBest: "evidence", rules: ["H6", "H7", "H8", "H10", "H11"] },
+  imprint: { atBest: "lead", rules: [] },
+  draws: { atBest: "lead", rules: [] },
+};
+
+export function workOut(said: GradedFinding): Borne {
+  const faults: Said[] = [];
+  let log10Bound = said.log10Bound === undefined ? null : Number(said.log10Bound);
+  if (said.test === "coins" && log10Bound !== null) {
+    const least = bound(reach(said.statistic ?? "0"), countTries(said.tries));
+    if (reach(said.log10Bound ?? "0") < least) {
+      faults.push(say("finding.fault.bound", { stated: tellOdds(log10Bound), odds: tellOdds(least) }));
+      log10Bound = least;
+    }
+  }
+  const fits = said.share === undefined || bears(said.share);
+  if (!fits) faults.push(say("finding.fault.share"));
+  const grade = workOutGrade(said, log10Bound, fits);
+  if (WORTH[grade] >= WORTH[said.grade]) return { grade: said.grade, log10Bound, faults };
+  const grades = { stated: say(`finding.grade.${said.grade}`), borne: say(`finding.grade.${grade}`) };
+  return { grade, log10Bound, faults: [say("finding.fault.grade", grades), ...faults] };
+}
+
+/** Return how many tries there were in all: the product, in which nothing counts as less than one. */
+export function countTries(tries: readonly Tries[]): bigint {
+  return tries.reduce((product, one) => product * (BigInt(one.count) || 1n), 1n);
+}
+
+/** Return in how many times chance does something at most once, cut to two digits. */
+export function tellOdds(log10Bound: number): Filling {
+  const times = log10Bound <= RAREST ? 1e9 : Math.floor(10 ** -log10Bound + 1e-9);
+  const step = 10 ** Math.max(0, String(times).length - 2);
+  return tellNumber(BigInt(times - (times % step)));
+}
+
+/** Return a whole number as people read it: whole millions from there on. */
+export function tellNumber(number: bigint): Filling {
+  return number < 1_000_000n ? number : say("finding.millions", { count: number / 1_000_000n });
+}
+
+/** A number that the test needs and the statement lacks is one that bears nothing. */
+function workOutGrade(said: GradedFinding, log10Bound: number | null, fits: boolean): Grade {
+  const { test, statistic, threshold, rules } = said;
+  const hasNumbers =
+    test === "overlap" ? fits && Number(said.share?.low) > 0 : test === "imprint" || log10Bound !== null;
+  const isFarEnough = statistic === undefined || threshold === undefined || reach(statistic) >= Number(threshold);
+  const chance = log10Bound ?? Number.NEGATIVE_INFINITY;
+  if (said.outcome !== "linked" || !hasNumbers || !isFarEnough || chance > LEAD_BOUND) return "nothing";
+  const named = new Set(rules.map((one) => one.rule));
+  const isWhole = named.size > 0 && TESTS[test].rules.every((one) => named.has(one));
+  const isKept = isWhole && (test !== "coins" || said.tries.length > 0) && rules.every((one) => one.state === "held");
+  return isKept && chance <= EVIDENCE_BOUND ? TESTS[test].atBest : "lead";
+}
+
+/** Return the decimal logarithm of tries * exp(-z^2 / 2), and never more than 0. */
+function bound(z: number, tries: bigint): number {
+  const digits = String(tries);
+  const log10Tries = Math.log10(Number(digits.slice(0, 300))) + Math.max(0, digits.length - 300);
+  return z <= 0 ? 0 : Math.min(0, log10Tries - ((z * z) / 2) * Math.LOG10E);
+}
+
+/** Tell whether a share lies between its bounds, and whether its counts bear these (score test, on one side). */
+function bears(share: Share): boolean {
+  const [low, estimate, high] = [Number(share.low), Number(share.estimate), Number(share.high)];
+  const confidence = Number(share.confidence);
+  if (!(low >= 0 && low <= estimate && estimate <= high && high <= 1 && confidence > 0 && confidence < 1)) return false;
+  if (share.asked === undefined || share.found === undefined) return true;
+  if (share.asked <= 0 || share.asked < share.found) return false;
+  const asked = Number(share.asked);
+  const [part, least, most] = [Number(share.found) / asked, low - roundOff(share.low), reach(share.high)];
+  const chance = (limit: number) => erfc(Math.abs(part - limit) / Math.sqrt((2 * limit * (1 - limit)) / asked)) / 2;
+  const limits = [least, most].filter((limit) => limit > 0 && limit < 1);
+  return least <= part && part <= most && limits.every((limit) => chance(limit) <= 1 - confidence);
+}
+
+/** The complementary error function of what is not negative: by its series near 0, else by its continued fraction. */
+function erfc(x: number): number {
+  const bell = Math.exp(-x * x) / Math.sqrt(Math.PI);
+  let [series, fraction] = [1, x];
+  for (let term = 200; term > 0; term--) {
+    series = 1 + (series * 2 * x * x) / (2 * term + 1);
+    fraction = x + term / 2 / fraction;
+  }
+  return x < 1.5 ? 1 - 2 * bell * x * series : bell / fraction;
+}
+
+/** Return the greatest number that is rounded to this decimal. */
+function reach(text: string): number {
+  return Number(text) + roundOff(text);
+}
+
+/** Return half a unit of a decimal's last place: so much may have been lost in writing it. */
+function roundOff(text: string): number {
+  return Number(`5e-${(text.split(".")[1] ?? "").length + 1}`);
+}

@@ -1,0 +1,84 @@
+/** The first answer for a file or a digest: which models and data sets have it, and who says so (Q6, Q9). */
+
+import type { Finder, Query } from "../search/types.ts";
+import { say } from "../sentences.ts";
+import { equal, toHex } from "../verifier/bytes.ts";
+import { ALGORITHMS, distinct, gather, has, inOrder } from "./claim.ts";
+import { Claims } from "./ledger.ts";
+import { findPart, keyOfPart, type Part, partOf, readWork, toThing, type Work, weigh } from "./part.ts";
+import { TYPE_PREFIX } from "./reading.ts";
+import type { Identified, Told } from "./types.ts";
+import { warnWithdrawn } from "./warnings.ts";
+import { cut, keyOf } from "./words.ts";
+
+/** Entries that are read for one digest, of any type and then of each of the two; things that are told. */
+const HITS_MAX = 8;
+const THINGS_MAX = 8;
+
+interface Match {
+  work: Work;
+  part: Part;
+  by: Uint8Array;
+  isPart: boolean;
+}
+
+/** One round of look-ups finds the statements, and a second one what was withdrawn. */
+export async function identify(finder: Finder, digests: Uint8Array[]): Promise<Identified> {
+  const claims = new Claims(finder);
+  const entries = inOrder(await gather(distinct(digests, toHex), (digest) => findEntries(claims, digest)));
+  const found = entries.flatMap((entry) => match(readWork(entry), digests));
+  const matches = claims.bound(
+    distinct(found, ({ work, part }) => `${keyOfPart(part)} ${work.author}`),
+    THINGS_MAX,
+    (one) => !one.isPart,
+  );
+  const warnings = await gather(
+    distinct(matches, ({ part }) => keyOfPart(part)),
+    (one) => warn(claims, one),
+  );
+  const told = new Set(matches.map(({ work }) => work.index));
+  return {
+    things: matches.map(({ part, by, isPart }) => ({ ...toThing(part), by, isPart })),
+    warnings: distinct(warnings, (one) => keyOf(one.said)),
+    others: entries.filter((entry) => !told.has(entry.index)),
+    hasMore: claims.isCut,
+  };
+}
+
+/** However many other entries have the digest, the first statements of models and data sets are among these. */
+async function findEntries(claims: Claims, digest: Uint8Array) {
+  const query: Query = { by: "digest", digest, as: ["subject", "mention", "id"] };
+  const any = await claims.find(query, { most: HITS_MAX });
+  if (!any.hasMore) return any.entries;
+  claims.cut();
+  const narrowed = await gather(["model:v1", "dataset:v1"], async (kind) => {
+    const typed = { ...query, type: TYPE_PREFIX + kind };
+    const all = await claims.find(typed, { most: HITS_MAX });
+    // Many may have named it as their source before it was stated itself.
+    const stating = all.hasMore ? await claims.find({ ...typed, as: ["subject"] }, { most: HITS_MAX }) : all;
+    return [...all.entries, ...stating.entries];
+  });
+  return [...any.entries, ...narrowed];
+}
+
+function match(work: Work | null, digests: readonly Uint8Array[]): Match[] {
+  if (work === null) return [];
+  const stated = partOf(work);
+  const root = digests.find((digest) => work.subjects.some((one) => has(one, ALGORITHMS[stated.kind], digest)));
+  const whole = root ?? digests.find((digest) => equal(digest, work.id) || weigh(work, digest) === "whole");
+  const by = whole ?? digests.find((digest) => weigh(work, digest) === "part");
+  return by ? [{ work, part: { ...stated, digest: root ?? stated.digest }, by, isPart: by !== whole }] : [];
+}
+
+/** Anybody can list a file beside another's weights: then the file is not that author's word. */
+async function warn(claims: Claims, { work, part, by }: Match): Promise<Told[]> {
+  const isByRoot = part.isRootless || equal(by, part.digest);
+  const [withdrawn, known] = await Promise.all([
+    warnWithdrawn(claims, part, [work]),
+    isByRoot ? part : findPart(claims, work.kind === "model:v1" ? "model" : "dataset", part.digest),
+  ]);
+  const { author, name, index } = toThing(known);
+  if (author === null || index === null || author === work.author) return withdrawn;
+  const said = say("site.claims.others-word", { author: work.author, first: author, name: cut(name) });
+  return [{ said, indices: [work.index, index] }, ...withdrawn];
+}

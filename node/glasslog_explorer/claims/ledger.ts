@@ -1,0 +1,131 @@
+/** Finds claims by id, by subject and by what they name, each look-up once and with a bound (specs/claims.md, Q6). */
+
+import type { Finder, Found, Paging, Query } from "../search/types.ts";
+import { equal, toHex } from "../verifier/bytes.ts";
+import { type Claim, firstThose, gather, has, inOrder, only, readClaim, STATEMENT } from "./claim.ts";
+import { type Kind, TYPE_PREFIX } from "./reading.ts";
+
+/** Entries that one look-up reads. Each may cost an entry bundle. */
+const HITS_MAX = 32;
+/** Where a digest is the subject of no more, one look-up serves all kinds. */
+const FEW = 16;
+
+/** What one story has asked of the log. */
+export class Claims {
+  readonly #finder: Finder;
+  readonly #shared: { asked: Map<string, Promise<Found>>; isUncovered: boolean };
+  #whole: Claims | null = null;
+  #isCut = false;
+
+  constructor(finder: Finder, shared = { asked: new Map<string, Promise<Found>>(), isUncovered: false }) {
+    this.#finder = finder;
+    this.#shared = shared;
+  }
+
+  /** Whether something was left unread. Then nobody may say that the log has no more. */
+  get isCut(): boolean {
+    return this.#isCut || this.#shared.isUncovered;
+  }
+
+  cut(): void {
+    this.#isCut = true;
+    this.#whole?.cut();
+  }
+
+  /** Return one that shares all look-ups with this one, and knows for itself whether it was cut. */
+  apart(): Claims {
+    return new Claims(this.#finder, this.#shared);
+  }
+
+  /** As `apart`, but where that is cut, this one is too. */
+  within(): Claims {
+    const part = this.apart();
+    part.#whole = this;
+    return part;
+  }
+
+  /** Take all as cut where the index leaves a stretch of the log unsearched. */
+  async cover(): Promise<void> {
+    const { indexed, read } = await this.#finder.coverage();
+    this.#shared.isUncovered = indexed < read;
+  }
+
+  /** Return the hits as they are: who asks has to look at `hasMore`. */
+  find(query: Query, paging: Paging): Promise<Found> {
+    const key = JSON.stringify([query.by === "digest" ? { ...query, digest: toHex(query.digest) } : query, paging]);
+    const found = this.#shared.asked.get(key) ?? this.#finder.find(query, paging);
+    this.#shared.asked.set(key, found);
+    return found;
+  }
+
+  /** Return the readable statements of one kind that a query finds. */
+  async read<K extends Kind>(kind: K, query: Query, paging: Paging = { most: HITS_MAX }): Promise<Claim<K>[]> {
+    const found = await this.find({ ...query, type: TYPE_PREFIX + kind }, paging);
+    if (found.hasMore) this.cut();
+    return only(readAll(found), kind);
+  }
+
+  /** Return the first statements of any kind that have a subject of this digest. Later ones are left out in silence. */
+  async earliest(algorithm: string, digest: Uint8Array): Promise<Claim[]> {
+    return readAll(await this.#few(digest)).filter((one) => isAbout(one, algorithm, digest));
+  }
+
+  /**
+   * Return the statements of one kind that have a subject of this digest, in the order of the log.
+   * Where there are too many, those of `author` are looked for apart, so that others' cannot hide them.
+   */
+  async of<K extends Kind>(kind: K, algorithm: string, digest: Uint8Array | null, author?: string | null) {
+    if (digest === null) return [];
+    const few = await this.#few(digest);
+    const found = few.hasMore ? await this.#widely(kind, digest, ["subject"], author) : only(readAll(few), kind);
+    return found.filter((one) => isAbout(one, algorithm, digest));
+  }
+
+  /** As `of`, for the statements that have the digest anywhere in their predicate: who asks looks where. */
+  async mentioning<K extends Kind>(kind: K, digest: Uint8Array | null, author?: string | null): Promise<Claim<K>[]> {
+    return digest === null ? [] : this.#widely(kind, digest, ["mention"], author);
+  }
+
+  /** Return the first entry of a statement of ours, by its id. */
+  async byId(id: Uint8Array | null): Promise<Claim | null> {
+    if (id === null) return null;
+    const found = await this.find({ by: "digest", digest: id, as: ["id"] }, { most: 1 });
+    return readAll(found).find((one) => equal(one.id, id)) ?? null;
+  }
+
+  /** Return what its own author took a statement back by. */
+  async withdrawing({ id, author }: Claim): Promise<Claim<"withdrawal:v1">[]> {
+    const found = await this.#widely("withdrawal:v1", id, ["subject", "mention"], author);
+    const isOf = (one: Claim<"withdrawal:v1">) => isAbout(one, STATEMENT, id) || has(one.said.target, STATEMENT, id);
+    return found.filter((one) => one.author === author && isOf(one));
+  }
+
+  /** Return at most so many, in their order. Those of which `isNeeded` holds are the last to be left out. */
+  bound<T>(items: readonly T[], most: number, isNeeded: (item: T) => boolean = () => true): T[] {
+    if (items.length > most) this.cut();
+    const kept = new Set(firstThose(items, isNeeded).slice(0, most));
+    return items.filter((item) => kept.has(item));
+  }
+
+  #few(digest: Uint8Array): Promise<Found> {
+    return this.find({ by: "digest", digest, as: ["subject"] }, { most: FEW });
+  }
+
+  async #widely<K extends Kind>(kind: K, digest: Uint8Array, as: ("subject" | "mention")[], author?: string | null) {
+    const mine = this.within();
+    const found = await mine.read(kind, { by: "digest", digest, as });
+    if (!mine.#isCut) return found;
+    const own = await gather(author ? [author] : [], (name) =>
+      this.read(kind, { by: "author", author: name }, { most: HITS_MAX, newestFirst: true }),
+    );
+    return inOrder([...found, ...own]);
+  }
+}
+
+function readAll(found: Found): Claim[] {
+  return found.entries.flatMap((entry) => readClaim(entry) ?? []);
+}
+
+function isAbout(claim: { subjects: Claim["subjects"] }, algorithm: string, digest: Uint8Array): boolean {
+  return claim.subjects.some((one) => has(one, algorithm, digest));
+}

@@ -1,0 +1,178 @@
+/** All that a model's page tells: warnings, the answers, its history and its family (specs/claims.md, Q5, Q6, Q12). */
+
+import type { Finder } from "../search/types.ts";
+import { say } from "../sentences.ts";
+import type { Log } from "../verifier/log.ts";
+import { answerAll, answerSame, type Case, listTerms, tellCheck, tellReplay } from "./answers.ts";
+import { type Claim, digestOf, firstThose, gather, HEAD, inOrder, only, STATEMENT, TENSORS } from "./claim.ts";
+import { growDown, growUp, listIndices } from "./family.ts";
+import { byWorth, type Examination, listExaminations, tellWhole } from "./findings.ts";
+import { Claims } from "./ledger.ts";
+import { type Lineage, trace } from "./lineage.ts";
+import { about, authorOf, findAsked, keyOfPart, type Part, toThing } from "./part.ts";
+import { tellSteps } from "./runs.ts";
+import { sayClaim, sayKind } from "./saying.ts";
+import type { ModelStory, Moment, Told } from "./types.ts";
+import { listWithdrawals, warnOfKeys, warnWithdrawn } from "./warnings.ts";
+import { cut, inRow } from "./words.ts";
+
+/** What else than `model` a story reads of the statements about the weights. */
+const KINDS = [
+  "release:v1",
+  "training-segment:v1",
+  "evaluation:v1",
+  "finding:v1",
+  "audit-report:v1",
+  "imprint:v1",
+] as const;
+/** Bars that are looked up, runs whose segments are read, and findings that stand on top. */
+const BARS_MAX = 16;
+const RUNS_MAX = 3;
+const WARNINGS_MAX = 4;
+
+/** Return null where no statement is about these weights. `log` tells which key signed an entry, and when. */
+export async function tellModel(finder: Finder, digest: Uint8Array, log: Log): Promise<ModelStory | null> {
+  const claims = new Claims(finder);
+  const [root] = await Promise.all([findAsked(claims, "model", digest), claims.cover()]);
+  const first =
+    root.stated?.[0] ?? (await claims.earliest(TENSORS, root.digest))[0] ?? (await listStated(claims, root))[0];
+  if (first === undefined) return null;
+  const [known, down] = await Promise.all([gatherCase(claims.within(), root, first), growDown(claims, root)]);
+  const [warnings, timeline] = await Promise.all([listWarnings(claims, log, known), listMoments(claims, known)]);
+  const [same, answers, up] = [answerSame(known), answerAll(known), growUp(known.lineage)];
+  const releases = firstThose(only(known.stated, "release:v1"), (one) => one.author === first.author).map((one) => ({
+    said: say("site.claims.quoting", { author: one.author, text: sayClaim(one) }),
+    indices: [one.index],
+  }));
+  const told = [same, ...answers, ...warnings, ...releases, ...timeline, ...known.rights];
+  const withdrawn = known.examinations.flatMap((one) => one.withdrawnAt ?? []);
+  const indices = new Set([
+    ...told.flatMap((one) => one.indices),
+    ...withdrawn,
+    ...listIndices(up),
+    ...listIndices(down),
+  ]);
+  const called = first.subjects.find((one) => digestOf(one, TENSORS))?.name;
+  return {
+    thing: { ...toThing({ ...root, called }), author: first.author, index: first.index },
+    releases,
+    warnings,
+    same,
+    answers,
+    timeline: timeline.map(({ kind, said, index }) => ({ kind, said, index })),
+    up,
+    down,
+    missing: known.lineage.missing,
+    indices: [...indices].sort((one, other) => one - other),
+    hasImprint: only(known.stated, "imprint:v1").length > 0,
+    isCut: claims.isCut,
+  };
+}
+
+/** Return the findings that link any of these parts with something, evidence first. */
+export function warnOfLinks(parts: readonly Part[], examinations: readonly Examination[]): Told[] {
+  const suspects = new Set(parts.map(keyOfPart));
+  const links = examinations.filter((one) => one.grade !== "nothing" && suspects.has(keyOfPart(one.suspect)));
+  return byWorth(links).slice(0, WARNINGS_MAX).map(tellWhole);
+}
+
+/** Return the withdrawals of models and data sets by who stated them first. */
+export function warnOfParts(claims: Claims, parts: readonly Part[]): Promise<Told[]> {
+  const stated = parts.filter((part) => part.kind !== "run" && authorOf(part) !== null);
+  return gather(stated, (part) => warnWithdrawn(claims, part, listOwn(part.stated ?? [], authorOf(part))));
+}
+
+async function gatherCase(claims: Claims, root: Part, first: Claim): Promise<Case> {
+  const [lineage, found] = await Promise.all([trace(claims, root), listStated(claims, root, first.author)]);
+  const stated = inOrder([first, ...(root.stated ?? []), ...found]);
+  const makers = new Set(only(stated, "model:v1", "release:v1", "training-segment:v1").map((one) => one.author));
+  const [withdrawals, replays, bars, examinations, rights] = await Promise.all([
+    listWithdrawals(claims, root, listOwn(stated, first.author)),
+    gather(lineage.runs, (run) => claims.of("replay:v1", HEAD, run.digest)),
+    findBars(claims, stated, first.author),
+    listExaminations(claims, lineage.parts),
+    listTerms(claims, lineage),
+  ]);
+  const own = withdrawals.filter((one) => makers.has(one.author));
+  return { lineage, first, stated, withdrawals: own, replays, bars, examinations, rights, isCut: claims.isCut };
+}
+
+async function listStated(claims: Claims, root: Part, author?: string): Promise<Claim[]> {
+  return inOrder(await gather(KINDS, (kind): Promise<Claim[]> => about(claims, root, kind, author)));
+}
+
+/** Return the statements by which one author says what something is, or releases it. */
+function listOwn(stated: readonly Claim[], author: string | null): Claim[] {
+  return only(stated, "model:v1", "dataset:v1", "release:v1").filter((one) => one.author === author);
+}
+
+async function findBars(claims: Claims, stated: readonly Claim[], author: string): Promise<Case["bars"]> {
+  const answering = only(stated, "evaluation:v1").filter((one) => digestOf(one.said.bar, STATEMENT));
+  const kept = claims.bound(answering, BARS_MAX, (one) => one.author === author);
+  const found = await gather(kept, async ({ index, said }) => {
+    const bar = await claims.byId(digestOf(said.bar, STATEMENT));
+    return bar?.kind === "evaluation-bar:v1" ? [[index, bar] as const] : [];
+  });
+  return new Map(found);
+}
+
+async function listWarnings(claims: Claims, log: Log, known: Case): Promise<Told[]> {
+  const { lineage, first, stated, replays, examinations } = known;
+  const own = stated.filter((one) => one.author === first.author);
+  const relied = [
+    ...own,
+    ...lineage.parts.flatMap((part) => part.stated?.slice(0, 1) ?? []),
+    ...lineage.own.map((edge) => edge.by),
+  ];
+  const releasedOrStated = listOwn(stated, first.author);
+  const found = await Promise.all([
+    warnWithdrawn(claims, lineage.root, releasedOrStated.length ? releasedOrStated : [first]),
+    warnOfParts(claims, lineage.parts.slice(1)),
+    warnOfKeys(claims, log, relied),
+  ]);
+  const diverged = replays.filter((one) => one.said.outcome === "diverged").slice(0, WARNINGS_MAX);
+  return [
+    ...found.flat(),
+    ...warnOfLinks(lineage.parts, examinations),
+    ...diverged.map((one) => ({ said: tellReplay(one), indices: [one.index] })),
+  ];
+}
+
+/** Return what happened, in the order of the log. A run's segments are one moment, at the last of them. */
+async function listMoments(claims: Claims, known: Case): Promise<(Moment & Told)[]> {
+  const { lineage, first, stated, bars, replays, withdrawals, examinations } = known;
+  const at = (claim: Claim, said = say("site.claims.quoting", { author: claim.author, text: sayClaim(claim) })) => ({
+    kind: sayKind(claim.kind),
+    said,
+    index: claim.index,
+    indices: [claim.index],
+  });
+  const checks = [...only(stated, "evaluation:v1", "finding:v1", "audit-report:v1"), ...replays];
+  const isOwn = (one: Claim) => one.author === first.author;
+  const moments = [
+    ...lineage.parts.flatMap((part) => part.stated?.slice(0, 1) ?? []).map((one) => at(one, tellStated(one))),
+    ...[...bars.values(), ...only(stated, "release:v1"), ...withdrawals.filter(isOwn)].map((one) => at(one)),
+    ...checks.map((one) => at(one, tellCheck(one, bars))),
+    ...examinations.map(({ claim, brief, facts }) => at(claim, inRow(brief, ...facts))),
+    ...(await listSteps(claims, lineage)),
+  ];
+  return inOrder(moments);
+}
+
+function tellStated({ author, kind, said }: NonNullable<Part["stated"]>[number]) {
+  const values = { author, name: cut(said.name) };
+  if (kind === "training-run:v1") return say("site.claims.stated.run", values);
+  return say(kind === "model:v1" ? "site.claims.stated.model" : "site.claims.stated.dataset", values);
+}
+
+async function listSteps(claims: Claims, { parts }: Lineage): Promise<(Moment & Told)[]> {
+  const runs = only(
+    parts.flatMap((part) => part.stated ?? []),
+    "training-run:v1",
+  );
+  return gather(runs.slice(0, RUNS_MAX), async (run) => {
+    const told = await tellSteps(claims, run);
+    if (told === null) return [];
+    return [{ ...told, kind: say("site.claims.kind.steps"), index: Math.max(...told.indices) }];
+  });
+}

@@ -1,0 +1,79 @@
+/** What stands on top of a page: withdrawals and notices about keys. A stranger's word alone puts none there (Q6). */
+
+import { type Said, say } from "../sentences.ts";
+import { sha256, toHex } from "../verifier/bytes.ts";
+import { readLeafOf } from "../verifier/leaves.ts";
+import type { Log } from "../verifier/log.ts";
+import { type Claim, digestOf, distinct, gather, has, inOrder, only, STATEMENT } from "./claim.ts";
+import type { Claims } from "./ledger.ts";
+import { about, type Part, toThing } from "./part.ts";
+import type { Told } from "./types.ts";
+import { cut, inRow, sinceAndWhy, when } from "./words.ts";
+
+type Notice = Claim<"compromise-notice:v1">;
+type Withdrawal = Claim<"withdrawal:v1">;
+
+/** Statements of one author about one thing whose withdrawal is looked for, and the warnings of one kind. */
+const STATEMENTS_MAX = 8;
+const WARNINGS_MAX = 4;
+
+/** Return the withdrawals that are about a part, by anybody, and those by which `own` statements were taken back. */
+export async function listWithdrawals(claims: Claims, part: Part, own: readonly Claim[]): Promise<Withdrawal[]> {
+  const found = await Promise.all([
+    about(claims, part, "withdrawal:v1", own[0]?.author),
+    gather(claims.bound(own, STATEMENTS_MAX), (one) => claims.withdrawing(one)),
+  ]);
+  return inOrder(found.flat());
+}
+
+/** Tell where the author of `own` took back a part or its release. That it took back a result is no such warning. */
+export async function warnWithdrawn(claims: Claims, part: Part, own: readonly Claim[]): Promise<Told[]> {
+  const name = cut(toThing(part).name);
+  const found = (await listWithdrawals(claims, part, own)).filter((one) => one.author === own[0]?.author);
+  const told = await gather(claims.bound(found, STATEMENTS_MAX), async ({ author, index, said }) => {
+    const id = digestOf(said.target, STATEMENT);
+    const target = own.find((one) => id && has(said.target, STATEMENT, one.id)) ?? (await claims.byId(id));
+    if (target && !only([target], "model:v1", "dataset:v1", "release:v1").length) return [];
+    const values = { author, name, ...sinceAndWhy(said) };
+    const isRelease = target?.kind === "release:v1";
+    return [
+      { said: say(isRelease ? "site.claims.withdrawn.release" : "site.claims.withdrawn", values), indices: [index] },
+    ];
+  });
+  return told.slice(0, WARNINGS_MAX);
+}
+
+/** Tell the notices that reach any of these entries: of the key's owner, or of f + 1 members. */
+export async function warnOfKeys(claims: Claims, log: Log, relied: readonly Claim[]): Promise<Told[]> {
+  const signed = await gather(inOrder(relied), async (claim) => {
+    const key = await log.authorKey(claim.entry);
+    return key ? [{ claim, key: sha256(key), name: toHex(key) }] : [];
+  });
+  return gather(
+    distinct(signed, (one) => one.name),
+    async ({ claim: { author }, key, name }) => {
+      const found = await claims.mentioning("compromise-notice:v1", key, author);
+      const notices = found.filter((one) => has(one.said.key, "sha256", key));
+      const areEnough = new Set(notices.map((one) => one.author)).size > log.validators.length - log.quorum;
+      const believed = notices.filter((one) => one.said.use === "blocks" && (areEnough || one.author === author));
+      const entries = signed.filter((one) => one.name === name).map((one) => one.claim);
+      const told = await gather(believed, async (notice) => {
+        const late = await gather(entries, async (one) => ((await isAfter(log, one, notice)) ? [one.index] : []));
+        const said = inRow(tellNotice(notice, author), say("site.claims.notice.reaches", { count: late.length }));
+        return late.length ? [{ said, indices: [notice.index, ...late] }] : [];
+      });
+      return told.slice(0, WARNINGS_MAX);
+    },
+  );
+}
+
+/** `owner` is whose key it is, or whom the notice names. */
+export function tellNotice({ author, said, subjects }: Notice, owner = subjects[0]?.name ?? ""): Said {
+  const values = { author, owner: cut(owner), since: when(said.since), cause: say(`site.claims.cause.${said.cause}`) };
+  return say(owner === author ? "site.claims.notice.own" : "site.claims.notice", values);
+}
+
+async function isAfter(log: Log, { entry }: Claim, { said }: Notice): Promise<boolean> {
+  if (said.lastTrustedEntry !== undefined) return readLeafOf("statement", entry.leaf).number > said.lastTrustedEntry;
+  return (await log.date(entry.index)).time >= Date.parse(said.since);
+}

@@ -1,0 +1,116 @@
+/** Tells what the pages would of mirrors, with each sentence as English text. Also reads and grades predicates. */
+
+import { readFileSync } from "node:fs";
+import type { GradedFinding } from "../../../node/glasslog_explorer/claims/declarations.ts";
+import { workOut } from "../../../node/glasslog_explorer/claims/grading.ts";
+import * as claims from "../../../node/glasslog_explorer/claims/index.ts";
+import { type Kind, readPredicate } from "../../../node/glasslog_explorer/claims/reading.ts";
+import { tellFinding, tellWorth } from "../../../node/glasslog_explorer/claims/testing.ts";
+import { openFinder } from "../../../node/glasslog_explorer/search/index.ts";
+import type { Finder } from "../../../node/glasslog_explorer/search/types.ts";
+import { type Filling, Language } from "../../../node/glasslog_explorer/sentences.ts";
+import { fromHex, toHex } from "../../../node/glasslog_explorer/verifier/bytes.ts";
+import { decode } from "../../../node/glasslog_explorer/verifier/cbor.ts";
+import { Log } from "../../../node/glasslog_explorer/verifier/log.ts";
+import type { ValueMap } from "../../../node/glasslog_explorer/verifier/types.ts";
+import { folderSource } from "./folder.ts";
+
+type Question =
+  | [what: "model" | "dataset" | "lab", of: string]
+  | [what: "identify", digests: string[]]
+  | [what: "entry" | "alerts", number: number];
+
+interface Asked {
+  logs?: { folder: string; policy: string; genesis: string; questions: Question[] }[];
+  /** Predicates as CBOR in hexadecimal. */
+  read?: [Kind, string][];
+  grade?: string[];
+}
+
+const CATALOGUE = new URL("../../../protocol/glasslog/sentences/en.json", import.meta.url);
+const ENGLISH = new Language("en", JSON.parse(readFileSync(CATALOGUE, "utf8")));
+
+/** Days and times are written as the commands write them. A place that is left empty is a fault. */
+function asCommands(filling: Filling): Filling {
+  if (typeof filling !== "object" || "place" in filling) return filling;
+  if ("time" in filling) {
+    const time = new Date(filling.time).toISOString();
+    return filling.clock ? time.replace(".000", "") : time.slice(0, 10);
+  }
+  if ("list" in filling) return { ...filling, list: filling.list.map(asCommands) };
+  if ("sentences" in filling) return { sentences: filling.sentences.map(asCommands) as typeof filling.sentences };
+  const values = Object.fromEntries(Object.entries(filling.values).map(([name, one]) => [name, asCommands(one)]));
+  const get = (given: typeof values, name: string) => {
+    if (given[name] === undefined) throw new Error(`${filling.name} is given no ${name}`);
+    return given[name];
+  };
+  return { name: filling.name, values: new Proxy(values, { get }) };
+}
+
+function show(value: unknown): unknown {
+  if (value instanceof Uint8Array) return toHex(value);
+  if (Array.isArray(value)) return value.map(show);
+  if (typeof value !== "object" || value === null) return value;
+  if ("leaf" in value && "index" in value) return value.index;
+  if ("name" in value && "values" in value) return ENGLISH.text(asCommands(value as Filling));
+  return Object.fromEntries(Object.entries(value).map(([name, one]) => [name, show(one)]));
+}
+
+async function tell(log: Log, finder: Finder, [what, of]: Question): Promise<unknown> {
+  switch (what) {
+    case "model":
+      return claims.tellModel(finder, fromHex(of), log);
+    case "dataset":
+      return claims.tellDataset(finder, fromHex(of), log);
+    case "lab":
+      return claims.tellLab(finder, of);
+    case "identify":
+      return claims.identify(finder, of.map(fromHex));
+    case "alerts":
+      return claims.listAlerts(finder, of);
+    case "entry": {
+      const entry = await log.entry(of);
+      return entry && claims.tellEntry(entry);
+    }
+  }
+}
+
+/** Each answer comes with how many look-ups it took, and how many entries these gave. */
+async function answer({ folder, policy, genesis, questions }: NonNullable<Asked["logs"]>[number]) {
+  const log = await Log.open(folderSource(folder), { policy, genesis: fromHex(genesis) });
+  const finder = await openFinder(log);
+  const answers = questions.map(async (question) => {
+    const [cost, read] = [{ lookups: 0, entries: 0 }, new Set<number>()];
+    const counting: Finder = {
+      count: (query) => finder.count(query),
+      coverage: () => finder.coverage(),
+      async find(query, paging) {
+        const found = await finder.find(query, paging);
+        for (const { index } of found.entries) read.add(index);
+        Object.assign(cost, { lookups: cost.lookups + 1, entries: read.size });
+        return found;
+      },
+    };
+    return { told: show(await tell(log, counting, question)), ...cost };
+  });
+  return Promise.all(answers);
+}
+
+function read(kind: Kind, cbor: string) {
+  return readPredicate(kind, decode(fromHex(cbor)) as ValueMap);
+}
+
+function grade(cbor: string) {
+  const said = read("finding:v2", cbor) as GradedFinding;
+  const borne = workOut(said);
+  return show({ grade: borne.grade, brief: tellFinding(said, "A", borne, "S"), facts: tellWorth(said, borne) });
+}
+
+const asked: Asked = JSON.parse(readFileSync(0, "utf8"));
+console.log(
+  JSON.stringify({
+    logs: await Promise.all((asked.logs ?? []).map(answer)),
+    read: asked.read?.map(([kind, cbor]) => read(kind, cbor) !== null),
+    grade: asked.grade?.map(grade),
+  }),
+);

@@ -1,0 +1,165 @@
+"""A model's page says what ``glasslog assess`` says (specs/claims.md, Q5, Q6 and Q12), of the same entries."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, replace
+from typing import Any
+
+import pytest
+
+from audit_ledger import LAB, OTHER_LAB
+from claims_ledger import Step, Story, dataset, fixes, model, names, root, withdrawal_of
+from explorer.telling import list_edges, list_said, tell
+from glasslog.claims import Judgement
+from glasslog.claims.answers import answer_about
+from glasslog.claims.findings import list_examinations
+from glasslog.claims.lineage import trace
+from glasslog.predicates.model import Operation, RecordedState
+from glasslog.predicates.values import HEAD, RECORDS, TENSORS, Resource
+from graded_findings import EXAMINER, make_case
+from spoilers import SPOILERS, STRANGER, make_unspoilt
+
+MODELS = ("tuned", "base", "student", "cast", "wild", "aside")
+
+
+def make_thin() -> Story:
+    """Statements are missing, or name things in a circle or without a root; the lab checks itself."""
+    story = Story().drop("base", "corpus", "finding").by("replay", LAB).change("evaluation", threshold="0.10")
+    bases = (names(TENSORS, "base"), Resource(name="old"))
+    story.steps["tuned"] = replace(story.steps["tuned"], members={"name": "😀" * 250, "base_model": bases})
+    story.change("tuned", license=None)
+    story.add("cast", Step(LAB, model("cast", base_model=(names(TENSORS, "cast"),), license=None)))
+    part = Operation(name="part", repeated="exact", parameters={"others": 3})
+    return story.add("wild", Step(LAB, model("wild", operations=(part,))))
+
+
+def make_rich() -> Story:
+    """A model of a step inside a segment, data that a model made, many results, and a run that came out otherwise."""
+    story = Story().change("replay", outcome="diverged").add("gone", Step(LAB, withdrawal_of("release")))
+    state = RecordedState(run=fixes(HEAD, "tune-run"), step=3, params_root=fixes(TENSORS, "third step"))
+    story.add("cast", Step(LAB, model("cast", recorded=(state,), operations=(Operation(name="cast", repeated="no"),))))
+    beyond = RecordedState(run=fixes(HEAD, "tune-run"), step=30, params_root=fixes(TENSORS, "no step"))
+    story.add("wild", Step(LAB, model("wild", recorded=(beyond,))))
+    made = dataset("corpus", generated_by=(names(TENSORS, "wild"),), derived_from=(names(RECORDS, "holdout"),))
+    story.add("corpus", Step(LAB, made), after="holdout")
+    for number in range(5):
+        story.copy(f"again-{number}", "evaluation", value=f"0.{number}", passed=number == 1)
+    return story.by("again-2", OTHER_LAB)
+
+
+def make_spoilt() -> Story:
+    story = make_unspoilt().add("described", Step(STRANGER, dataset("own data", records=5)))
+    for spoil in SPOILERS.values():
+        spoil(story)
+    return story
+
+
+STORIES: Mapping[str, Callable[[], Story]] = {
+    "honest": Story,
+    "thin": make_thin,
+    "rich": make_rich,
+    "findings": lambda: make_case().add("retracted", Step(EXAMINER, withdrawal_of("by-imprint"))),
+    "spoilt": make_spoilt,
+    "snatched": lambda: make_unspoilt().add("snatched", Step(STRANGER, model("tuned")), after="tune-2"),
+}
+
+
+@dataclass(frozen=True)
+class Both:
+    story: Story
+    judgement: Judgement
+    pages: dict[str, Any]
+
+
+@pytest.fixture(scope="module")
+def told(tmp_path_factory: pytest.TempPathFactory) -> dict[str, Both]:
+    stories = {name: make() for name, make in STORIES.items()}
+    judged = {name: story.tell() for name, story in stories.items()}
+    questions = [("model", root(name)) for name in MODELS]
+    found = tell({name: (story.world, questions) for name, story in stories.items()}, tmp_path_factory.mktemp("told"))
+    return {
+        name: Both(story, judged[name], {one: found[name]["model", root(one)]["told"] for one in MODELS})
+        for name, story in stories.items()
+    }
+
+
+def ungroup(text: str) -> str:
+    return re.sub(r"(?<=\d),(?=\d)", "", text)
+
+
+@pytest.mark.parametrize("name", STORIES)
+def test_answers_are_those_of_assess(told: dict[str, Both], name: str) -> None:
+    claims, report = told[name].judgement.claims, told[name].judgement.report
+    for one, page in told[name].pages.items():
+        lineage = trace(claims, root(one))
+        answers = answer_about(claims, report, lineage, list_examinations(claims, lineage))
+        assert (page is None) == (len(answers) == 1)
+        for ours, theirs in zip(answers, [page["same"], *page["answers"]], strict=True) if page else ():
+            said = [ungroup(text) for text in (ours.says, *ours.more) if not text.startswith("Date in the log")]
+            assert [ungroup(text) for text in (theirs["says"], *theirs["more"])] == said
+            assert (theirs["question"], theirs["isAnswered"]) == (ours.question, ours.is_answered)
+            assert theirs["indices"] == list(ours.indices)
+            assert {*ours.indices} <= {*page["indices"]}
+            assert not page["isCut"]
+
+
+@pytest.mark.parametrize("name", ["honest", "thin", "rich", "findings"])
+def test_lineage_is_that_of_assess(told: dict[str, Both], name: str) -> None:
+    for one, page in told[name].pages.items():
+        if page is not None:
+            lineage = trace(told[name].judgement.claims, root(one))
+            edges = [(edge.source.hex(), edge.target.hex(), edge.relation, edge.index) for edge in lineage.edges]
+            assert sorted(list_edges(page["up"])) == sorted(edges)
+            missing = [(fact, [] if index < 0 else [index]) for fact, index in lineage.missing]
+            assert [(each["said"], each["indices"]) for each in page["missing"]] == missing
+            assert {*lineage.indices} <= {*page["indices"]}
+
+
+def test_findings_are_told_with_the_grades_of_assess(told: dict[str, Both]) -> None:
+    both = told["findings"]
+    claims, page = both.judgement.claims, both.pages["student"]
+    moments = {one["index"]: one["said"] for one in page["timeline"]}
+    examinations = list_examinations(claims, trace(claims, root("student")))
+    assert len(examinations) == 6
+    for one in examinations:
+        assert ungroup(moments[one.index]) == ungroup(" ".join([one.brief, *one.facts]))
+    on_top = [both.story.indices["by-coins"], both.story.indices["by-overlap"]]
+    assert [one["indices"][0] for one in page["warnings"]] == on_top, "the lead is withdrawn"
+    assert both.pages["tuned"]["warnings"] == [], "that others learned from it is nothing against it"
+
+
+def test_what_strangers_add_is_called_their_word_and_puts_nothing_on_top(told: dict[str, Both]) -> None:
+    both = told["spoilt"]
+    page, at = both.pages["tuned"], both.story.indices
+    assert list_said(page["warnings"]) == [f"{LAB} withdrew “tuned” from 2027-03-01 on. Reason: superseded."]
+    assert (page["thing"]["author"], page["releases"][0]["indices"]) == (LAB, [at["release"]])
+    theirs = {index for name, index in at.items() if both.story.steps[name].author == STRANGER}
+    edges = [*list_edges(page["up"])]
+    assert (
+        {index for _, _, relation, index in edges if relation.endswith(f", says {STRANGER}")}
+        == {index for _, target, _, index in edges if index in theirs and target != root("false-run").hex()}
+        != set()
+    )
+    assert root("holdout").hex() not in [source for source, _, _, _ in edges], "nor is it followed"
+
+
+def test_timeline_has_each_kind_of_moment_in_the_order_of_the_log(told: dict[str, Both]) -> None:
+    timeline = told["honest"].pages["tuned"]["timeline"]
+    assert [one["kind"] for one in timeline] == [
+        "Data set", "Training", "Steps of a training", "Model", "Bar for a result", "Bar for a result", "Training",
+        "Steps of a training", "Model", "Result", "Result", "Release", "Training done again", "Finding",
+    ]  # fmt: skip
+    assert timeline[7]["said"] == (
+        f"{LAB} recorded the training “tune-run” up to step 10, in 2 parts. The log has every part up to there."
+        " It says that the training is finished."
+    )
+
+
+def test_withdrawn_release_and_diverged_replay_stand_on_top(told: dict[str, Both]) -> None:
+    assert list_said(told["rich"].pages["tuned"]["warnings"]) == [
+        f"{LAB} withdrew a release of “tuned” from 2027-03-01 on. Reason: error.",
+        f"{LAB} withdrew “holdout” from 2027-03-01 on. Reason: superseded.",
+        f"{OTHER_LAB} says that it did 1 of 2 parts of the training again, and that they came out otherwise.",
+    ]

@@ -1,0 +1,345 @@
+"""What the other pages tell, and that neither floods of statements nor long runs make a page say too much (Q6)."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass, replace
+from typing import Any
+
+import pytest
+
+from audit_ledger import LAB, OTHER_LAB, World, make_author, make_statement
+from claims_ledger import (
+    LAB_ORG,
+    Said,
+    Step,
+    Story,
+    dataset,
+    evaluation,
+    fork,
+    key_of,
+    model,
+    names,
+    root,
+    run,
+    segment,
+    subject,
+    withdrawal,
+    withdrawal_of,
+)
+from explorer.telling import Question, list_said, outline, tell
+from glasslog.claims.ledger import Claims
+from glasslog.entry import number_entry
+from glasslog.predicates.base import Predicate, Subject
+from glasslog.predicates.dataset import Consent
+from glasslog.predicates.import_record import ImportRecord
+from glasslog.predicates.keys import Author, CompromiseNotice
+from glasslog.predicates.model import Model
+from glasslog.predicates.training_segment import TrainingSegment
+from glasslog.predicates.values import RECORDS, TENSORS, File, Organisation, Resource
+from glasslog.predicates.vocabulary import PREDICATES
+from glasslog.report.saying import say_claim
+from glasslog.statement import Statement, decode_statement, encode_statement
+from graded_findings import EXAMINER, graded, make_case
+from predicate_values import generate
+from spoilers import STRANGER, make_unspoilt
+
+UNREAD = "None of the entries that were read says it. There are more, which this page did not read."
+FLOOD = 300
+
+
+@dataclass(frozen=True)
+class Told:
+    """A story, and what the pages tell of it, by question."""
+
+    story: Story
+    answers: dict[Question, Any]
+
+    def __call__(self, what: str, of: Any) -> Any:
+        return self.answers[what, of]["told"]
+
+    def at(self, *steps: str) -> list[int]:
+        return [self.story.indices[one] for one in steps]
+
+
+def make_statement_of(make: Callable[[Story], Said], story: Story) -> Statement:
+    said = make(story)
+    assert isinstance(said, tuple)
+    return said[0].statement(said[1])
+
+
+def in_files(name: str, *files: str, tensors: str | None = None) -> Callable[[Story], Said]:
+    listed = tuple(File(name=one, bytes=1, digest={"sha256": root(one)}) for one in files)
+    first = [subject(TENSORS, tensors)] if tensors else []
+    said = Model(name=name, format="files", files=listed, license="MIT")
+    return lambda _: said.statement(*first, *(Subject(one.name, one.digest) for one in listed))
+
+
+def doubt(author: str, **members: Any) -> Callable[[Story], Said]:
+    said = CompromiseNotice(key=key_of(author), use="blocks", since="2020-01-01T00:00:00Z", cause="leak")
+    return lambda _: (replace(said, **members), Subject(author, dict(key_of(author).digest)))
+
+
+def make_files() -> Story:
+    """Models of files, with and without tensors. A stranger lists a file of its own beside another's weights."""
+    story = make_unspoilt().change("corpus", personal_data="pseudonymised", consent=Consent(basis="public-domain"))
+    story.copy("owner-terms", "corpus-terms", assigner=Organisation(name="Press", domain=OTHER_LAB))
+    story.by("owner-terms", OTHER_LAB).add(
+        "clean", Step(OTHER_LAB, dataset("clean", derived_from=(names(RECORDS, "corpus"),)))
+    )
+    story.add("shards", Step(LAB, in_files("shards", "one.bin", "two.bin", tensors="shards")))
+    story.add("claimed", Step(STRANGER, in_files("shards", "other.bin", tensors="shards")))
+    story.add("opaque", Step(LAB, in_files("opaque", "opaque.bin"))).add("pair", Step(LAB, in_files("pair", "a", "b")))
+    story.add("measured", Step(OTHER_LAB, evaluation, about=Subject("opaque", {"sha256": root("opaque.bin")})))
+    story.add("pair-gone", Step(LAB, withdrawal_of("pair"))).add("no", Step(STRANGER, withdrawal_of("opaque")))
+    story.add("result-gone", Step(LAB, withdrawal_of("evaluation"), about=subject(TENSORS, "aside")))
+    signed = ImportRecord(format="oms", verdict="signed", evidence=(Resource(name="model.sig"),))
+    return story.add("import", Step(LAB, lambda _: signed.statement(subject("sha256", "x"), subject("sha256", "y"))))
+
+
+def make_doubted() -> Story:
+    """Lab 1 stands by its first six entries, two members doubt lab 2, and one doubts the examiner."""
+    story = make_case().drop("notice").change("replay", outcome="diverged").add("fork", Step(EXAMINER, fork))
+    story.add("own", Step(LAB, doubt(LAB, last_trusted_entry=5))).add(
+        "late", Step(LAB, doubt(LAB, since="2030-01-01T00:00:00Z"))
+    )
+    story.add("first", Step(LAB, doubt(OTHER_LAB))).add("second", Step(EXAMINER, doubt(OTHER_LAB)))
+    story.add("cast", Step(EXAMINER, model("cast"))).add("alone", Step(LAB, doubt(EXAMINER)))
+    about = Author(organisation=LAB_ORG, roles=("data-provider",), keys=())
+    story.add("self", Step(LAB, lambda _: (about, subject("sha256", LAB))))
+    story.add("overstated", Step(EXAMINER, graded(statistic="1.0")))
+    return story.add("retracted", Step(EXAMINER, withdrawal_of("by-overlap")))
+
+
+def flood(story: Story) -> World:
+    """A stranger states hundreds of things of each kind about two models; then their lab withdraws one, and trains."""
+    world, said = story.grow(), list[Statement]()
+    for about in (subject(TENSORS, "tuned"), subject(TENSORS, "wild")):
+        for make in (model("junk"), withdrawal("tuned", TENSORS), evaluation):
+            one = make_statement_of(make, story)
+            said += [{**one, "subject": [replace(about, name=f"{number}").to_value()]} for number in range(FLOOD)]
+    world.add_height([world.say(STRANGER, *said)])
+    parts = [segment(f"long-{one}", "long-run", one, (one, one), "x", f"step {one}") for one in range(1, 200)]
+    last = segment("long-200", "long-run", 200, (200, 200), "x", "long", closed="finished")
+    own = [withdrawal("tuned", TENSORS), run("long-run", "noise"), *parts, last, model("long")]
+    world.add_height([world.say(LAB, *(make_statement_of(one, story) for one in own))])
+    world.publish()
+    return world
+
+
+def enter_each_kind() -> tuple[World, dict[int, Predicate]]:
+    """Return a log with predicates of every type, then one that is unreadable and one of another type."""
+    world = World(authors=[make_author(LAB)])
+    said = [one for kind in PREDICATES for one in generate(kind)]
+    statements = [one.statement(subject(TENSORS, "it")) for one in said]
+    statements += [{**statements[0], "predicate": {"organisation": 1}}, decode_statement(make_statement(1))]
+    first = len(world.leaves)
+    entries = [number_entry(LAB, number, encode_statement(one)) for number, one in enumerate(statements)]
+    world.add_height([world.make_block(entries)])
+    world.publish()
+    return world, dict(enumerate(said, first))
+
+
+@pytest.fixture(scope="module")
+def each_kind() -> tuple[World, dict[int, Predicate]]:
+    return enter_each_kind()
+
+
+@pytest.fixture(scope="module")
+def told(tmp_path_factory: pytest.TempPathFactory, each_kind: tuple[World, dict[int, Predicate]]) -> dict[str, Told]:
+    files, doubted = make_files(), make_doubted()
+    flooded = make_unspoilt().drop("gone", "tune-1").add("wild", Step(LAB, model("wild", license=None)))
+    worlds = {"files": files.grow(), "doubted": doubted.grow(), "flooded": flood(flooded), "kinds": each_kind[0]}
+    dropped = ("tuned", "aside", "two.bin", "other.bin", "opaque.bin", "b", "y", "halfway", "nothing", "corpus")
+    questions: dict[str, list[Question]] = {
+        "files": [
+            *(("identify", (root(one),)) for one in dropped),
+            ("identify", (root("two.bin"), root("shards"))),
+            *(("model", files.id(one)) for one in ("opaque", "pair", "import", "tuned")),
+            ("model", root("base")),
+            *(("dataset", root(one)) for one in ("corpus", "holdout", "tuned")),
+            *(("entry", index) for index in files.indices.values()),
+        ],
+        "doubted": [
+            *(("model", root(one)) for one in ("base", "tuned", "student", "cast")),
+            *(("lab", one) for one in (LAB, OTHER_LAB)),
+            *(("alerts", most) for most in (2, 50)),
+        ],
+        "flooded": [("identify", (root("tuned"),)), *(("model", root(one)) for one in ("tuned", "wild", "long"))],
+        "kinds": [("entry", index) for index in range(len(each_kind[0].leaves))],
+    }
+    found = tell({name: (worlds[name], questions[name]) for name in worlds}, tmp_path_factory.mktemp("told"))
+    stories = {"files": files, "doubted": doubted, "flooded": flooded, "kinds": Story()}
+    return {name: Told(stories[name], found[name]) for name in worlds}
+
+
+def list_things(found: Any) -> list[tuple[str, str, bool]]:
+    return [(one["name"], one["author"], one["isPart"]) for one in found["things"]]
+
+
+def test_one_file_of_several_is_never_the_whole_model(told: dict[str, Told]) -> None:
+    files = told["files"]
+    assert list_things(files("identify", (root("two.bin"),))) == [("shards", LAB, True)]
+    assert list_things(files("identify", (root("b"),))) == [("pair", LAB, True)]
+    assert list_things(files("identify", (root("y"),))) == [("model.sig", LAB, True)]
+    assert list_things(files("identify", (root("opaque.bin"),))) == [("opaque", LAB, False)]
+    whole = files("identify", (root("two.bin"), root("shards")))
+    assert list_things(whole) == [("shards", LAB, False), ("shards", STRANGER, False)]
+    assert whole["things"][0]["by"] == whole["things"][0]["digest"] == root("shards").hex()
+
+
+def test_what_only_names_a_digest_is_no_thing(told: dict[str, Told]) -> None:
+    files = told["files"]
+    nothing = {"things": [], "warnings": [], "others": [], "hasMore": False}
+    assert files("identify", (root("nothing"),)) == nothing
+    assert files.answers["identify", (root("nothing"),)]["lookups"] == 1
+    assert files("identify", (root("halfway"),)) == {**nothing, "others": files.at("tune-1")}
+    assert [one["kind"] for one in files("identify", (root("corpus"),))["things"]] == ["dataset"]
+
+
+def test_first_answer_warns_of_withdrawals_by_the_author_alone(told: dict[str, Told]) -> None:
+    def warn(name: str) -> list[str]:
+        return list_said(told["files"]("identify", (root(name),))["warnings"])
+
+    assert warn("tuned") == [f"{LAB} withdrew “tuned” from 2027-03-01 on. Reason: superseded."]
+    assert warn("b") == [f"{LAB} withdrew “pair” from 2027-03-01 on. Reason: error."]
+    assert warn("opaque.bin") == [], "a stranger withdrew it"
+    assert warn("aside") == [], "a result was withdrawn, and not the model"
+    assert warn("other.bin") == [
+        f"That this belongs to “shards” is the word of {STRANGER}. {LAB} stated “shards” first."
+    ]
+
+
+def test_model_without_a_content_root_has_a_page(told: dict[str, Told]) -> None:
+    files = told["files"]
+    for name, file in (("opaque", "opaque.bin"), ("pair", "b"), ("import", "y")):
+        assert files("identify", (root(file),))["things"][0]["digest"] == files.story.id(name).hex()
+        page = files("model", files.story.id(name))
+        assert (page["thing"]["index"], page["isCut"]) == (files.story.indices[name], False)
+        assert page["same"]["more"][0].startswith("It is known by its files alone.")
+    data, right, good, checked = files("model", files.story.id("opaque"))["answers"]
+    assert data["says"] == "No run and no base model is stated that “opaque” comes from."
+    assert right["says"] == f"“opaque” is under MIT, says {LAB}."
+    assert good["indices"] == checked["indices"] == files.at("measured")
+    assert files("model", files.story.id("tuned"))["thing"]["digest"] == root("tuned").hex()
+
+
+def test_family_goes_down_through_runs_too(told: dict[str, Told]) -> None:
+    assert outline(told["files"]("model", root("base"))["down"]) == [
+        ["made from it", "tuned"],
+        ["trains it further", "tune-run", ["came of this training", "tuned"]],
+    ]
+    corpus = told["files"]("dataset", root("corpus"))
+    assert outline(corpus["down"]) == [["made from it", "clean"]]
+    assert [one[:2] for one in outline(corpus["trainedBy"])] == [
+        ["trains on it", "base-run"],
+        ["trains on it", "tune-run"],
+    ]
+
+
+def test_data_set_keeps_the_word_of_its_lab_apart_from_that_of_others(told: dict[str, Told]) -> None:
+    files = told["files"]
+    answers = files("dataset", root("corpus"))["answers"]
+    assert [one["says"] for one in answers] == [
+        f"“corpus” is crawled, says {LAB}.",
+        f"“corpus” is under CC-BY-4.0, says {LAB}.",
+        f"{LAB} grants everybody terms for “corpus”. Lab One allows everybody: train. Not allowed: distribute.",
+        f"{OTHER_LAB} grants everybody terms for “corpus”. Press allows everybody: train. Not allowed: distribute.",
+        f"{LAB} says that it honoured the objections that it found. Where it looked: robots.txt.",
+        f"Yes, under pseudonyms, says {LAB}.",
+    ]
+    assert answers[3]["indices"] == files.at("owner-terms")
+    holdout = files("dataset", root("holdout"))
+    assert [one["indices"] for one in holdout["warnings"]] == [files.at("withdrawal")]
+    assert [one["isAnswered"] for one in holdout["answers"]] == [True, True, False, False, True, False]
+    assert files("dataset", root("tuned")) is None
+
+
+def test_notice_stands_on_top_where_it_is_believed_and_reaches_an_entry(told: dict[str, Told]) -> None:
+    doubted = told["doubted"]
+
+    def list_notices(name: str) -> list[list[int]]:
+        return [one["indices"] for one in doubted("model", root(name))["warnings"] if "other hands" in one["said"]]
+
+    assert list_notices("base") == [], "its entries are the lab's first six"
+    (own,) = list_notices("tuned")
+    assert own[0] == doubted.story.indices["own"]
+    assert {*doubted.at("tune-run", "tuned", "release")} <= {*own}
+    assert {*doubted.at("base", "corpus")}.isdisjoint(own)
+    assert [one[0] for one in list_notices("student")] == doubted.at("first", "second")
+    assert list_notices("cast") == [], "one member could doubt any key"
+
+
+def test_lab_is_told_with_who_says_what_of_it(told: dict[str, Told]) -> None:
+    doubted = told["doubted"]
+    lab, other = doubted("lab", LAB), doubted("lab", OTHER_LAB)
+    assert list_said(lab["about"]) == [f"{LAB} says that it is Lab One (United States). What it does: data provider."]
+    assert [one["indices"][0] for one in lab["notices"]] == doubted.at("late", "own")
+    assert [one["indices"][0] for one in other["notices"]] == doubted.at("second", "first")
+    assert other["notices"][0]["said"].startswith(f"{EXAMINER} says that a key of {OTHER_LAB} may have been in other")
+    assert (lab["evidence"], other["about"]) == ([], [])
+    assert other["evidence"][0]["said"].startswith(f"{EXAMINER} states that {OTHER_LAB} signed two histories")
+
+
+def test_alerts_are_the_newest_and_leave_out_what_is_no_evidence(told: dict[str, Told]) -> None:
+    doubted = told["doubted"]
+    steps = ("retracted", "alone", "second", "first", "late", "own", "fork", "by-coins", "withdrawal", "replay")
+    assert [one["indices"][0] for one in doubted("alerts", 50)] == doubted.at(*steps)
+    assert doubted("alerts", 2) == doubted("alerts", 50)[:2]
+
+
+def test_flood_hides_nothing_of_the_first_author_and_is_not_read(told: dict[str, Told]) -> None:
+    flooded = told["flooded"]
+    found, page = flooded("identify", (root("tuned"),)), flooded("model", root("tuned"))
+    gone = f"{LAB} withdrew “tuned” from 2027-03-01 on. Reason: superseded."
+    assert (list_things(found)[0], list_said(found["warnings"]), found["hasMore"]) == (
+        ("tuned", LAB, False),
+        [gone],
+        True,
+    )
+    assert (page["same"]["says"], list_said(page["warnings"])) == (f"Yes. {LAB} stated them, as “tuned”.", [gone])
+    assert all(one["says"].startswith((LAB, "“tuned” is under Apache-2.0")) for one in page["answers"][:3])
+    assert page["isCut"]
+    assert flooded.answers["model", root("tuned")]["entries"] < FLOOD / 2
+
+
+def test_what_was_not_read_is_not_said_to_be_missing(told: dict[str, Told]) -> None:
+    page = told["flooded"]("model", root("wild"))
+    data, _, _, checked = page["answers"]
+    assert (page["isCut"], page["missing"], data["says"], checked["says"]) == (True, [], UNREAD, UNREAD)
+
+
+def test_long_run_is_one_moment_and_a_missing_part_is_told(told: dict[str, Told]) -> None:
+    def tell_steps(name: str) -> str:
+        return str(
+            [one for one in told["flooded"]("model", root(name))["timeline"] if "Steps" in one["kind"]][-1]["said"]
+        )
+
+    assert tell_steps("long") == (
+        f"{LAB} recorded the training “long-run” up to step 200, in 200 parts. This page read only some parts, and"
+        " cannot tell whether any is missing. It says that the training is finished."
+    )
+    assert told["flooded"].answers["model", root("long")]["entries"] < 40
+    assert "One part is not in the log." in tell_steps("tuned")
+
+
+def test_every_kind_of_entry_has_its_sentence(
+    told: dict[str, Told], each_kind: tuple[World, dict[int, Predicate]]
+) -> None:
+    kinds, said = told["kinds"], each_kind[1]
+    for index in said:
+        entry = kinds("entry", index)
+        assert (entry["isUnreadable"], entry["said"] is None) == (False, False)
+        assert entry["things"][0]["kind"] in ("model", "dataset")
+    unreadable, foreign = kinds("entry", max(said) + 1), kinds("entry", max(said) + 2)
+    assert (unreadable["kind"], unreadable["said"], unreadable["isUnreadable"]) == ("Who a member is", None, True)
+    assert foreign["said"] == f"{LAB} made a statement of a type that glasslog does not read: urn:glasslog:test:step:v1"
+    assert told["files"]("entry", *told["files"].at("seal"))["kind"] == "Sealed entry"
+
+
+def test_entries_are_told_as_a_report_tells_them(told: dict[str, Told]) -> None:
+    claims: Claims = make_files().tell().claims
+    compared = [one for one in claims.all() if say_claim(one.said) and not isinstance(one.said, TrainingSegment)]
+    assert len({type(one.said) for one in compared}) == 8
+    for one in compared:
+        assert told["files"]("entry", one.index)["said"].startswith(say_claim(one.said))
