@@ -16,7 +16,7 @@ export const showDataset: Page = async (screen, argument) => {
   screen.begin(say("site.dataset.title"));
   const opened = await visit();
   const digest = readDigest(argument);
-  const story = digest && (await tellDataset(opened.finder, digest));
+  const story = digest && (await tellDataset(opened.finder, digest, opened.log));
   if (!story) return screen.isLive ? showSearch(screen, argument) : undefined;
   const { thing, isCut } = story;
   const nobody = !isCut && paragraph(say("site.dataset.untrained"));

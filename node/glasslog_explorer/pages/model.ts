@@ -31,7 +31,7 @@ export const showModel: Page = async (screen, argument) => {
   const opened = await visit();
   const { log, finder } = opened;
   const digest = readDigest(argument);
-  const story = digest && (await tellModel(finder, digest));
+  const story = digest && (await tellModel(finder, digest, log));
   if (!story) return screen.isLive ? showSearch(screen, argument) : undefined;
   const [byline, timeline] = await Promise.all([tellByline(log, story.thing), tellTimeline(log, story)]);
   await screen.show(opened, {
