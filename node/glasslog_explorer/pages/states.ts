@@ -63,8 +63,10 @@ export function tellCoverage(coverage: Coverage): Said[] {
   ];
 }
 
-function doubtCoverage({ stated, indexed, read }: Coverage): Said[] {
+function doubtCoverage({ stated, indexed, read, disputedBy }: Coverage): Said[] {
+  const names = { list: (disputedBy ?? []).map((one) => one.author), and: true };
   return [
+    ...(disputedBy ? [say("site.coverage.disputed", { names })] : []),
     ...(indexed > stated ? [say("site.coverage.unstated", { count: indexed - stated })] : []),
     ...(read > indexed ? [say("site.coverage.unsearched", { count: read - indexed })] : []),
   ];
@@ -112,8 +114,7 @@ function tellDetail(...facts: (string | undefined)[]): HTMLElement {
   return element("details", {}, element("summary", {}, say("site.detail")), lines);
 }
 
-function offerFork(fork: Refusal): Child {
-  const notes = "notes" in fork ? (fork.notes as Uint8Array[]) : [];
+function offerFork({ notes = [] }: Refusal): Child {
   const names = notes.map((_, place) => `history-${place + 1}.note`);
   const save = (note: Uint8Array, name: string) => button(say("site.next.save", { name }), () => offer(name, note));
   return [row(notes.map((note, place) => save(note, names[place] ?? ""))), command("compare", ...names)];

@@ -1,6 +1,6 @@
 /** "Is my text in it?": write a question for the owners of data sets, and check their answers. */
 
-import { BYTES_MAX, checkAnswer, describeDataset, makeQuestion, TextRefusal, type Verdict } from "../records/index.ts";
+import { checkAnswer, describeDataset, makeQuestion, requireSize, TextRefusal, type Verdict } from "../records/index.ts";
 import type { Finder } from "../search/types.ts";
 import { say } from "../sentences.ts";
 import type { Entry } from "../verifier/types.ts";
@@ -110,8 +110,7 @@ async function askForDatasets(
 }
 
 async function readFile(file: File): Promise<Uint8Array> {
-  if (file.size > BYTES_MAX)
-    throw new TextRefusal(say("site.text-page.too-large", { name: file.name, count: BYTES_MAX >> 20 }));
+  requireSize(file.size);
   return new Uint8Array(await file.arrayBuffer());
 }
 
