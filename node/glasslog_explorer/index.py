@@ -9,7 +9,6 @@ from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
-from functools import cache
 from hashlib import sha256
 from pathlib import Path
 from tempfile import SpooledTemporaryFile
@@ -368,8 +367,9 @@ class _Comparer:
             for one in sorted(_list_sizes(head)):
                 self._compare(list_path(one), self._make_list(one))
         statements += _advance(head, size, self._read_bundle)
-        digest_of = cache(lambda stated: sha256(self._make_list(stated)).digest())
-        true = {one for one in statements if one.is_possible and digest_of(one.size) == one.digest}
+        sizes = {one.size for one in statements if one.is_possible}
+        digests = {one: sha256(self._make_list(one)).digest() for one in sizes}
+        true = {one for one in statements if one.is_possible and digests[one.size] == one.digest}
         return Checked(
             ranges[-1].end if ranges else 0, self._files, tuple(self._missing), tuple(self._differing),
             tuple(one for one in statements if one in true), tuple(one for one in statements if one not in true),

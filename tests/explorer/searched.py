@@ -81,7 +81,7 @@ def fits(entry: Scanned, query: dict[str, Any]) -> bool:
     if query["by"] == "name":
         return any(query["text"] in NAMES.get(one["name"], ()) for one in statement["subject"])
     if query["by"] != "digest":
-        return query.get("author", entry.author) == entry.author
+        return bool(query.get("author", entry.author) == entry.author)
     has = {"subject": statement["subject"], "mention": statement["predicate"].get("base", [])}
     return any(
         entry.id == query["digest"]

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from hashlib import sha256
 from pathlib import Path
-from typing import Any
+from typing import Any, cast
 
 import pytest
 
@@ -23,6 +23,7 @@ from glasslog_explorer.index import Indexed, update_index
 from glasslog_lab.weights.measuring import measure
 
 Json = dict[str, Any]
+Files = dict[str, bytes | None]
 EARLY, STATED = 3 * SMALL, LARGE + SMALL
 ALL = {"most": 10_000}
 
@@ -35,12 +36,12 @@ class Mirror:
     def read(self, path: str) -> bytes:
         return (Path(self.opened["folder"]) / path).read_bytes()
 
-    def visit(self, *searches: Json, files: dict[str, bytes | None] | None = None) -> Json:
+    def visit(self, *searches: Json, files: Files | None = None) -> Json:
         """Return a reader's visit to this mirror, whose server gives these files in place of the true ones."""
         served = {path: data if data is None else data.hex() for path, data in (files or {}).items()}
         return {**self.opened, "files": served, "searches": searches}
 
-    def head(self, change: Any) -> dict[str, bytes | None]:
+    def head(self, change: Any) -> Files:
         head = Head.parse(self.read("index/head"))
         head.last = change(head.last)
         return {"index/head": head.encode()}
@@ -142,6 +143,7 @@ def test_a_copy_without_an_index_says_what_was_not_searched(long: Mirror, entrie
 
 
 def test_a_page_reads_little_and_tells_only_a_prefix(long: Mirror) -> None:
+    """J13."""
     paged = {"query": {"by": "author", "author": OTHER_LAB}, "paging": {"most": 50, "after": 20_000}}
     absent = {"query": by_digest("ab" * 32, "subject", "mention", "id"), "paging": ALL}
     (visit,) = ask("search", [long.visit(absent, absent, paged)])
@@ -151,7 +153,7 @@ def test_a_page_reads_little_and_tells_only_a_prefix(long: Mirror) -> None:
     assert len([path for path in page if path.startswith("tile/entries/")]) <= 4  # the hits, a header, two ends
 
 
-def forge(mirror: Mirror, size: int, folder: str, mark: bytes, rows: bytes = b"") -> dict[str, bytes | None]:
+def forge(mirror: Mirror, size: int, folder: str, mark: bytes, rows: bytes = b"") -> Files:
     """Return the shard with ``rows`` in place of a mark's row; then the other shards and the list, made to fit it."""
     count = int(folder.split("/")[1]) // 64
     shard, begins = int.from_bytes(mark[:2]) * count >> 16, 32 * (count.bit_length() - 1)
@@ -160,14 +162,14 @@ def forge(mirror: Mirror, size: int, folder: str, mark: bytes, rows: bytes = b""
     at = contents[shard].index(mark[1:])
     contents[shard] = contents[shard][:at] + rows + contents[shard][at + 14 + contents[shard][at + 12] :]
     root, paths = make_paths(merkle.hash_leaves(contents))
-    files: dict[str, bytes | None] = {f"{folder}/{one}": paths[one] + contents[one] for one in (shard, *range(count))}
+    files: Files = {f"{folder}/{one}": paths[one] + contents[one] for one in (shard, *range(count))}
     return files | {f"index/list/{size}": mirror.read(f"index/list/{size}").replace(true_root, root)}
 
 
-def rename(forged: dict[str, bytes | None]) -> dict[str, bytes | None]:
+def rename(forged: Files) -> Files:
     """Call a forged list a newer one, of which nobody stated anything."""
     listed, larger = f"index/list/{STATED}", STATED + SMALL
-    name, _, ranges = codec.decode(forged[listed], size_max=1_000)
+    name, _, ranges = cast("list[Any]", codec.decode(forged[listed] or b"", size_max=1_000))
     newer = codec.encode([name, larger, [*ranges, ranges[-1]]])
     return forged | {listed: None, f"index/list/{larger}": newer, "index/head": Head(larger).encode()}
 
@@ -186,7 +188,7 @@ def test_a_hidden_hit_is_noticed(long: Mirror, entries: list[Scanned]) -> None:
     search = {"query": by_digest(hit.id, "id"), "paging": ALL}
     forged = forge(long, STATED, "index/65536/0", mark_of_id(long.leaves[hit.index]))
     shard, listed = next(iter(forged)), f"index/list/{STATED}"
-    cases = [
+    cases: list[tuple[Files, tuple[str, str] | None]] = [
         ({}, None),
         ({shard: forged[shard]}, ("index", shard)),
         ({path: data for path, data in forged.items() if path != listed}, ("index", shard)),
@@ -254,6 +256,7 @@ def test_only_validators_count_and_one_alone_halts_nothing(tmp_path: Path) -> No
 def test_a_look_up_in_a_million_entries(tmp_path: Path) -> None:
     model = write_model(tmp_path / "model.safetensors")
     opened, measured = make_long_mirror(tmp_path / "site", model), measure(model)
+    assert measured.content_root is not None
     digests = [sha256(model.read_bytes()).hexdigest(), measured.content_root.hex()]
     at_once = {"all": [{"query": by_digest(one), "paging": {"most": 50}} for one in digests]}
     (visit,) = ask("search", [Mirror(opened, []).visit(at_once)])

@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 import random
 import shutil
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import replace
 from hashlib import sha256
 from pathlib import Path
@@ -152,7 +152,12 @@ def test_what_nobody_needs_is_removed(leaves: list[bytes], tmp_path: Path, monke
 def test_a_later_run_reads_only_what_is_new(leaves: list[bytes], whole: Path, tmp_path: Path) -> None:
     shutil.copytree(whole, tmp_path, dirs_exist_ok=True)
     longer, read = [*leaves, leaves[200]], set[int]()
-    update_index(tmp_path, len(longer), lambda bundle: read.add(bundle) or bundles_of(longer)(bundle))
+
+    def read_bundle(bundle: int) -> Sequence[bytes]:
+        read.add(bundle)
+        return bundles_of(longer)(bundle)
+
+    update_index(tmp_path, len(longer), read_bundle)
     assert read == {len(leaves) // 256}
 
 

@@ -58,7 +58,9 @@ def list_marks(leaf: bytes) -> set[bytes]:
     match read_entry(leaf):
         case (author, bytes() as commitment, _) if leaf.startswith(SEALED_START):
             return {_begin_mark(Role.SEALER, author.encode()) + _NO_TYPE, _begin_mark(Role.ID, commitment) + _NO_TYPE}
-        case (author, {"predicateType": str() as kind} as statement, at) if leaf.startswith(STATEMENT_START):
+        case (author, dict() as statement, at) if leaf.startswith(STATEMENT_START):
+            if not isinstance(kind := statement.get("predicateType"), str):
+                return set()
             (of_type,) = _mark_text(Role.TYPE, kind)
             begun = [of_type, *_mark_text(Role.AUTHOR, author), _begin_mark(Role.ID, sha256(leaf[at:]).digest())]
             begun += _mark_content(statement)

@@ -81,8 +81,8 @@ class Head:
         found: list[Stated] = []
         leaf = None
         for leaf in leaves:
-            if leaf.startswith(MEMBERSHIP_START):
-                self._admit(leaf)
+            if leaf.startswith(MEMBERSHIP_START) and isinstance(admitted := decode_leaf(leaf), MembershipLeaf):
+                self._admit(admitted)
             elif _TYPE_BYTES in leaf and (stated := _read_stated(self.read, leaf)) and stated.author in self.validators:
                 found.append(stated)
                 if stated.is_possible:
@@ -92,9 +92,7 @@ class Head:
             self.last_hash = merkle.hash_leaf(leaf)
         return found
 
-    def _admit(self, leaf: bytes) -> None:
-        admitted = decode_leaf(leaf)
-        assert isinstance(admitted, MembershipLeaf), "it begins like one"
+    def _admit(self, admitted: MembershipLeaf) -> None:
         if admitted.epoch != self.epoch:
             self.epoch, self.validators, self.last = admitted.epoch, [], {one.author: one for one in self.stated}
         if admitted.member.role is Role.VALIDATOR:
