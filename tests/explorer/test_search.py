@@ -27,6 +27,8 @@ Files = dict[str, bytes | None]
 EARLY, STATED = 3 * SMALL, LARGE + SMALL
 ALL = {"most": 10_000}
 
+pytestmark = pytest.mark.xdist_group("search")  # one worker makes the long mirror
+
 
 @dataclass(frozen=True)
 class Mirror:
