@@ -6,7 +6,7 @@ import type { Source } from "./types.ts";
 
 const PASSING = [429, 502, 503, 504];
 /** What a whole copy may lack. Servers that answer every unknown path with a web page say so by that page. */
-const OPTIONAL = /^(dates|handover|v1|witnessed)\/|\.p\/\d+$/;
+const OPTIONAL = /^(dates|handover|v1|witnessed)\/|^index\/head$|\.p\/\d+$/;
 
 export interface WebLimits {
   /** Milliseconds without a byte after which a request is given up. */
