@@ -13,8 +13,6 @@ from typing import Any
 from glasslog.statement import encode_statement, from_json
 from glasslog_cli.__main__ import run
 
-OWNER = "lab-1.example"
-
 
 def command(*words: object) -> tuple[int, str]:
     """Run ``glasslog``; return its status and what it printed, or refused with."""
@@ -35,8 +33,8 @@ class Attested:
     index: Path
     statement: Mapping[str, Any]
 
-    def stated(self, author: str = OWNER) -> tuple[str, str]:
-        return author, encode_statement(from_json(json.dumps(self.statement))).hex()
+    def stated(self) -> tuple[str, str]:
+        return "lab-1.example", encode_statement(from_json(json.dumps(self.statement))).hex()
 
     def saying(self, **members: object) -> Attested:
         """Return it with other members in its predicate; None leaves one out."""
@@ -53,7 +51,7 @@ class Attested:
 
     def verify(self, answer: bytes, text: str | bytes) -> dict[str, Any]:
         """Return what ``glasslog verify --json`` says."""
-        files = {"answer": answer, "statement": json.dumps(self.statement), "text": text}
+        files: dict[str, str | bytes] = {"answer": answer, "statement": json.dumps(self.statement), "text": text}
         for name, data in files.items():
             self.index.with_name(name).write_bytes(data.encode() if isinstance(data, str) else data)
         answered, statement, content = map(self.index.with_name, files)

@@ -14,11 +14,15 @@ from typing import Any, NamedTuple
 
 import pytest
 
-from explorer.asking import OWNER, Attested, attest, command, given
+import audit_ledger
+from audit_ledger import LAB, OTHER_LAB
+from explorer.asking import Attested, attest, command, given
+from explorer.indexed import export
 from explorer.javascript import ask
 from glasslog.errors import ProtocolError
 from glasslog.records import Exclusion, Inclusion, encode_proof
 from glasslog.records.questions import TextAnswer, encode_answer, parse_answer, parse_question
+from glasslog.statement import from_json
 
 POEM = "Grüße aus Köln,\nwo der Dom steht.\n\nUnd der Rhein fließt."
 SAVED_AGAIN = " Gru\u0308ße aus\u00a0Köln,\r\nwo der Dom steht. Und der Rhein fließt.\n"
@@ -166,6 +170,8 @@ def test_question_has_no_word_of_the_text_and_its_command_works_as_typed(
     (written,) = tmp_path.glob("answer-*.txt")
     assert (status, said.splitlines()[-1]) == (0, f"Next: send {written.name} to whoever asked")
     assert dataset.verify(written.read_bytes(), POEM)["verdict"] == "in"
+    status, said = command("verify-record", written, "--value", POEM)
+    assert (status, f"verify {written} --statement STATEMENT --content TEXT" in said) == (2, True), said
     counts = json.loads(command(*words, "--json")[1])
     assert [counts[name] for name in ("asked", "answered", "found", "buckets")] == [11, 11, 1, 0]
     refusals = {
@@ -301,7 +307,7 @@ def test_files_survive_mail_and_editors_and_others_are_told_apart(world: World) 
 def test_reader_comes_back_with_the_text_in_another_form_or_without_it(world: World) -> None:
     dataset, absent = world.datasets["folder"], world.answer("folder", ABSENT)
     as_file = ABSENT.replace("\n", "\r\n").encode() + b"\r\n"
-    cases = [
+    cases: list[tuple[Attested, bytes, str | bytes]] = [
         (dataset, absent, as_file),
         (dataset, absent, f" {ABSENT}"),
         (dataset, world.answer("folder", POEM), SAVED_AGAIN),
@@ -311,22 +317,19 @@ def test_reader_comes_back_with_the_text_in_another_form_or_without_it(world: Wo
     assert (said["verdict"], "It has 9 of them, and 0 of these" in said["says"]) == ("undecided", True)
 
 
-def test_stranger_who_states_the_same_root_later_decides_nothing(world: World) -> None:
+def test_stranger_who_states_the_same_root_later_decides_nothing(world: World, tmp_path: Path) -> None:
     rows, restated = world.datasets["rows"], world.datasets["jsonl"]
     as_files = restated.saying(recordForm="file:bytes", normalForms=None)
-    stated = [rows.stated(), as_files.stated("stranger.example"), restated.stated(), restated.stated("copy.example")]
-    whole = parse_answer(world.answer("jsonl", POEM))
-    said, flooded = ask("records", [checking(encode_answer(whole), POEM, *one) for one in (stated, stated * 13)])
-    assert [(one["index"], one["verdict"]) for one in said] == [
-        (0, "undecided"),
-        (1, "undecided"),
-        (2, "in"),
-        (3, "in"),
-    ]
-    earlier = f"{OWNER} stated the same records earlier, at log index 0"
+    log = audit_ledger.World()
+    stated = [(LAB, rows), (OTHER_LAB, as_files), (LAB, world.datasets["csv"]), (LAB, restated), (OTHER_LAB, restated)]
+    for author, one in stated:
+        log.add_height([log.say(author, from_json(json.dumps(one.statement)))])
+    answer = world.answer("jsonl", POEM)
+    in_log = {**checking(answer, POEM), "mirror": export(log, tmp_path)}
+    said, flooded = ask("records", [in_log, checking(answer, POEM, *[rows.stated()] * 51)])
+    assert [one["verdict"] for one in said] == ["undecided", "undecided", "in", "in"]
+    earlier = f"{LAB} stated the same records earlier, at log index {said[0]['index']}"
     assert said[1]["says"].startswith(f"{earlier}, and describes them otherwise")
     assert [any(earlier in line for line in one["more"]) for one in said[2:]] == [False, True]
-    assert (len(flooded), flooded[0]["more"]) == (
-        50,
-        ["More statements name these records. Only the first 50 were read."],
-    )
+    assert len(flooded) == 50
+    assert flooded[0]["more"] == ["More statements name these records. Only the first 50 were read."]

@@ -14,6 +14,7 @@ from glasslog.records import BUCKETS, Inclusion
 from glasslog.records.questions import FILE_BYTES_MAX, TextAnswer, encode_answer, parse_answer, parse_question
 from glasslog.statement import JSON_BYTES_MAX, from_json
 from glasslog_cli.output import EXIT_UNCONFIRMED, print_json, print_line
+from glasslog_host.commands import spell_command
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.files import read_small, write_whole
 from glasslog_host.texts import in_utf8
@@ -58,6 +59,13 @@ def answer_question(index: Path, path: Path, secret: Path | None, output: Path |
     if about is not None and not found and (why := find_reach(about.record_form, fields).hindrance) is not None:
         print_line(f"the asker will read: {why}")
     print_line(f"Next: send {output} to whoever asked")
+
+
+def refuse_answer(path: Path, statement: Path | None) -> None:
+    """Send whoever takes an answer for the proof of one record to the command that checks it."""
+    if path.is_file() and b"glasslog/text-answer/" in read_small(path, FILE_BYTES_MAX):  # a pipe is read only once
+        step = spell_command("verify", path, statement=statement or "STATEMENT", content="TEXT")
+        refuse("DATA-01", f"{path} is an answer about a text", f"{step}, where TEXT is the text's file")
 
 
 def read_answer(path: Path, data: bytes) -> TextAnswer:

@@ -22,7 +22,7 @@ from glasslog.records import (
     verify_proof,
 )
 from glasslog.statement import JSON_BYTES_MAX, from_json
-from glasslog_cli.lab.questions import answer_question
+from glasslog_cli.lab.questions import answer_question, refuse_answer
 from glasslog_host.commands import spell_command
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.files import read_small, write_whole
@@ -127,6 +127,7 @@ def verify_record(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an ar
     json: Json = False,
 ) -> None:
     """Verify offline that a record is, or is not, in the data set that a statement is about."""
+    refuse_answer(proof, statement)
     if (statement is None) == (root is None):
         refuse("DATA-32", "one of --statement and --root says which data set is meant")
     asked = _read_record(record, kind, value, digest)

@@ -63,9 +63,7 @@ def digest_text(data: bytes) -> AskedText | None:
         whole.append(("normal", digest_normal_text(body)))
         doubt = "newer" if _find_newer(body) else doubt
     lines = _list_lines(body)
-    asked = {
-        number: (_exact(line.encode()), ("normal", digest_normal_text(line))) for line, number in lines[:LINES_MAX]
-    }
+    asked = {number: _digest_line(line) for line, number in lines[:LINES_MAX]}
     is_cut, is_row = len(lines) > LINES_MAX, bool(_ROW.fullmatch(plain))
     return AskedText(tuple(whole), asked if "\n" in body else {}, is_cut=is_cut, is_row=is_row, doubt=doubt)
 
@@ -76,6 +74,10 @@ def digest_normal_text(text: str) -> bytes:
     newer = _find_newer(text)
     parts = re.split(f"([{newer}])", text) if newer else [text]
     return digest_composed("".join(one if at % 2 else normalize("NFC", one) for at, one in enumerate(parts)))
+
+
+def _digest_line(line: str) -> tuple[Asked, ...]:
+    return _exact(line.encode()), ("normal", digest_normal_text(line))
 
 
 def _exact(data: bytes) -> Asked:

@@ -20,6 +20,7 @@ Level: TypeAlias = Literal["exact", "normal"]
 Asked: TypeAlias = tuple[Level, bytes]
 _Items: TypeAlias = list[tuple[str, bytes]]
 
+_LEVELS: Mapping[str, Level] = {"exact": "exact", "normal": "normal"}
 _PASSED_OVER = bytes([*range(ord("!")), ord(">"), *range(0x7F, 0x100)])
 _LABEL = re.compile(r"glasslog/text-(question|answer)/v([0-9]+)")
 _ITEM = re.compile(r"([a-z]+)\]([0-9a-f]*)")
@@ -56,7 +57,7 @@ def parse_question(data: bytes) -> TextQuestion:
     """
     items = _read_items(data, "question")
     datasets = tuple(value for word, value in items if word == "dataset")
-    digests: tuple[Asked, ...] = tuple((word, value) for word, value in items if word == "exact" or word == "normal")  # noqa: PLR1714  so the type is known
+    digests = tuple[Asked, ...]((_LEVELS[word], value) for word, value in items if word in _LEVELS)
     if not digests or len(datasets) + len(digests) != len(items) or {len(one) for _, one in items} != {DIGEST_BYTES}:
         _refuse("has a question of another form than questions have")
     if len(digests) > DIGESTS_MAX or len(datasets) > DATASETS_MAX:
@@ -95,10 +96,10 @@ def parse_answer(data: bytes) -> TextAnswer:
         raise ProofError("DATA-02", "an answer without its data set, or with too many proofs")
     proofs = dict[Asked, Inclusion | Exclusion]()
     for word, value in items:
-        level: Level = "exact" if word == "exact" else "normal"
+        level = _LEVELS.get(word)
         under = root if level == "exact" else normal_root
         digest, proof = value[:DIGEST_BYTES], decode_proof(value[DIGEST_BYTES:])
-        if word != level or under is None or isinstance(proof, Placement):
+        if level is None or under is None or isinstance(proof, Placement):
             raise ProofError("DATA-02", "an answer with a proof of another kind than answers have")
         verify_proof(proof, digest, under)
         proofs[level, digest] = proof

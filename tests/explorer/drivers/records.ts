@@ -8,12 +8,15 @@ import {
   TextRefusal,
 } from "../../../node/glasslog_explorer/records/index.ts";
 import { digestText, normalise } from "../../../node/glasslog_explorer/records/text.ts";
+import { openFinder } from "../../../node/glasslog_explorer/search/index.ts";
 import type { Finder } from "../../../node/glasslog_explorer/search/types.ts";
 import { Language } from "../../../node/glasslog_explorer/sentences.ts";
 import { equal, fromHex, sha256, toHex, utf8 } from "../../../node/glasslog_explorer/verifier/bytes.ts";
+import { Log } from "../../../node/glasslog_explorer/verifier/log.ts";
 import { readStatement } from "../../../node/glasslog_explorer/verifier/statement.ts";
 import type { Entry } from "../../../node/glasslog_explorer/verifier/types.ts";
 import ENGLISH from "../../../protocol/glasslog/sentences/en.json" with { type: "json" };
+import { folderSource } from "./folder.ts";
 
 /** Typed, or the bytes of a file. */
 type Text = string | { hex: string };
@@ -23,7 +26,13 @@ type Case =
   | { do: "digest"; text: Text }
   | { do: "points"; around: string[] }
   | { do: "ask"; text: Text; stated: Stated }
-  | { do: "check" | "change"; text: Text | null; stated: Stated; answer: string };
+  | {
+      do: "check" | "change";
+      text: Text | null;
+      stated: Stated;
+      answer: string;
+      mirror?: { folder: string; policy: string };
+    };
 
 const english = new Language("en", ENGLISH);
 
@@ -38,7 +47,7 @@ function readEntries(stated: Stated): Entry[] {
   });
 }
 
-/** Finds among a few entries by their subjects. The test of the whole page has the log's own index. */
+/** Finds among a few entries by their subjects, where a case has no mirror. */
 function findAmong(entries: Entry[]): Finder {
   const unasked = () => Promise.reject(new Error("not needed for an answer"));
   const find: Finder["find"] = async (query, { most }) => {
@@ -92,7 +101,10 @@ async function answer(one: Case): Promise<unknown> {
     return [[...new Set(whole)].sort(), [...lines], isText, isCut, isRow, doubt];
   }
   const entries = readEntries(one.stated);
-  if (one.do !== "ask") return { check, change }[one.do](fromHex(one.answer), one.text, findAmong(entries));
+  if (one.do !== "ask") {
+    const log = one.mirror && (await Log.open(folderSource(one.mirror.folder), { policy: one.mirror.policy }));
+    return { check, change }[one.do](fromHex(one.answer), one.text, log ? await openFinder(log) : findAmong(entries));
+  }
   const { name, bytes, command, notes } = makeQuestion(readText(one.text), entries);
   const datasets = entries.map(describeDataset).map((it) => it && [it.canAnswer, it.note.name]);
   return { name, command, file: new TextDecoder().decode(bytes), notes: notes.map((note) => note.name), datasets };
