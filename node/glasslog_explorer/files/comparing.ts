@@ -13,16 +13,16 @@ export const LIMITS = { loaded: 500, judged: 12, steps: 3e10 };
 
 const QUERY = { by: "type", type: IMPRINT } as const;
 const PAGE = 20;
-/** An imprint comes in an entry bundle, with tiles that prove it. */
-const [IMPRINT_BYTES, BUNDLE_BYTES, BUNDLE_LEAVES] = [15_000, 150_000, 256];
+/** An imprint comes in an entry bundle, with tiles that prove it. The last bundles of a log are loaded already. */
+const [IMPRINT_BYTES, BUNDLE_BYTES, BUNDLE_LEAVES] = [15_000, 100_000, 256];
 const WORKING_MS = 40;
 
 /** Say what `compareImprints` would load. Throws the finder's `Refusal`. */
 export async function describeComparison(finder: Finder, limits = LIMITS): Promise<Said> {
-  const [{ statements }, { size }] = await Promise.all([finder.count(QUERY), finder.coverage()]);
+  const [{ statements }, { read }] = await Promise.all([finder.count(QUERY), finder.coverage()]);
   if (!statements) return say("site.file.imprint.absent");
   const count = Math.min(statements, limits.loaded);
-  const bytes = count * IMPRINT_BYTES + Math.min(count, size / BUNDLE_LEAVES) * BUNDLE_BYTES;
+  const bytes = count * IMPRINT_BYTES + Math.min(count, read / BUNDLE_LEAVES) * BUNDLE_BYTES;
   const megabytes = Math.max(0.1, Number((bytes / 1e6).toPrecision(1)));
   const loads = say("site.file.imprint.loads", { count, megabytes });
   return count < statements ? say("site.file.imprint.loads-oldest", { count, all: statements, megabytes }) : loads;
@@ -139,6 +139,8 @@ function tell({ imprint, compared, left, hits, struck, isStartKnown, named }: Ju
 }
 
 function tellStrike({ reason, by }: Strike, count: number): Said {
-  const values: Said["values"] = by ? { by: by.name, index: by.index, author: by.author } : { by: say("site.file.imprint.formula") };
+  const values: Said["values"] = by
+    ? { by: by.name, index: by.index, author: by.author }
+    : { by: say("site.file.imprint.formula") };
   return say(`imprint.struck.${reason}`, { count, ...values });
 }

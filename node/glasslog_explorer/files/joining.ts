@@ -3,7 +3,6 @@
 import { type Said, say } from "../sentences.ts";
 import { type Dropped, recognise } from "./recognising.ts";
 
-const FILES_MAX = 2_000;
 const PART = /^(?<stem>.*)-(?<number>\d{1,9})-of-(?<count>\d{1,9})(?<suffix>\.[^/]+)$/s;
 
 /** The files that hold one model's tensors. */
@@ -20,7 +19,6 @@ export interface Joined {
 
 /** Read the headers of the files, and join those that belong together. */
 export async function join(given: readonly File[]): Promise<Joined> {
-  if (given.length > FILES_MAX) return { files: [], models: [], notes: [say("site.file.many", { most: FILES_MAX })] };
   const files: Dropped[] = [];
   for (const file of given) files.push(await recognise(file));
   files.sort((one, other) => Number(one.name > other.name) - Number(one.name < other.name));

@@ -1,0 +1,145 @@
+/** Drops files as the page does, with what passes between worker and page cloned. */
+
+import { openAsBlob, readFileSync, rmSync } from "node:fs";
+import { basename } from "node:path";
+import { LIMITS } from "../../../node/glasslog_explorer/files/comparing.ts";
+import { Formulas } from "../../../node/glasslog_explorer/files/formulas.ts";
+import {
+  compareImprints,
+  describeComparison,
+  measure,
+  takeImprint,
+} from "../../../node/glasslog_explorer/files/index.ts";
+import { readLogged } from "../../../node/glasslog_explorer/files/logged.ts";
+import { Matching } from "../../../node/glasslog_explorer/files/matching.ts";
+import { PACKINGS, Rows } from "../../../node/glasslog_explorer/files/numbers.ts";
+import { openFinder } from "../../../node/glasslog_explorer/search/index.ts";
+import type { Coverage, Finder } from "../../../node/glasslog_explorer/search/types.ts";
+import { Language } from "../../../node/glasslog_explorer/sentences.ts";
+import { fromHex, toHex } from "../../../node/glasslog_explorer/verifier/bytes.ts";
+import { Log } from "../../../node/glasslog_explorer/verifier/log.ts";
+import { readStatement } from "../../../node/glasslog_explorer/verifier/statement.ts";
+import type { Entry } from "../../../node/glasslog_explorer/verifier/types.ts";
+import { folderSource } from "./folder.ts";
+
+interface Question {
+  do: keyof typeof ANSWERS;
+  /** Files on the disk, and files by name and hexadecimal. */
+  paths?: string[];
+  files?: [string, string][];
+  /** A file that goes away after so many reports of progress; of a comparison, before it begins. */
+  gone?: [string, number];
+  plain?: boolean;
+  dtype?: string;
+  /** Log index, author and statement of each imprint. */
+  log?: [number, string, string][];
+  /** Or a mirror, which is searched as the page does it. */
+  folder?: string;
+  policy?: string;
+  coverage?: Partial<Coverage>;
+  limits?: Partial<typeof LIMITS>;
+}
+
+const CATALOGUE = new URL("../../../protocol/glasslog/sentences/en.json", import.meta.url);
+const ENGLISH = new Language("en", JSON.parse(readFileSync(CATALOGUE, "utf8")));
+const WEB_CRYPTO = globalThis.crypto;
+
+async function open({ paths = [], files = [] }: Question): Promise<File[]> {
+  const opened = await Promise.all(paths.map(async (path) => new File([await openAsBlob(path)], basename(path))));
+  return [...opened, ...files.map(([name, data]) => new File([fromHex(data).slice()], name))];
+}
+
+function listEntries({ log = [] }: Question): Entry[] {
+  return log.map(([index, name, data]) => ({
+    ...{ index, author: { name, role: "author", jurisdiction: "" }, kind: "statement" },
+    ...{ statement: readStatement(fromHex(data)), leaf: new Uint8Array() },
+  }));
+}
+
+function listMatrices(question: Question) {
+  return listEntries(question).flatMap((entry) => readLogged(entry)?.matrices ?? []);
+}
+
+function makeFinder(question: Question): Finder {
+  const entries = listEntries(question);
+  const whole = { stated: 0, statedBy: [], indexed: 0, read: 0, size: 100, sealed: 0, signed: 0 };
+  return {
+    async find(_, { most, after = -1 }) {
+      const rest = entries.filter(({ index }) => index > after);
+      return { entries: rest.slice(0, most), hasMore: rest.length > most };
+    },
+    count: async () => ({ statements: entries.length, sealed: 0 }),
+    coverage: async () => ({ ...whole, ...question.coverage }),
+  };
+}
+
+/** Node.js does not clone a blob that lies in a file, as browsers do. */
+async function take(question: Question) {
+  const { matrices, notes } = await takeImprint(await open(question), () => {});
+  return { matrices: matrices.map(({ data, ...rest }) => ({ ...structuredClone(rest), data })), notes };
+}
+
+const ANSWERS = {
+  async measure(question: Question) {
+    Object.defineProperty(globalThis, "crypto", { value: question.plain ? undefined : WEB_CRYPTO });
+    const progress: [number, number][] = [];
+    const measured = await measure(await open(question), (done, all) => {
+      if (progress.push([done, all]) === question.gone?.[1]) rmSync(question.gone[0]);
+    });
+    return { ...structuredClone(measured), progress };
+  },
+
+  async numbers({ files, dtype = "" }: Question) {
+    const [bytes, packing] = [fromHex(files?.[0]?.[1] ?? ""), PACKINGS.get(dtype)];
+    if (!packing) return null;
+    const line = new (dtype === "F64" ? Float64Array : Float32Array)((bytes.length / packing.bytes) * packing.count);
+    new Rows(bytes, packing, line.length).readRow(0, line);
+    return [...line];
+  },
+
+  signs: take,
+
+  async formulas(question: Question) {
+    const [formulas, given] = [new Formulas(() => undefined), [] as boolean[]];
+    for (const one of listMatrices(question)) given.push(await formulas.give(one));
+    return given;
+  },
+
+  /** The best z, the tries and the verdict of each matrix of each imprint. */
+  async match(question: Question) {
+    const logged = listMatrices(question);
+    const matching = new Matching((await take(question)).matrices, logged);
+    await matching.compareInPlace(() => undefined);
+    await matching.compareMoved(() => undefined);
+    return logged.map((one) => matching.of(one)).map(({ best, tries, holds }) => [best, tries, holds]);
+  },
+
+  async visit(question: Question) {
+    const source = folderSource(question.folder ?? "");
+    const finder = await openFinder(await Log.open(source, { policy: question.policy ?? "" }));
+    const [described, before] = [await describeComparison(finder), source.reads.length];
+    const compared = await compareImprints(await take(question), finder, () => {});
+    return { ...compared, described, bytes: source.reads.slice(before).reduce((sum, [, bytes]) => sum + bytes, 0) };
+  },
+
+  async compare(question: Question) {
+    const [imprint, finder] = [await take(question), makeFinder(question)];
+    const [limits, progress] = [{ ...LIMITS, ...question.limits }, [] as number[]];
+    if (question.gone) rmSync(question.gone[0]);
+    const compared = await compareImprints(imprint, finder, (done, all) => progress.push(done / all), limits);
+    return { ...compared, progress, described: await describeComparison(finder, limits) };
+  },
+};
+
+/** Bytes as hexadecimal, and a sentence as its name and its English. */
+function spell(_: string, value: unknown): unknown {
+  if (value instanceof Uint8Array) return toHex(value);
+  const isSaid = typeof value === "object" && value !== null && "name" in value && "values" in value;
+  return isSaid ? [value.name, ENGLISH.text(value as never)] : value;
+}
+
+const answers = [];
+for (const question of JSON.parse(readFileSync(0, "utf8")) as Question[]) {
+  answers.push(await ANSWERS[question.do](question));
+}
+console.log(JSON.stringify(answers, spell));
