@@ -18,7 +18,8 @@ const POINTED = [
   /^oid sha256:(?<digest>[0-9a-f]{64})\r?\nsize (?<bytes>\d{1,15})\s*$/m,
   /\/SHA256E?-s(?<bytes>\d{1,15})--(?<digest>[0-9a-f]{64})/,
 ];
-const BEFORE_PAGE = /^(?:\s|<\?xml[^>]*>|<!--.*?-->)*/s;
+/** A comment's opening is not spelt out, for this code stands in a page. */
+const BEFORE_PAGE = /^(?:\s|<\?xml[^>]*>|<!-{2}.*?-->)*/s;
 const PAGE = /^<(?:!doctype\s+html|html|head|body|title|Error|ErrorResponse|EnumerationResults|ListBucketResult)\b/i;
 const MESSAGE =
   /^(?:4\d\d:? )?(?:(?:\w+ ){0,2}not found|access (?:to \S+ is )?(?:denied|restricted)|forbidden|unauthori[sz]ed|invalid (?:username|credentials|token))\b.*$|^\{\s*"(?:errors?|message|detail)"\s*:/i;

@@ -13,11 +13,9 @@ import {
 import { readLogged } from "../../../node/glasslog_explorer/files/logged.ts";
 import { Matching } from "../../../node/glasslog_explorer/files/matching.ts";
 import { PACKINGS, Rows } from "../../../node/glasslog_explorer/files/numbers.ts";
-import { openFinder } from "../../../node/glasslog_explorer/search/index.ts";
 import type { Coverage, Finder } from "../../../node/glasslog_explorer/search/types.ts";
 import { Language } from "../../../node/glasslog_explorer/sentences.ts";
 import { fromHex, toHex } from "../../../node/glasslog_explorer/verifier/bytes.ts";
-import { Log } from "../../../node/glasslog_explorer/verifier/log.ts";
 import { readStatement } from "../../../node/glasslog_explorer/verifier/statement.ts";
 import type { Entry } from "../../../node/glasslog_explorer/verifier/types.ts";
 import { folderSource } from "./folder.ts";
@@ -115,6 +113,8 @@ const ANSWERS = {
   },
 
   async visit(question: Question) {
+    const { openFinder } = await import("../../../node/glasslog_explorer/search/index.ts"); // slow to load
+    const { Log } = await import("../../../node/glasslog_explorer/verifier/log.ts");
     const source = folderSource(question.folder ?? "");
     const finder = await openFinder(await Log.open(source, { policy: question.policy ?? "" }));
     const [described, before] = [await describeComparison(finder), source.reads.length];
