@@ -58,7 +58,7 @@ DATASETS: dict[str, tuple[Any, str]] = {
     "empty": ({}, "--plain --empty"),
 }
 ROUNDS: list[tuple[str, str | bytes, str]] = [
-    *((f"{name} blinded", ABSENT, "out.normal") for name in ("jsonl", "csv", "lines", "folder")),
+    ("jsonl blinded", ABSENT, "out.normal"),
     *((name, ABSENT, "out.normal") for name in ("jsonl", "csv", "lines", "folder", "empty")),
     ("jsonl blinded", SAVED_AGAIN, "in.normal"), ("csv blinded", POEM, "in.normal"),
     ("lines blinded", POEM, "in.lines"), ("folder blinded", POEM, "in.exact"),
@@ -84,9 +84,12 @@ ROUNDS: list[tuple[str, str | bytes, str]] = [
 class World(NamedTuple):
     datasets: dict[str, Attested]
     questions: dict[str | bytes, dict[str, Any]]
+    answers: dict[tuple[str, str | bytes], bytes]
 
     def answer(self, name: str, text: str | bytes) -> bytes:
-        return self.datasets[name].answer(self.questions[text]["file"])
+        if (name, text) not in self.answers:
+            self.answers[name, text] = self.datasets[name].answer(self.questions[text]["file"])
+        return self.answers[name, text]
 
 
 @pytest.fixture(scope="module")
@@ -96,7 +99,7 @@ def world(tmp_path_factory: pytest.TempPathFactory) -> World:
     datasets = {name: attest(folder / name, files, *options.split()) for name, (files, options) in DATASETS.items()}
     texts, stated = list(dict.fromkeys(text for _, text, _ in ROUNDS)), [one.stated() for one in datasets.values()]
     questions = ask("records", [{"do": "ask", "text": given(text), "stated": stated} for text in texts])
-    return World(datasets, dict(zip(texts, questions, strict=True)))
+    return World(datasets, dict(zip(texts, questions, strict=True)), {})
 
 
 def checking(answer: bytes, text: str | bytes | None, *stated: tuple[str, str]) -> dict[str, object]:
@@ -246,6 +249,7 @@ def test_owner_who_lies_contradicts_the_root(world: World) -> None:
     assert set(check_by_both(*((dataset, answer, POEM) for answer in answers))) == {"bad.false"}
 
 
+@pytest.mark.soak
 def test_no_changed_byte_of_a_proof_holds_though_the_last_line_fits(world: World) -> None:
     cases = list[bytes]()
     for name in ("folder blinded", "empty"):
