@@ -36,7 +36,7 @@ export class Cache<Key, Kept> {
 
   /** Take over what another has made. What either makes later stays its own. */
   adopt(other: Cache<Key, Kept>): void {
-    for (const [key, { made, weight }] of other.#kept) if (weight) this.get(key, () => made);
+    for (const [key, { made, weight }] of [...other.#kept]) if (weight) this.get(key, () => made);
   }
 
   #trim(): void {

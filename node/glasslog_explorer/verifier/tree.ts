@@ -131,23 +131,25 @@ export class Tree {
   }
 
   async #readEdge(): Promise<Tile[]> {
-    const levels = range(0, 7).filter((level) => WIDTH ** level <= this.size);
-    const read = (level: number, isAfresh: boolean) => {
-      const { index, width } = this.#partial(level);
-      return width ? this.#read(level || "entries", index, width, isAfresh) : NOTHING;
-    };
+    const partials = range(0, 7)
+      .filter((level) => WIDTH ** level <= this.size)
+      .map((level) => ({ level: level || ("entries" as const), ...this.#partial(level) }));
     const holds = async (edge: Tile[]) =>
       equal(await fold([0, this.size], async (level) => edge[level]?.hashes ?? []), this.root);
+    let edge: Tile[] = [];
     for (const isAfresh of [false, true]) {
-      const edge = await Promise.all(levels.map((level) => read(level, isAfresh)));
+      edge = await Promise.all(
+        partials.map(({ level, index, width }) => (width ? this.#read(level, index, width, isAfresh) : NOTHING)),
+      );
       if (await holds(edge)) return edge;
     }
-    const paths = levels.flatMap((level) => {
-      const { index, width } = this.#partial(level);
-      return width ? tilePath(level || "entries", index, width) : [];
-    });
-    const fact = `the newest files do not lead to the checkpoint's root: ${paths.join(", ")}`;
-    throw new Refusal("altered", fact, paths.length === 1 ? paths[0] : undefined);
+    // Only the root vouches for these files, and for all at once. The leaves' own tile may tell which one it is.
+    const { index, width } = this.#partial(0);
+    const tile = width ? await this.#read(0, index, width).catch((error) => asRefusal(error) && NOTHING) : NOTHING;
+    const paths = partials.flatMap((one) => (one.width ? tilePath(one.level, one.index, one.width) : []));
+    const suspects = (await holds([tile, ...edge.slice(1)])) ? paths.slice(0, 1) : paths;
+    const fact = `the newest files do not lead to the checkpoint's root: ${suspects.join(", ")}`;
+    throw new Refusal("altered", fact, suspects.length === 1 ? suspects[0] : undefined);
   }
 
   async #read(level: Level, index: number, width = WIDTH, isAfresh = false): Promise<Tile> {
