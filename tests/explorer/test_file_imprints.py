@@ -86,7 +86,9 @@ class Case:
         """What ``trace`` says of each imprint that matches, by log index, in the page's words where these differ."""
         logged = self.list_logged()
         trained, initial = ([one for one in logged if (one.first is None) is known] for known in (True, False))
-        traced = trace_weights(self.path, LoggedImprints(trained, initial, 0), show=lambda _: nullcontext(id))[1]
+        traced = trace_weights(
+            self.path, LoggedImprints(trained, initial, 0), show=lambda _: nullcontext(lambda _: None)
+        )[1]
         log, suspect = Searched("", 0, b"", True, {one.index: one.author for one in logged}), Suspect("", b"", "")
         told = dict[int, list[str]]()
         for one in (one for one in traced if one.matching):
