@@ -77,7 +77,7 @@ def make_page(policy: str, genesis: bytes, origin: str, copies: Iterable[Copy] =
 
 def find_network(page: bytes) -> Network | None:
     """Return what a page of any release was made from; None where it is no explorer, or a damaged one."""
-    found = _FILLED.search(page)
+    found = _FILLED.search(page) if len(page) <= PAGE_BYTES_MAX else None
     try:
         told = json.loads(found[1] if found else b"")
         copies = tuple([Copy(copy["name"], spell_address(copy["address"])) for copy in told["copies"]])

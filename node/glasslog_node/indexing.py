@@ -49,7 +49,7 @@ class IndexKeeper:
         self._site = site
         self._author = author
         self._pace = pace or Pace()
-        self._stated = b""
+        self._stated: bytes = b""
         self._silent_until = -math.inf
 
     async def run(self) -> None:

@@ -58,7 +58,7 @@ def test_minimal_file_gets_documented_defaults() -> None:
 
 @pytest.mark.parametrize("section", [NodeConfig, Network, Http, Pacing, Timers, Witnessing, WitnessSettings])
 def test_every_setting_says_what_it_is(section: type[BaseModel]) -> None:
-    sections = {"network", "http", "log", "pacing", "timers", "witnessing"}
+    sections = {"network", "http", "explorer", "log", "pacing", "timers", "witnessing"}
     assert [n for n, field in section.model_fields.items() if not field.description and n not in sections] == []
 
 
@@ -96,7 +96,7 @@ def test_missing_keys_are_each_named() -> None:
         ({"netwrok": {}}, "did you mean 'network'?"),
         ({"network": {"peer": {}}}, "did you mean 'peers'?"),
         ({"timers": {"delay": 3}}, "did you mean 'delay_ms'?"),
-        ({"zzz": 1}, "known here: data, genesis"),
+        ({"zzz": 1}, "known here: data, explorer, genesis"),
     ],
 )
 def test_unknown_key_gets_the_nearest_known_name(change: Mapping[str, Any], suggestion: str) -> None:

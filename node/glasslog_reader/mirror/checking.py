@@ -112,7 +112,7 @@ def _check(
         return head if path == HEAD_PATH else copy.read(path, size_max=most)
 
     index = check_index(read, copy.size, copy.leaves, progress)
-    digest = None if page is None else sha256(page).digest()
+    digest = None if page is None or network is None else sha256(page).digest()
     stated_by = () if digest is None else _list_vouching(copy, index.true_statements, digest, tenure)
     is_this_release = page == make_front(genesis, tenure, copies).page
     faults = [*_judge_index(index, head, copy.size), *_judge_policy(POLICY, policy, genesis, tenures, tenure)]
