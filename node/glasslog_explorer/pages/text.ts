@@ -1,6 +1,14 @@
 /** "Is my text in it?": write a question for the owners of data sets, and check their answers. */
 
-import { checkAnswer, describeDataset, makeQuestion, requireSize, TextRefusal, type Verdict } from "../records/index.ts";
+import { identify } from "../claims/index.ts";
+import {
+  checkAnswer,
+  describeDataset,
+  makeQuestion,
+  requireSize,
+  TextRefusal,
+  type Verdict,
+} from "../records/index.ts";
 import type { Finder } from "../search/types.ts";
 import { say } from "../sentences.ts";
 import type { Entry } from "../verifier/types.ts";
@@ -18,6 +26,7 @@ import {
   preformatted,
   section,
   sources,
+  told,
 } from "./parts.ts";
 import type { Page, Screen } from "./screen.ts";
 import { stateBox } from "./states.ts";
@@ -110,7 +119,7 @@ async function askForDatasets(
 }
 
 async function readFile(file: File): Promise<Uint8Array> {
-  requireSize(file.size);
+  requireSize(file);
   return new Uint8Array(await file.arrayBuffer());
 }
 
@@ -158,14 +167,23 @@ function askForAnswer(screen: Screen, finder: Finder): Child {
     const text = await readDraft();
     const verdicts = await checkAnswer(await readFile(file), text.length ? text : null, finder);
     const count = await countOthers(finder, verdicts.length);
-    return [verdicts.map(tellVerdict), count > 0 && paragraph(say("site.text-page.not-answered", { count }))];
+    const cards = await Promise.all(verdicts.map((verdict) => tellVerdict(finder, verdict)));
+    return [cards, count > 0 && paragraph(say("site.text-page.not-answered", { count }))];
   };
   const take = (files: File[]) =>
     screen.attempt(place, () => Promise.all(files.map((file) => explained(() => check(file)))));
   return [dropZone(say("site.text-page.drop"), say("site.text-page.drop-hint"), take), place];
 }
 
-function tellVerdict({ dataset, outcome, says, more }: Verdict): Child {
-  const card = { class: "card", "data-outcome": outcome };
-  return element("div", card, element("p", { class: "says" }, says), paragraph(...more, sources([dataset.index])));
+/** The answer may be for another data set than was asked about, so each verdict stands under its data set's name. */
+async function tellVerdict(finder: Finder, { dataset, outcome, says, more }: Verdict): Promise<Child> {
+  const { name, author, root, index } = dataset;
+  return element(
+    "div",
+    { class: "card", "data-outcome": outcome },
+    element("h3", {}, say("site.text-page.of", { name, author })),
+    element("p", { class: "says" }, says),
+    paragraph(...more, sources([index])),
+    root && list((await identify(finder, [root])).warnings.map(told)),
+  );
 }

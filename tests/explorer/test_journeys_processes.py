@@ -1,0 +1,101 @@
+"""From the demonstration's last lines to a proof that the command line accepts, as a person goes in a browser."""
+
+from __future__ import annotations
+
+import re
+import shlex
+import subprocess
+import sys
+import time
+import zipfile
+from collections.abc import Iterator
+from contextlib import suppress
+from pathlib import Path
+from urllib.request import urlopen
+
+import pytest
+
+from explorer.browser import Reader
+
+QUESTIONS = ["What was it trained on?", "By what right?", "How good is it?", "Who else checked it?"]
+
+
+def glasslog(command: str, folder: Path) -> str:
+    """Run a command as the page shows it."""
+    program, *words = shlex.split(command)
+    assert program == "glasslog"
+    done = subprocess.run(
+        [sys.executable, "-m", "glasslog_cli", *words], cwd=folder, capture_output=True, text=True, check=False
+    )
+    assert done.returncode == 0, done.stdout + done.stderr
+    return done.stdout
+
+
+@pytest.fixture(scope="module")
+def demo(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[str, Path]]:
+    """The address at which the printed command serves the page, and the file that is to be dropped on it."""
+    folder = tmp_path_factory.mktemp("demo")
+    printed = glasslog("glasslog demo --once --keep kept", folder)
+    found = re.search(r"Serve it:\n +(.+)\nThen open (\S+) and drop this file on the page: (.+)", printed)
+    assert found, printed
+    command, address, model = found.groups()
+    with subprocess.Popen(shlex.split(command), cwd=folder, stderr=subprocess.DEVNULL) as server:
+        try:
+            for _ in range(600):
+                with suppress(OSError), urlopen(address):
+                    break
+                time.sleep(0.1)
+            yield address, Path(model)
+        finally:
+            server.terminate()
+
+
+def test_from_a_dropped_file_to_a_proof(reader: Reader, demo: tuple[str, Path], tmp_path: Path) -> None:
+    (address, model), page = demo, reader.page
+    reader.open(address)
+    assert reader.drop(model) == "checked"
+    assert "Yes. This is “digits”, as lab-1.example entered it in the log." in reader.told
+    reader.follow("What was it trained on, and by what right?")
+    assert page.locator(".answer h2").all_inner_texts() == QUESTIONS
+    data, right, quality, checked = page.locator(".answer .says").all_inner_texts()
+    assert data == "lab-1.example says: on “handwritten digits, train”, 1,297 records."
+    assert right == "“digits” is under CC-BY-4.0, says lab-1.example."
+    assert re.match(r"lab-1\.example says that it measured accuracy 0\.\d+ .* met the bar", quality)
+    assert checked.startswith("institute-de.example says that it did 2 of 8 parts of the training again")
+
+    with zipfile.ZipFile(reader.save("Download the proofs", tmp_path)) as archive:
+        archive.extractall(tmp_path / "all")
+    glasslog(page.locator("[aria-live] pre").inner_text(), tmp_path / "all")
+    page.get_by_text("A report for a court").click()
+    glasslog(page.locator("details[open] pre").inner_text(), tmp_path / "all")
+    assert (tmp_path / "all" / "report.pdf").read_bytes().startswith(b"%PDF")
+
+    assert reader.follow("Entry") == "checked"
+    proof = reader.save("Download the proof", tmp_path)
+    assert proof.read_bytes() == (tmp_path / "all" / proof.name).read_bytes()
+    reader.save("Download the policy", tmp_path)
+    assert "lab-1.example" in glasslog(page.locator("pre").first.inner_text(), tmp_path)
+
+    reader.follow("Who keeps this log?")
+    assert "No institute alone, and no country alone." in reader.told
+    for command in page.locator("pre").all_inner_texts():
+        glasslog(command, tmp_path)
+
+
+def test_a_file_is_known_by_its_tensors_and_no_other(reader: Reader, demo: tuple[str, Path], tmp_path: Path) -> None:
+    address, model = demo
+    data = model.read_bytes()
+    length = int.from_bytes(data[:8], "little")
+    again, changed, other = tmp_path / "saved-again.bin", tmp_path / "changed.safetensors", tmp_path / "model.onnx"
+    again.write_bytes((length + 8).to_bytes(8, "little") + data[8 : 8 + length] + b" " * 8 + data[8 + length :])
+    changed.write_bytes(data[:-4] + bytes([data[-4] ^ 1]) + data[-3:])
+    other.write_bytes(b"\x08\x09" * 500)
+    reader.open(address)
+    reader.drop(again)
+    assert "All 4 parts of its weights are the same, number for number." in reader.told
+    reader.drop(changed)
+    assert "No statement about exactly these weights was found." in reader.told
+    assert re.search(r"All \d+ lines of the log are searched on your device", reader.told)
+    reader.drop(other)
+    assert "No statement with this fingerprint was found." in reader.told
+    assert "safetensors" in reader.told, "it says which formats it looks into"
