@@ -63,9 +63,11 @@ def test_the_keyboard_alone_leads_from_a_name_to_a_proof(reader: Reader, site: H
         keyboard.press("Space")
     tab_to(reader, "search by name")
     keyboard.type("Tuned")
-    for target in (None, "tuned", f"Entry {index}"):
-        if target:
-            tab_to(reader, target)
+    with reader.turning():
+        keyboard.press("Enter")
+    expect(reader.page.get_by_role("region", name="Tuned")).to_be_focused()
+    for target in ("tuned", f"Entry {index}"):
+        tab_to(reader, target)
         with reader.turning():
             keyboard.press("Enter")
         expect(reader.page.locator("h1")).to_be_focused()

@@ -5,8 +5,8 @@ from __future__ import annotations
 import ast
 import json
 import re
-from collections.abc import Iterator
-from fnmatch import fnmatchcase
+from collections.abc import Iterator, Mapping
+from fnmatch import fnmatchcase, translate
 from pathlib import Path
 
 import pytest
@@ -57,8 +57,8 @@ def spell(node: ast.expr) -> Iterator[str]:
             raise AssertionError(f"a name that cannot be read: {ast.unparse(node)}")
 
 
-def wanted(name: str) -> set[str]:
-    sentence = ENGLISH[name]
+def wanted(name: str, catalogue: Mapping[str, str | dict[str, str]] = ENGLISH) -> set[str]:
+    sentence = catalogue[name]
     texts = [sentence] if isinstance(sentence, str) else [one for key, one in sentence.items() if key != "by"]
     return {found for text in texts for found in re.findall(r"\{(\w+)\}", text)} | (
         set() if isinstance(sentence, str) else {sentence["by"]}
@@ -74,6 +74,20 @@ def test_all_that_is_said_is_there_with_its_names_and_nothing_else() -> None:
         if given is not None and "*" not in pattern:
             assert given >= wanted(pattern), pattern
     assert ENGLISH.keys() - said == set()
+
+
+def list_page_sentences() -> list[str]:
+    patterns = re.compile("|".join(map(translate, list_page_names())))
+    return [name for name in ENGLISH if patterns.match(name)]
+
+
+@pytest.mark.parametrize("language", ["ar", "de", "fr", "ja", "pt"])
+def test_a_translation_has_the_pages_sentences_with_their_names(language: str) -> None:
+    catalogue = json.loads(FILE.with_stem(language).read_text("utf-8"))
+    assert catalogue.keys() == set(list_page_sentences())
+    for name, sentence in catalogue.items():
+        assert wanted(name, catalogue) == wanted(name), name
+        assert isinstance(sentence, str) or {"by", "other"} <= sentence.keys() <= {"by", *CATEGORIES}, name
 
 
 def test_plural_forms_are_those_of_unicode() -> None:

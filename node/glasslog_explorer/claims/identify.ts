@@ -1,6 +1,6 @@
 /** The first answer for a file or a digest: which models and data sets have it, and who says so (Q6, Q9). */
 
-import type { Finder, Query } from "../search/types.ts";
+import type { Finder, Found, Query } from "../search/types.ts";
 import { say } from "../sentences.ts";
 import { equal, toHex } from "../verifier/bytes.ts";
 import { ALGORITHMS, distinct, gather, has, inOrder } from "./claim.ts";
@@ -25,7 +25,8 @@ interface Match {
 /** One round of look-ups finds the statements, and a second one what was withdrawn. */
 export async function identify(finder: Finder, digests: Uint8Array[]): Promise<Identified> {
   const claims = new Claims(finder);
-  const entries = inOrder(await gather(distinct(digests, toHex), (digest) => findEntries(claims, digest)));
+  const sought = await Promise.all(distinct(digests, toHex).map((digest) => findEntries(claims, digest)));
+  const entries = inOrder(sought.flatMap((one) => one.entries));
   const found = entries.flatMap((entry) => match(readWork(entry), digests));
   const matches = claims.bound(
     distinct(found, ({ work, part }) => `${keyOfPart(part)} ${work.author}`),
@@ -41,24 +42,25 @@ export async function identify(finder: Finder, digests: Uint8Array[]): Promise<I
     things: matches.map(({ part, by, isPart }) => ({ ...toThing(part), by, isPart })),
     warnings: distinct(warnings, (one) => keyOf(one.said)),
     others: entries.filter((entry) => !told.has(entry.index)),
-    hasMore: claims.isCut,
+    hasMore: sought.some((one) => one.hasMore),
+    isCut: claims.isCut,
   };
 }
 
 /** However many other entries have the digest, the first statements of models and data sets are among these. */
-async function findEntries(claims: Claims, digest: Uint8Array) {
+async function findEntries(claims: Claims, digest: Uint8Array): Promise<Found> {
   const query: Query = { by: "digest", digest, as: ["subject", "mention", "id"] };
   const any = await claims.find(query, { most: HITS_MAX });
-  if (!any.hasMore) return any.entries;
-  claims.cut();
+  if (!any.hasMore) return any;
   const narrowed = await gather(["model:v1", "dataset:v1"], async (kind) => {
     const typed = { ...query, type: TYPE_PREFIX + kind };
     const all = await claims.find(typed, { most: HITS_MAX });
     // Many may have named it as their source before it was stated itself.
     const stating = all.hasMore ? await claims.find({ ...typed, as: ["subject"] }, { most: HITS_MAX }) : all;
+    if (stating.hasMore) claims.cut();
     return [...all.entries, ...stating.entries];
   });
-  return [...any.entries, ...narrowed];
+  return { entries: [...any.entries, ...narrowed], hasMore: true };
 }
 
 function match(work: Work | null, digests: readonly Uint8Array[]): Match[] {

@@ -45,7 +45,10 @@ export interface Identified {
   warnings: Told[];
   /** The other entries that have one of the digests. */
   others: Entry[];
+  /** There are more such entries. */
   hasMore: boolean;
+  /** A limit was met, so that statements of models or data sets, or withdrawals, were left unread. */
+  isCut: boolean;
 }
 
 export interface Moment {

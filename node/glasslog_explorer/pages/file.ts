@@ -55,23 +55,21 @@ export const showFile: Page = async (screen) => {
   if (!dropped) return showLookUp(screen, "");
   const { files, measuring } = dropped;
   beginLookUp(screen);
-  const card = (...children: Child[]) => element("div", { class: "card" }, nameFiles(files), children);
-  if (!measuring)
-    return screen.show(await visit(), { lead: card(paragraph(say("site.look-up.too-many", { count: FILES_MAX }))) });
+  const answer = (opened: Visit, ...content: Child[]) => screen.answer(opened, files[0]?.name ?? "", nameFiles(files), content);
+  if (!measuring) return answer(await visit(), paragraph(say("site.look-up.too-many", { count: FILES_MAX })));
   screen.wait([say("site.look-up.reading"), measuring.bar]);
   const [opened, measured] = await Promise.all([visit(), measuring.result]);
   screen.wait(say("site.checking"));
   const all = [...measured.files, ...measured.pointers].sort((a, b) => b.bytes - a.bytes);
   const digests = [...(measured.root ? [measured.root] : []), ...all.slice(0, SOUGHT_MAX).map((one) => one.sha256)];
-  const lead = card(
+  await answer(
+    opened,
     digests.length > 0 && (await tellIdentity(opened, { digests, measured })),
     all.length > SOUGHT_MAX && paragraph(say("site.look-up.largest", { count: SOUGHT_MAX })),
     measured.notes.map((note) => paragraph(note)),
     digests.length > 0 && tellDigests(measured, all.slice(0, SOUGHT_MAX)),
     measured.root && offerImprints(screen, opened, files),
   );
-  await screen.show(opened, { lead });
-  if (screen.isLive) lead.scrollIntoView({ block: "nearest" });
 };
 
 function nameFiles(files: File[]): HTMLElement {

@@ -19,20 +19,19 @@ export interface Sought {
 type Known = Identified["things"][number];
 
 export async function tellIdentity({ finder }: Visit, sought: Sought): Promise<Child> {
-  const [{ things, warnings: warned, others, hasMore }, coverage] = await Promise.all([
+  const [{ things, warnings: warned, others, hasMore, isCut }, coverage] = await Promise.all([
     identify(finder, sought.digests),
     finder.coverage(),
   ]);
   const [first, ...further] = things;
   const mentions = list(others.map(entryRow), "entries");
-  const cut = hasMore && paragraph(say("site.cut"));
   if (!first) {
-    const isSearched = coverage.read === coverage.indexed && !hasMore;
+    const isSearched = coverage.read === coverage.indexed;
     const what = others.length ? "mentioned" : !isSearched ? "unsure" : sought.measured?.root ? "weights" : "digest";
     return [
       element("h2", {}, say(`site.unknown.${what}`)),
       others.length ? mentions : paragraph(say("site.unknown.no-accusation")),
-      cut,
+      hasMore && paragraph(say("site.unknown.more")),
       aside(...tellCoverage(coverage)),
     ];
   }
@@ -48,7 +47,7 @@ export async function tellIdentity({ finder }: Visit, sought: Sought): Promise<C
     warnings(warned),
     place && paragraph(element("a", { class: "go", href: place }, say(`site.known.go.${first.kind}`))),
     list(further.map(also), "entries"),
-    cut,
+    isCut && paragraph(say("site.cut")),
   ];
 }
 

@@ -12,7 +12,8 @@ function open(tag: string): Language {
   const catalogue = CATALOGUES[tag] ?? {};
   document.documentElement.lang = tag;
   document.documentElement.dir = catalogue["site.language.direction"] === "rtl" ? "rtl" : "ltr";
-  return new Language(tag, catalogue, CATALOGUES.en);
+  const regional = navigator.languages.find((one) => one.startsWith(`${tag}-`) && /^\w+(-[A-Za-z0-9]+)+$/.test(one));
+  return new Language(regional ?? tag, catalogue, CATALOGUES.en);
 }
 
 const wished = [recall("language"), ...navigator.languages.map((tag) => tag.split("-")[0])];
@@ -26,4 +27,9 @@ export function chooseLanguage(tag: string): void {
 /** Return what a language calls itself. */
 export function nameLanguage(tag: string): string {
   return String(CATALOGUES[tag]?.["site.language.name"] ?? tag);
+}
+
+/** Return the catalogue's tag. That of `language` may name a region too, for dates and numbers. */
+export function chosenTag(): string {
+  return document.documentElement.lang;
 }

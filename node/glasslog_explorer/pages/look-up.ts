@@ -2,7 +2,7 @@
 
 import { say } from "../sentences.ts";
 import { fromHex } from "../verifier/bytes.ts";
-import { type Child, element, words } from "./dom.ts";
+import { type Child, element } from "./dom.ts";
 import { listEntries, typeOf } from "./entries.ts";
 import { takeFiles } from "./file.ts";
 import { tellIdentity } from "./identity.ts";
@@ -58,13 +58,13 @@ export const showList: Page = async (screen, argument) => {
   await screen.show(opened, { body: found ?? paragraph(say("site.list.empty")) });
 };
 
-/** Return the digest in what people paste: bare, behind its algorithm, in groups, or before a file's name. */
+const DIGITS = "((?:[0-9a-f]{2}){16,64})";
+const PASTED = [`^(?:.*[:=] ?|0x)?${DIGITS}$`, `^${DIGITS} .*$`].map((form) => new RegExp(form, "i"));
+
+/** Return the digest in what people paste: bare, in groups, behind its algorithm, or before a file's name. */
 export function readDigest(text: string): Uint8Array | null {
-  const digits = /^(?:[\w.-]+ ?[:=] ?|0x)?((?:[0-9a-f]{2}){16,64})(?:\s.*)?$/i;
-  const found = text
-    .replace(/(?<=[0-9a-f])[\s:](?=[0-9a-f]{2,8}(?:[\s:]|$))/gi, "")
-    .match(/^((?:[0-9a-f]{2}){16,64})$/i);
-  const hex = (text.match(digits) ?? found)?.[1];
+  const ungrouped = /^[0-9a-f\s:]+$/i.test(text) ? text.replace(/[\s:]/g, "") : text;
+  const hex = PASTED.map((form) => ungrouped.match(form)?.[1]).find(Boolean);
   return hex ? fromHex(hex.toLowerCase()) : null;
 }
 
@@ -74,9 +74,7 @@ export const showSearch: Page = async (screen, argument) => {
   const opened = await visit();
   const digest = readDigest(text);
   const lead = digest ? await tellIdentity(opened, { digests: [digest] }) : await searchNames(screen, opened, text);
-  await screen.show(opened, {
-    lead: element("div", { class: "card", "aria-label": words(text), role: "region" }, lead),
-  });
+  await screen.answer(opened, text, lead);
 };
 
 async function searchNames(screen: Screen, { log, finder }: Visit, text: string): Promise<Child> {

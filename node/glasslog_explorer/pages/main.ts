@@ -6,7 +6,7 @@ import { element, fill, joined, plain, words } from "./dom.ts";
 import { showEntry } from "./entry.ts";
 import { showFile } from "./file.ts";
 import { showLab } from "./lab.ts";
-import { chooseLanguage, language, nameLanguage, TAGS } from "./languages.ts";
+import { chooseLanguage, chosenTag, nameLanguage, TAGS } from "./languages.ts";
 import { showList, showLookUp, showSearch } from "./look-up.ts";
 import { showModel } from "./model.ts";
 import { NETWORK } from "./network.ts";
@@ -37,7 +37,7 @@ const footer = element("footer");
 
 function showSurroundings(page: string): void {
   const option = (tag: string) =>
-    element("option", { value: tag, lang: tag, selected: tag === language.tag }, plain(nameLanguage(tag)));
+    element("option", { value: tag, lang: tag, selected: tag === chosenTag() }, plain(nameLanguage(tag)));
   const languages = element("select", {}, TAGS.map(option));
   languages.addEventListener("change", () => {
     chooseLanguage(languages.value);
@@ -58,7 +58,7 @@ function showSurroundings(page: string): void {
   );
   fill(
     footer,
-    language.tag !== "en" && paragraph(say("site.translated"), element("code", {}, `sentences/${language.tag}.json`)),
+    chosenTag() !== "en" && paragraph(say("site.translated"), element("code", {}, `sentences/${chosenTag()}.json`)),
     paragraph(say("page.about")),
     paragraph(say("site.origin", { origin: NETWORK.origin })),
   );

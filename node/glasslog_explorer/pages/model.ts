@@ -59,7 +59,8 @@ export async function tellByline(log: Log, { index }: Thing): Promise<Child> {
   const parts = [
     labLink(entry.author.name),
     { place: entry.author.jurisdiction },
-    joined([date, sources([entry.index])]),
+    date,
+    sources([entry.index]),
   ];
   return aside(joined(parts, " · "));
 }

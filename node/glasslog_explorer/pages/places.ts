@@ -9,8 +9,8 @@ export function href(page: string, argument: string | number = ""): string {
 
 /** Return where a thing is told of, null where nothing is. */
 export function hrefOf(thing: Thing): string | null {
-  if (thing.index === null) return null;
-  return thing.kind === "run" ? href("entry", thing.index) : href(thing.kind, toHex(thing.digest));
+  if (thing.kind === "run") return thing.index === null ? null : href("entry", thing.index);
+  return thing.digest.length ? href(thing.kind, toHex(thing.digest)) : null;
 }
 
 export function readPlace(): { page: string; argument: string } {

@@ -79,6 +79,15 @@ export class Screen {
     );
   }
 
+  /** Show what a reader asked for, and take eye, keyboard and screen reader there. */
+  async answer(visit: Visit, label: Filling, ...content: Child[]): Promise<void> {
+    const card = element("div", { class: "card", role: "region", "aria-label": words(label), tabindex: "-1" }, content);
+    await this.show(visit, { lead: card });
+    if (!this.isLive || document.activeElement !== heading) return; // its reader has gone on meanwhile
+    card.focus({ preventScroll: true });
+    card.scrollIntoView({ block: "nearest" });
+  }
+
   fail(error: unknown): void {
     if (!this.isLive) return;
     this.#hasFailed = true;
