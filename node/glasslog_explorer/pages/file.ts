@@ -55,7 +55,8 @@ export const showFile: Page = async (screen) => {
   if (!dropped) return showLookUp(screen, "");
   const { files, measuring } = dropped;
   beginLookUp(screen);
-  const answer = (opened: Visit, ...content: Child[]) => screen.answer(opened, files[0]?.name ?? "", nameFiles(files), content);
+  const answer = (opened: Visit, ...content: Child[]) =>
+    screen.answer(opened, files[0]?.name ?? "", nameFiles(files), content);
   if (!measuring) return answer(await visit(), paragraph(say("site.look-up.too-many", { count: FILES_MAX })));
   screen.wait([say("site.look-up.reading"), measuring.bar]);
   const [opened, measured] = await Promise.all([visit(), measuring.result]);

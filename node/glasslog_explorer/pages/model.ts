@@ -56,12 +56,7 @@ export async function tellByline(log: Log, { index }: Thing): Promise<Child> {
   if (!entry) return null;
   const { time, isBounded } = await log.date(entry.index);
   const date = say(isBounded ? "site.date.stated" : "site.date.stated-claimed", { day: { time } });
-  const parts = [
-    labLink(entry.author.name),
-    { place: entry.author.jurisdiction },
-    date,
-    sources([entry.index]),
-  ];
+  const parts = [labLink(entry.author.name), { place: entry.author.jurisdiction }, date, sources([entry.index])];
   return aside(joined(parts, " · "));
 }
 
