@@ -109,7 +109,7 @@ class Story:
 
     # --- changing ---------------------------------------------------------------------------------
 
-    def change(self, name: str, **members: object) -> Story:
+    def change(self, name: str, /, **members: object) -> Story:
         """Change members of what one step says; callables are given the story when it is told."""
         step = self.steps[name]
         self.steps[name] = replace(step, members={**(step.members or {}), **members})

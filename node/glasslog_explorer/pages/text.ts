@@ -43,25 +43,28 @@ export const showText: Page = async (screen, argument) => {
   const { log, finder } = opened;
   const named = /^\d{1,15}$/.test(argument) && Number(argument) < log.size ? await log.entry(Number(argument)) : null;
   const chosen = new Map(named && describeDataset(named)?.canAnswer ? [[named.index, named]] : []);
+  const verdicts = element("div", { "aria-live": "polite" });
   await screen.show(opened, {
     body: [
-      section(say("site.text-page.enter"), askForText()),
+      section(say("site.text-page.enter"), askForText(() => fill(verdicts))),
       section(say("site.text-page.choose"), await askForDatasets(screen, finder, chosen, named)),
       section(
         say("site.text-page.send"),
         screen.action(say("site.text-page.write"), () => explained(() => ask(finder, chosen)), "go"),
       ),
-      section(say("site.text-page.check"), askForAnswer(screen, finder)),
+      section(say("site.text-page.check"), askForAnswer(screen, finder, verdicts)),
       limits(say("site.limits.records"), say("site.limits.trained")),
     ],
   });
 };
 
-function askForText(): Child {
+/** `changed` is told of each change, since what an answer showed of one text does not hold for another. */
+function askForText(changed: () => void): Child {
   const field = element("textarea", { id: "text", rows: "6", dir: "auto", spellcheck: "false", autocomplete: "off" });
   const file = element("p");
   const take = (chosen: File | null) => {
     draft.file = chosen;
+    changed();
     field.disabled = chosen !== null;
     fill(
       file,
@@ -75,6 +78,7 @@ function askForText(): Child {
   field.value = draft.text;
   field.addEventListener("input", () => {
     draft.text = field.value;
+    changed();
   });
   take(draft.file);
   const zone = dropZone(say("site.text-page.or-file"), say("site.look-up.private"), ([one]) => take(one ?? null));
@@ -161,8 +165,7 @@ async function ask(finder: Finder, chosen: Map<number, Entry>): Promise<Child> {
   ];
 }
 
-function askForAnswer(screen: Screen, finder: Finder): Child {
-  const place = element("div", { "aria-live": "polite" });
+function askForAnswer(screen: Screen, finder: Finder, place: HTMLElement): Child {
   const check = async (file: File): Promise<Child> => {
     const text = await readDraft();
     const verdicts = await checkAnswer(await readFile(file), text.length ? text : null, finder);

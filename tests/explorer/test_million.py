@@ -1,0 +1,62 @@
+"""The first answer for a dropped file in a log of a million entries: through a slow line, from a plain server."""
+
+from __future__ import annotations
+
+import os
+import re
+import subprocess
+import sys
+import time
+from pathlib import Path
+from statistics import median
+
+import pytest
+from playwright.sync_api import Browser
+
+from explorer.browser import read
+from explorer.indexed import main as make_long_log
+from glasslog_explorer.page import make_page
+
+LINE = {"offline": False, "latency": 50, "downloadThroughput": 20_000_000 // 8, "uploadThroughput": 20_000_000 // 8}
+ROUNDS = 5
+
+
+def measure(browser: Browser, address: str, model: Path) -> tuple[float, float, int, int]:
+    """Return the seconds from the address, and from the drop, to the answer; and all bytes and requests until then."""
+    with read(browser) as reader:
+        page, sizes = reader.page, list[int]()
+        tools = page.context.new_cdp_session(page)
+        tools.send("Network.enable")
+        tools.send("Network.emulateNetworkConditions", LINE)
+        tools.on("Network.loadingFinished", lambda event: sizes.append(event["encodedDataLength"]))
+        begun = time.monotonic()
+        page.goto(address, wait_until="domcontentloaded")
+        dropped = time.monotonic()
+        page.locator(".drop input").set_input_files(model)
+        page.wait_for_function("() => document.querySelector('.card h2')")
+        ended = time.monotonic()
+        assert "Yes. This is “needle-7B”" in reader.told
+        assert "No institute signed" not in reader.status.inner_text()
+        return ended - begun, ended - dropped, sum(sizes), len(sizes)
+
+
+@pytest.mark.soak
+def test_the_first_answer_takes_two_seconds_and_two_megabytes(browser: Browser, tmp_path: Path) -> None:
+    """The browser has seen nothing, and the file is dropped as soon as the page stands. Nothing is compressed."""
+    folder = Path(os.environ.get("GLASSLOG_LONG_LOG") or tmp_path)  # to keep it from run to run
+    if not (folder / "genesis").exists():
+        make_long_log(folder)
+    policy, genesis = ((folder / name).read_text() for name in ("policy", "genesis"))
+    origin = (folder / "site" / "checkpoint").read_text().partition("\n")[0]
+    (folder / "site" / "index.html").write_bytes(make_page(policy, bytes.fromhex(genesis), origin))
+    serving = [sys.executable, "-u", "-m", "http.server", "0", "--bind", "127.0.0.1", "--protocol", "HTTP/1.1"]
+    with subprocess.Popen(serving, cwd=folder / "site", stdout=subprocess.PIPE, stderr=subprocess.DEVNULL) as server:
+        try:
+            assert server.stdout is not None
+            (address,) = re.findall(r"http://[^)]+", server.stdout.readline().decode())
+            rounds = [measure(browser, address, folder / "model.safetensors") for _ in range(ROUNDS)]
+        finally:
+            server.terminate()
+    whole, answering, size, requests = map(median, zip(*rounds, strict=True))
+    print(f"{whole:.2f} s from the address, {answering:.2f} s from the drop, {size} bytes, {requests} requests")  # noqa: T201 - the result
+    assert (answering < 2, size < 2_000_000) == (True, True)
