@@ -46,7 +46,10 @@ export const showText: Page = async (screen, argument) => {
   const verdicts = element("div", { "aria-live": "polite" });
   await screen.show(opened, {
     body: [
-      section(say("site.text-page.enter"), askForText(() => fill(verdicts))),
+      section(
+        say("site.text-page.enter"),
+        askForText(() => fill(verdicts)),
+      ),
       section(say("site.text-page.choose"), await askForDatasets(screen, finder, chosen, named)),
       section(
         say("site.text-page.send"),
