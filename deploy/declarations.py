@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 import textwrap
 from collections.abc import Iterable
 from typing import Any
@@ -25,6 +26,8 @@ from glasslog.predicates.schema import (
 )
 from glasslog.predicates.vocabulary import PREDICATES
 
+_OPEN_SLASH = re.compile(r"/(?![^\[]*\])")  # outside brackets, where it would end a literal
+_ESCAPED_SLASH = r"\\/"
 _HEAD = """/** The members of our predicates. deploy/pages.py writes this from protocol/glasslog/predicates. */
 // biome-ignore-all format: a program writes this file
 
@@ -128,7 +131,7 @@ def _write_form(member: RecordMember, texts: list[TextKind]) -> str:
 
 
 def _write_text(kind: TextKind) -> str:
-    pattern = [] if kind.pattern is None else ["/^(?:{})$/".format(kind.pattern.replace("/", r"\/"))]
+    pattern = [] if kind.pattern is None else [f"/^(?:{_OPEN_SLASH.sub(_ESCAPED_SLASH, kind.pattern)})$/"]
     judged = [] if kind.accepts is None else [json.dumps(kind.what)]
     return f"  [{', '.join([str(kind.most), *pattern, *judged])}],"
 
