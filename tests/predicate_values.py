@@ -25,6 +25,7 @@ from glasslog.predicates.schema import (
     list_members,
 )
 from glasslog.predicates.values import Period, Resource, is_date, is_lei
+from glasslog.predicates.vocabulary import PREDICATES
 
 texts = st.text(st.characters(codec="utf-8"), min_size=1, max_size=12)
 digest_sets = st.dictionaries(
@@ -102,16 +103,16 @@ def predicates(kinds: tuple[type[Predicate], ...]) -> st.SearchStrategy[Predicat
 
 
 @cache
-def generate(kind: type[Predicate]) -> list[Predicate]:
-    """A few predicates of one type, the same ones each time: for a test that asks another program about all."""
+def generate() -> list[Predicate]:
+    """A few predicates of each type, the same ones each time: for a test that asks another program about all."""
     found = list[Predicate]()
 
-    @settings(max_examples=3, derandomize=True, phases=[Phase.generate], suppress_health_check=list(HealthCheck))
-    @given(records(kind))
     def take(said: Predicate) -> None:
         found.append(said)
 
-    take()
+    few = settings(max_examples=3, derandomize=True, phases=[Phase.generate], suppress_health_check=list(HealthCheck))
+    for kind in PREDICATES:
+        few(given(records(kind))(take))()
     return found
 
 

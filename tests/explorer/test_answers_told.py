@@ -46,6 +46,8 @@ def make_rich() -> Story:
     story.add("corpus", Step(LAB, made), after="holdout")
     for number in range(5):
         story.copy(f"again-{number}", "evaluation", value=f"0.{number}", passed=number == 1)
+    story.copy("mistaken", "replay", outcome="diverged", note="on another machine")
+    story.add("void", Step(OTHER_LAB, withdrawal_of("mistaken"))).add("wrong", Step(LAB, withdrawal_of("evaluation")))
     return story.by("again-2", OTHER_LAB)
 
 

@@ -37,7 +37,6 @@ from glasslog.predicates.keys import Author, CompromiseNotice
 from glasslog.predicates.model import Model
 from glasslog.predicates.training_segment import TrainingSegment
 from glasslog.predicates.values import RECORDS, TENSORS, File, Organisation, Resource
-from glasslog.predicates.vocabulary import PREDICATES
 from glasslog.report.saying import say_claim
 from glasslog.statement import Statement, decode_statement, encode_statement
 from graded_findings import EXAMINER, graded, make_case
@@ -130,7 +129,7 @@ def flood(story: Story) -> World:
 def enter_each_kind() -> tuple[World, dict[int, Predicate]]:
     """Return a log with predicates of every type, then one that is unreadable and one of another type."""
     world = World(authors=[make_author(LAB)])
-    said = [one for kind in PREDICATES for one in generate(kind)]
+    said = generate()
     statements = [one.statement(subject(TENSORS, "it")) for one in said]
     statements += [{**statements[0], "predicate": {"organisation": 1}}, decode_statement(make_statement(1))]
     first = len(world.leaves)

@@ -50,7 +50,7 @@ def list_edge_cases() -> Iterator[tuple[type[Predicate], Map]]:
     notice: Map = {"key": {"digest": {"a": "b"}}, "use": "votes", "since": "2026-01-01T00:00:00Z", "cause": "loss"}
     for path in (("key", "digest"), ("since",), ("lastTrustedEntry",)):
         yield from ((kinds["compromise-notice"], spoil(notice, path, new)) for new in NEARLY)
-    yield from ((kinds["validator-rules"], {"times": new}) for new in NEARLY)
+    yield from ((kinds["validator-rules"], spoil({}, ("times",), new)) for new in NEARLY)
     seal: Map = {"sealed": {"commitment": {"digest": {"a": "b"}}, "openBy": "2026-01-01"}}
     beside: list[Map] = [{}, {"note": "x"}, {"seed": "1"}, {"sampleSize": "1"}, {"metric": "x"}]
     yield from ((kinds["evaluation-bar"], {**one, **other}) for one in (seal, {}) for other in beside)
@@ -66,7 +66,7 @@ def is_readable(kind: type[Predicate], value: Map) -> bool:
 
 def test_both_take_and_refuse_the_same_predicates() -> None:
     chance = random.Random(1)
-    cases = [(kind, one) for kind in PREDICATES for said in generate(kind) for one in vary(dump_record(said), chance)]
+    cases = [(type(said), one) for said in generate() for one in vary(dump_record(said), chance)]
     cases += list_edge_cases()
     asked = [(f"{kind.NAME}:v{kind.VERSION}", codec.encode(value).hex()) for kind, value in cases]
     read = ask("claims", {"read": asked})["read"]

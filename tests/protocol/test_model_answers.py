@@ -192,3 +192,19 @@ def test_licence_rests_on_the_entry_that_names_it() -> None:
     story = Story().change("tuned", license=None)
     answer = ask(story)[RIGHT]
     assert story.indices["release"] in answer.indices
+
+
+def test_result_or_check_that_its_author_took_back_is_told_as_that() -> None:
+    story = (
+        Story()
+        .add("gone", Step(LAB, withdrawal_of("evaluation")))
+        .add("void", Step(OTHER_LAB, withdrawal_of("replay")))
+    )
+    answers = ask(story.add("not-gone", Step(LAB, withdrawal_of("finding"))))
+    assert answers[GOOD].indices[1] == story.indices["secret-result"]
+    assert answers[GOOD].says.startswith(f"{LAB} says that it measured")
+    assert (
+        answers[GOOD].more[0].startswith(f"Withdrawn by {LAB} from 2027-03-01 on, for the reason error. It was: {LAB}")
+    )
+    assert answers[CHECKED].says.startswith(f"Withdrawn by {OTHER_LAB} from 2027-03-01 on")
+    assert answers[CHECKED].more[0].startswith(f"{OTHER_LAB} examined whether")

@@ -11,6 +11,8 @@ import { listRights, tellGrant, tellLicences, tellSource } from "./terms.ts";
 import type { Answer, Told } from "./types.ts";
 import { call, cut, keyOf, sinceAndWhy } from "./words.ts";
 
+export type Check = Claim<"evaluation:v1" | "finding:v1" | "audit-report:v1" | "replay:v1">;
+
 /** Things of one kind that an answer lists. The others are counted. */
 const LISTED = 4;
 
@@ -23,6 +25,8 @@ export interface Case {
   replays: Claim<"replay:v1">[];
   /** What the evaluations in `stated` answer, by their log index. */
   bars: ReadonlyMap<number, Claim<"evaluation-bar:v1">>;
+  /** What took results and checks back, by their log index. */
+  retracted: ReadonlyMap<number, Claim<"withdrawal:v1">>;
   examinations: Examination[];
   rights: Told[];
   isCut: boolean;
@@ -135,19 +139,22 @@ function tellEdge(edge: Edge): Told[] {
 }
 
 /** Tell what was measured: first what its author released it on, then its other results. */
-function listResults({ first, stated, bars }: Case): Told[] {
+function listResults(known: Case): Told[] {
+  const { first, stated, retracted } = known;
   const releases = only(stated, "release:v1").filter((one) => one.author === first.author);
   const ids = releases.flatMap((one) => one.said.evaluations.flatMap((each) => digestOf(each, STATEMENT) ?? []));
   const released = new Set(ids.map(toHex));
   const results = firstThose(only(stated, "evaluation:v1"), (one) => one.author === first.author);
-  return firstThose(results, (one) => released.has(toHex(one.id))).map((one) => ({
-    said: tellResult(one, bars.get(one.index)),
+  const ranked = firstThose(results, (one) => released.has(toHex(one.id)));
+  return firstThose(ranked, (one) => !retracted.has(one.index)).map((one) => ({
+    said: tellCheck(one, known),
     indices: [one.index],
   }));
 }
 
 /** Tell what others did to check the model, evidence first. What its owners repeated is called theirs. */
-function answerChecked({ lineage, stated, replays, bars, examinations, isCut }: Case): Answer {
+function answerChecked(known: Case): Answer {
+  const { lineage, stated, replays, examinations, isCut } = known;
   const owners = new Set([
     ...only(stated, "model:v1", "release:v1").map((one) => one.author),
     ...lineage.runs.map(authorOf),
@@ -158,12 +165,12 @@ function answerChecked({ lineage, stated, replays, bars, examinations, isCut }: 
     ...tellTests(examinations.filter((one) => parts.has(keyOfPart(one.suspect)) && !owners.has(one.claim.author))),
     ...[...replays, ...checks]
       .filter((one) => !owners.has(one.author))
-      .map((one) => ({ said: tellCheck(one, bars), indices: [one.index] })),
+      .map((one) => ({ said: tellCheck(one, known), indices: [one.index] })),
   ];
   const answer = collect(say("model.checked"), told, isCut);
   if (answer.isAnswered) return answer;
   const own = replays.slice(0, 1);
-  const more = own.map((one) => say("model.checked.own", { sentence: tellReplay(one) }));
+  const more = own.map((one) => say("model.checked.own", { sentence: tellCheck(one, known) }));
   return {
     ...answer,
     says: isCut ? answer.says : say("model.checked.nobody"),
@@ -172,10 +179,13 @@ function answerChecked({ lineage, stated, replays, bars, examinations, isCut }: 
   };
 }
 
-export function tellCheck(
-  claim: Claim<"evaluation:v1" | "finding:v1" | "audit-report:v1" | "replay:v1">,
-  bars: Case["bars"],
-): Said {
+/** Tell a result or a check, and where its author took it back. */
+export function tellCheck(claim: Check, { bars, retracted }: Case): Said {
+  const [told, gone] = [tellOutcome(claim, bars), retracted.get(claim.index)];
+  return gone ? say("model.withdrawn", { author: claim.author, told, ...sinceAndWhy(gone.said) }) : told;
+}
+
+function tellOutcome(claim: Check, bars: Case["bars"]): Said {
   if (claim.kind === "evaluation:v1") return tellResult(claim, bars.get(claim.index));
   if (claim.kind === "replay:v1") return tellReplay(claim);
   return claim.kind === "finding:v1" ? tellUngraded(claim) : say("model.checked.reported", { author: claim.author });

@@ -60,17 +60,21 @@ export async function listAlerts(finder: Finder, most: number): Promise<Told[]> 
     claims.cover(),
   ]);
   const strong = findings.filter((one) => workOut(one.said).grade === "evidence");
-  const examined = await gather(claims.bound(strong, most), async (one) => {
-    const { grade, brief } = await examine(claims, one);
-    return grade === "evidence" ? [{ said: brief, indices: [one.index] }] : [];
-  });
+  const failed = replays.filter((one) => one.said.outcome === "diverged");
+  const [examined, diverged] = await Promise.all([
+    gather(claims.bound(strong, most), async (one) => {
+      const { grade, brief } = await examine(claims, one);
+      return grade === "evidence" ? [{ said: brief, indices: [one.index] }] : [];
+    }),
+    gather(claims.bound(failed, most), async (one) =>
+      (await claims.withdrawing(one)).length ? [] : [{ said: tellReplay(one), indices: [one.index] }],
+    ),
+  ]);
   const alerts = [
     ...notices.map(tellDoubt),
     ...withdrawals.map(tellWithdrawal),
     ...evidence,
-    ...replays
-      .filter((one) => one.said.outcome === "diverged")
-      .map((one) => ({ said: tellReplay(one), indices: [one.index] })),
+    ...diverged,
     ...examined,
   ].sort((one, other) => (other.indices[0] ?? 0) - (one.indices[0] ?? 0));
   const isShort = sifting.isCut || (claims.isCut && alerts.length < most);

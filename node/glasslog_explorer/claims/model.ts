@@ -25,8 +25,8 @@ const KINDS = [
   "audit-report:v1",
   "imprint:v1",
 ] as const;
-/** Bars that are looked up, runs whose segments are read, and findings that stand on top. */
-const BARS_MAX = 16;
+/** Results and checks whose bars and withdrawals are looked up, runs whose segments are read, and findings that stand on top. */
+const CHECKS_MAX = 24;
 const RUNS_MAX = 3;
 const WARNINGS_MAX = 4;
 
@@ -45,7 +45,10 @@ export async function tellModel(finder: Finder, digest: Uint8Array, log: Log): P
     indices: [one.index],
   }));
   const told = [same, ...answers, ...warnings, ...releases, ...timeline, ...known.rights];
-  const withdrawn = known.examinations.flatMap((one) => one.withdrawnAt ?? []);
+  const withdrawn = [
+    ...known.examinations.flatMap((one) => one.withdrawnAt ?? []),
+    ...[...known.retracted.values()].map((one) => one.index),
+  ];
   const indices = new Set([
     ...told.flatMap((one) => one.indices),
     ...withdrawn,
@@ -93,8 +96,24 @@ async function gatherCase(claims: Claims, root: Part, first: Claim): Promise<Cas
     listExaminations(claims, lineage.parts),
     listTerms(claims, lineage),
   ]);
-  const own = withdrawals.filter((one) => makers.has(one.author));
-  return { lineage, first, stated, withdrawals: own, replays, bars, examinations, rights, isCut: claims.isCut };
+  const checks = [...only(stated, "evaluation:v1", "finding:v1", "audit-report:v1"), ...replays];
+  const gone = await gather(
+    claims.bound(checks, CHECKS_MAX, (one) => one.author === first.author),
+    async (check) => (await claims.withdrawing(check)).slice(0, 1).map((one) => [check.index, one] as const),
+  );
+  const [own, retracted] = [withdrawals.filter((one) => makers.has(one.author)), new Map(gone)];
+  return {
+    lineage,
+    first,
+    stated,
+    withdrawals: own,
+    replays,
+    bars,
+    retracted,
+    examinations,
+    rights,
+    isCut: claims.isCut,
+  };
 }
 
 async function listStated(claims: Claims, root: Part, author?: string): Promise<Claim[]> {
@@ -108,7 +127,7 @@ function listOwn(stated: readonly Claim[], author: string | null): Claim[] {
 
 async function findBars(claims: Claims, stated: readonly Claim[], author: string): Promise<Case["bars"]> {
   const answering = only(stated, "evaluation:v1").filter((one) => digestOf(one.said.bar, STATEMENT));
-  const kept = claims.bound(answering, BARS_MAX, (one) => one.author === author);
+  const kept = claims.bound(answering, CHECKS_MAX, (one) => one.author === author);
   const found = await gather(kept, async ({ index, said }) => {
     const bar = await claims.byId(digestOf(said.bar, STATEMENT));
     return bar?.kind === "evaluation-bar:v1" ? [[index, bar] as const] : [];
@@ -130,7 +149,9 @@ async function listWarnings(claims: Claims, log: Log, known: Case): Promise<Told
     warnOfParts(claims, lineage.parts.slice(1)),
     warnOfKeys(claims, log, relied),
   ]);
-  const diverged = replays.filter((one) => one.said.outcome === "diverged").slice(0, WARNINGS_MAX);
+  const diverged = replays
+    .filter((one) => one.said.outcome === "diverged" && !known.retracted.has(one.index))
+    .slice(0, WARNINGS_MAX);
   return [
     ...found.flat(),
     ...warnOfLinks(lineage.parts, examinations),
@@ -152,7 +173,7 @@ async function listMoments(claims: Claims, known: Case): Promise<(Moment & Told)
   const moments = [
     ...lineage.parts.flatMap((part) => part.stated?.slice(0, 1) ?? []).map((one) => at(one, tellStated(one))),
     ...[...bars.values(), ...only(stated, "release:v1"), ...withdrawals.filter(isOwn)].map((one) => at(one)),
-    ...checks.map((one) => at(one, tellCheck(one, bars))),
+    ...checks.map((one) => at(one, tellCheck(one, known))),
     ...examinations.map(({ claim, brief, facts }) => at(claim, inRow(brief, ...facts))),
     ...(await listSteps(claims, lineage)),
   ];

@@ -211,9 +211,29 @@ def _list_results(claims: Claims, author: str, stated: Sequence[Claim[Predicate]
     """Yield what was measured of the model: first what its ``author`` released it on, then its other results."""
     released = {one.digest.get(STATEMENT) for release in stated if isinstance(release.said, Release)
                 for one in release.said.evaluations if one.digest is not None and release.author == author}  # fmt: skip
-    for one in sorted(stated, key=lambda one: (one.id not in released, one.author != author, one.index)):
-        if isinstance(one.said, Evaluation):
-            yield _tell_result(claims, one, one.said), one.index
+    results = [one for one in stated if isinstance(one.said, Evaluation)]
+    results.sort(key=lambda one: (bool(claims.withdrawing(one)), one.id not in released, one.author != author))
+    yield from _tell_checks(claims, results)
+
+
+def _tell_checks(claims: Claims, stated: Iterable[Claim[Predicate]]) -> Iterator[_Told]:
+    """Tell results, replays, findings without a grade and reports, and where their authors took them back."""
+    for one in stated:
+        match said := one.said:
+            case Evaluation():
+                told = _tell_result(claims, one, said)
+            case Replay():
+                count = len(said.sampled)
+                told = say(f"model.replay.{said.outcome}", author=one.author, count=count, segments=said.segments)
+            case Finding():
+                told = say(f"model.finding.{said.outcome}", author=one.author, reference=_name(said.reference))
+            case AuditReport():
+                told = say("model.checked.reported", author=one.author)
+            case _:
+                continue
+        for gone in claims.withdrawing(one)[:1]:
+            told = say("model.withdrawn", author=one.author, since=gone.said.since, reason=gone.said.reason, told=told)
+        yield told, one.index
 
 
 def _tell_result(claims: Claims, claim: Claim[Predicate], said: Evaluation) -> str:
@@ -235,23 +255,14 @@ def _answer_checked(
 ) -> Answer:  # fmt: skip
     """Tell what others did to check the model, evidence first; what its owners repeated is called theirs."""
     replays = [one for head in history.runs for one in claims.of(Replay, HEAD, head)]
+    checks = [one for one in stated if not isinstance(one.said, Replay)]
     parts = [one for one in examinations if one.suspect.digest in history.parts and not one.is_tested_later]
     told = _tell_tests([one for one in parts if one.author not in owners])
-    told += [(_tell_replay(one), one.index) for one in replays if one.author not in owners]
-    for one in stated:
-        if one.author in owners:
-            continue
-        if isinstance(one.said, Evaluation):
-            told.append((_tell_result(claims, one, one.said), one.index))
-        elif isinstance(one.said, Finding):
-            reference = _name(one.said.reference)
-            told.append((say(f"model.finding.{one.said.outcome}", author=one.author, reference=reference), one.index))
-        elif isinstance(one.said, AuditReport):
-            told.append((say("model.checked.reported", author=one.author), one.index))
+    told += _tell_checks(claims, [one for one in (*replays, *checks) if one.author not in owners])
     if told:
         return _collect(say("model.checked"), told)
     own = [one for one in replays if one.author in owners]
-    more = tuple([say("model.checked.own", sentence=_tell_replay(one)) for one in own[:1]])
+    more = tuple([say("model.checked.own", sentence=sentence) for sentence, _ in _tell_checks(claims, own[:1])])
     return Answer(
         say("model.checked"), say("model.checked.nobody"), more, tuple([one.index for one in own[:1]]),
         is_answered=False,
@@ -261,11 +272,6 @@ def _answer_checked(
 def _tell_tests(examinations: Iterable[Examination]) -> list[_Told]:
     """Tell graded findings, what weighs most first: the first page has room for few."""
     return [(one.brief, one.index) for one in sorted(examinations, key=lambda one: _WEIGHT[one.grade])]
-
-
-def _tell_replay(claim: Claim[Replay]) -> str:
-    said = claim.said
-    return say(f"model.replay.{said.outcome}", author=claim.author, count=len(said.sampled), segments=said.segments)
 
 
 def _name(resource: Resource) -> str:
