@@ -132,7 +132,9 @@ def new_testnet(
         for founder in list_founders(genesis.membership)
     ]
     for plan in plans:
-        settings = Settings(f"127.0.0.1:{plan.peer_port}", f"127.0.0.1:{plan.http_port}", shared="..", explorer=explorer)
+        settings = Settings(
+            f"127.0.0.1:{plan.peer_port}", f"127.0.0.1:{plan.http_port}", shared="..", explorer=explorer
+        )
         create_node(folder / plan.name, genesis, cards, signatures, settings)
     receipt_keys = {
         node.name: [signer.public for signer in read_signers(folder / node.name / "keys", node.name)]

@@ -40,7 +40,9 @@ def new(
 ) -> None:
     """Make a network's keys, genesis, policy and configurations. One person holds all its keys: for trials only."""
     now = time.time_ns() // 1_000_000
-    made = new_testnet(folder, validators=validators, labs=labs, time_ms=now, network=network, base_port=base_port, explorer=True)
+    made = new_testnet(
+        folder, validators=validators, labs=labs, time_ms=now, network=network, base_port=base_port, explorer=True
+    )
     if json:
         nodes = [
             {

@@ -58,7 +58,7 @@ def node_app(
     public: Sequence[BaseRoute] = (),
     witnessed: Path | None = None,
 ) -> ASGIApp:
-    """Return the whole application with ``more`` private routes and more ``public`` ones, for loopback or a unix socket."""
+    """Return the whole application, with ``more`` private and further ``public`` routes: for own clients."""
     counter = writes.metrics.refused
 
     def refused(code: str) -> None:
