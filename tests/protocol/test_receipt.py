@@ -252,7 +252,7 @@ EC, OKP = KEYS[0].to_cose(), KEYS[1].to_cose()
 WRONG_KEYS: list[Value] = [
     [], {}, {**EC, 5: 1}, {**EC, 1: 3}, {**EC, -1: 2}, {**EC, -2: bytes(32)}, {**EC, -3: bytes(31)},
     {**EC, -3: True}, {**EC, 2: bytes(32)}, {**EC, 3: -8}, {**OKP, 3: -7}, {**OKP, -2: bytes(31)},
-    {**OKP, -3: bytes(32)}, {**OKP, -1: 4},
+    {**OKP, -3: bytes(32)}, {**OKP, -1: 4}, {**OKP, 1: True}, {**OKP, -1: 6.0}, {**EC, 3: -7.0},
 ]  # fmt: skip
 
 

@@ -84,7 +84,7 @@ class ReceiptKey:
             key = cls(ES256, x + y)
         else:
             raise DecodeError("RECEIPT-07", "not a key of P-256 or Ed25519")
-        if {**key.to_cose(), **value} != key.to_cose():
+        if codec.encode({**key.to_cose(), **value}) != codec.encode(key.to_cose()):  # to Python, true and 1.0 are 1
             raise DecodeError("RECEIPT-07", "a COSE key whose id or algorithm is not its own")
         return key
 
