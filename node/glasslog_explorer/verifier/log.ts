@@ -9,10 +9,20 @@ import { type Header, readEntry, verifyHeader } from "./header.ts";
 import { isEntry, kindOf, readLeafOf } from "./leaves.ts";
 import { inclusionPath, root } from "./merkle.ts";
 import { type Checkpoint, NOTE_BYTES_MAX, readCheckpoint, readNote } from "./note.ts";
-import { about, attempt, Refusal } from "./refusal.ts";
+import { about, asRefusal, attempt, Refusal } from "./refusal.ts";
 import { findHeader, findHeight, type Height, NEIGHBOURS, type Placed } from "./seeking.ts";
 import { Tree } from "./tree.ts";
-import { CHECKPOINT, checkGenesis, checkSeen, fork, judgeEarlier, judgeOwn, type Served, trust } from "./trusting.ts";
+import {
+  CHECKPOINT,
+  checkGenesis,
+  checkNotOlder,
+  checkSeen,
+  fork,
+  judgeEarlier,
+  judgeOwn,
+  type Served,
+  trust,
+} from "./trusting.ts";
 import type { Cosigner, Entry, EntryDate, Member, Signposts, Source, Trust } from "./types.ts";
 import { type Head, judgeNote, readValidators, type Validators } from "./validators.ts";
 
@@ -90,7 +100,12 @@ export class Log {
   }
 
   static async #open(served: Served, given: Validators, named?: Uint8Array, seen?: Uint8Array | Log): Promise<Log> {
-    const signed = await trust(served, given, named);
+    const signed = await trust(served, given, named).catch((error) => {
+      // A copy that went back to before a change is signed by validators of the past.
+      const isPast = seen !== undefined && asRefusal(error).reason === "epoch";
+      if (isPast) checkNotOlder(served, given.origin, seen instanceof Log ? seen.note : seen);
+      throw error;
+    });
     const goOn = (note: Uint8Array) => checkSeen(served, signed.head, note, [signed.validators, given]);
     if (seen instanceof Log) {
       await goOn(seen.note);

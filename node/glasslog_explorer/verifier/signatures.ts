@@ -1,4 +1,4 @@
-/** Signatures, each by one rule: verifiers that differ on a crafted one would read two logs in one. */
+/** Signatures, each by the one rule that validators go by (specs/log.md, L16). */
 
 import { ed25519 } from "@noble/curves/ed25519.js";
 import { bytesToNumberLE } from "@noble/curves/utils.js";

@@ -3,7 +3,7 @@
 import { equal, toHex } from "./bytes.ts";
 import type { Epoch, Epochs } from "./epochs.ts";
 import { follow, type HandOver } from "./handover.ts";
-import { readCheckpoint, readNote } from "./note.ts";
+import { type Checkpoint, readCheckpoint, readNote } from "./note.ts";
 import { about, asRefusal, attempt, Refusal } from "./refusal.ts";
 import type { Tree } from "./tree.ts";
 import { countLines, type Head, judgeNote, type Validators } from "./validators.ts";
@@ -19,6 +19,11 @@ export interface Served {
   epochs: Epochs;
 }
 
+interface Signed {
+  head: Head;
+  validators: Validators;
+}
+
 /** Return the checkpoint if a quorum of `given` signed it, or of the validators that hand-overs lead to from them. */
 export async function trust(served: Served, given: Validators, genesis?: Uint8Array): Promise<Signed> {
   const direct = attempt(() => about(CHECKPOINT, () => judgeNote(served.note, given)));
@@ -27,9 +32,9 @@ export async function trust(served: Served, given: Validators, genesis?: Uint8Ar
   const hasChanged = direct.reason === "quorum" || (direct.reason === "unreadable" && lines.unknown);
   if (!hasChanged) throw direct;
   // What nobody whom we trust has signed contradicts nothing.
-  const unsigned = (error: unknown) => Promise.reject(asRefusal(error).reason === "unreachable" ? error : direct);
-  if (lines.unknown)
-    await checkGenesis(served, given, genesis).catch((error) => pass(error, "other-network", unsigned));
+  const unsigned = (error: unknown) =>
+    Promise.reject(["unreachable", "other-network"].includes(asRefusal(error).reason) ? error : direct);
+  if (lines.unknown) await checkGenesis(served, given, genesis).catch(unsigned);
   const newest = await served.epochs.newest().catch(unsigned);
   const followed = await followTo(served, given, newest);
   if (followed !== null) return followed;
@@ -40,15 +45,6 @@ export async function trust(served: Served, given: Validators, genesis?: Uint8Ar
   }
   const fact = `validators of epoch ${own.epoch.number} signed, and no hand-over leads there from the policy's`;
   throw new Refusal("epoch", fact, CHECKPOINT);
-}
-
-export interface Signed {
-  head: Head;
-  validators: Validators;
-}
-
-function pass(error: unknown, reason: string, otherwise: (error: unknown) => Promise<never>): Promise<never> {
-  return asRefusal(error).reason === reason ? Promise.reject(error) : otherwise(error);
 }
 
 /** Follow the hand-overs from the last one that `given` signed. Null where there is none such, or a later one lacks. */
@@ -125,16 +121,20 @@ export async function judgeEarlier({ epochs }: Served, note: Uint8Array, trusted
   return judgeByAny(note, sets).head;
 }
 
-/** Check that a trusted copy goes on from a note that the reader verified earlier. */
-export async function checkSeen(served: Served, head: Head, seen: Uint8Array, trusted: Validators[]): Promise<void> {
+/** Return the checkpoint in a note that was seen before, unless the copy is of another log, or has fewer leaves. */
+export function checkNotOlder({ note, tree }: Served, origin: string, seen: Uint8Array): Checkpoint {
   const earlier = readCheckpoint(readNote(seen).text);
-  if (earlier.origin !== head.origin) {
+  if (earlier.origin !== origin) {
     throw new Refusal("other-network", `what was seen before is a checkpoint of ${earlier.origin}`);
   }
-  if (earlier.size > head.size) {
-    const fact = `the copy has ${head.size} leaves, and ${earlier.size} were seen before`;
-    throw new Refusal("older", fact, CHECKPOINT, [seen, head.note]);
-  }
+  if (earlier.size <= tree.size) return earlier;
+  const fact = `the copy has ${tree.size} leaves, and ${earlier.size} were seen before`;
+  throw new Refusal("older", fact, CHECKPOINT, [seen, note]);
+}
+
+/** Check that a trusted copy goes on from a note that the reader verified earlier. */
+export async function checkSeen(served: Served, head: Head, seen: Uint8Array, trusted: Validators[]): Promise<void> {
+  const earlier = checkNotOlder(served, head.origin, seen);
   if (await served.tree.beginsWith(earlier)) return;
   const judged = await judgeEarlier(served, seen, trusted).catch(asRefusal);
   if (!(judged instanceof Refusal)) throw fork(judged, head);
