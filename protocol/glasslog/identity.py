@@ -1,6 +1,6 @@
 """Keys: Ed25519 by one rule, ML-DSA-44, and C2SP verifier keys (vkeys) with their key ids.
 
-**One Ed25519 rule.** Verifiers differ on crafted signatures, and two validators that differ fork. Every node uses
+**One Ed25519 rule** (L16). Verifiers differ on crafted signatures, and validators that differ fork. Every node uses
 libsodium's: S < L; A canonical and not of small order; R not of small order; and R must equal, byte for
 byte, the encoding of [S]B - [k]A (no cofactor, no batching). Pinned by ``tests/protocol/test_identity.py``.
 Verification answers with a bool, whatever the sizes. ML-DSA-44 (FIPS 204, RFC 9964) takes the empty context.
