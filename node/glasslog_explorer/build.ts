@@ -4,6 +4,8 @@ import { createHash } from "node:crypto";
 import { globSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { type BuildOptions, build } from "esbuild";
+import { deflateSync, strToU8 } from "fflate";
+import type { Packed } from "./pages/languages.ts";
 import type { Catalogue } from "./sentences.ts";
 
 const HERE = import.meta.dirname;
@@ -39,20 +41,33 @@ function tellLicences(...bundles: Bundled[]): string {
   return ["glasslog, under the Apache License 2.0, with these libraries:", ...told].join("\n\n");
 }
 
-/** Return the catalogue of each language, without the sentences that only commands and reports say. */
-function gatherCatalogues(): Record<string, Catalogue> {
-  const languages = globSync("*.json", { cwd: join(HERE, SENTENCES) }).sort();
-  const catalogues = languages.map((file): [string, Catalogue] => [
-    file.replace(".json", ""),
-    JSON.parse(read(`${SENTENCES}/${file}`)),
-  ]);
+/** Return the names of the sentences that the page can say, as its sources spell them. */
+function listSaid(): string[] {
   const sources = globSync("*/*.ts", { cwd: HERE }).map(read).join("\n");
   const spelt = [...sources.replace(/\$\{[^}]*\}/g, "*").matchAll(/["`]([a-z]+\.[\w.*-]+)["`]/g)];
   const patterns = spelt.map(([, name = ""]) => name.replaceAll(".", "\\.").replaceAll("*", ".*"));
   const said = new RegExp(`^(${patterns.join("|")})$`);
-  return Object.fromEntries(
-    catalogues.map(([tag, all]) => [tag, Object.fromEntries(Object.entries(all).filter(([name]) => said.test(name)))]),
-  );
+  return Object.keys(readCatalogue("en")).filter((name) => said.test(name));
+}
+
+function readCatalogue(tag: string): Catalogue {
+  return JSON.parse(read(`${SENTENCES}/${tag}.json`));
+}
+
+/** As they are written, six languages would be larger than all the code, and a plain server compresses nothing. */
+function packSentences(): Packed {
+  const pack = (value: unknown) =>
+    Buffer.from(deflateSync(strToU8(JSON.stringify(value)), { level: 9 })).toString("base64");
+  const names = listSaid();
+  const tags = globSync("*.json", { cwd: join(HERE, SENTENCES) }).map((file) => file.replace(".json", ""));
+  const languages = tags.sort().map((tag) => {
+    const catalogue = readCatalogue(tag);
+    return [
+      tag,
+      { called: catalogue["site.language.name"] ?? tag, sentences: pack(names.map((name) => catalogue[name])) },
+    ];
+  });
+  return { names: pack(names), languages: Object.fromEntries(languages) };
 }
 
 function hashForPolicy(text: string): string {
@@ -63,7 +78,7 @@ async function makePage(): Promise<string> {
   const worker = await bundle("pages/worker.ts", { format: "iife", minify: true });
   const define = {
     WORKER_CODE: JSON.stringify(worker.code),
-    CATALOGUES_JSON: JSON.stringify(JSON.stringify(gatherCatalogues())),
+    PACKED_SENTENCES: JSON.stringify(packSentences()),
   };
   const script = await bundle("pages/main.ts", { format: "iife", minify: true, define });
   const style = await bundle("pages/page.css", { minify: true });

@@ -33,6 +33,8 @@ export interface Piece {
   isForeign: boolean;
 }
 
+const COMMAS: Readonly<Record<string, string>> = { ar: "، ", ja: "、" };
+
 /** Puts sentences into one language. What its catalogue lacks is said in English. */
 export class Language {
   readonly tag: string;
@@ -75,7 +77,8 @@ export class Language {
 
   #list(items: readonly Filling[], and = false): Piece[] {
     const places = items.map((_, place) => String(place));
-    if (!and) return items.flatMap((one, place) => [...ours(place ? ", " : ""), ...this.pieces(one)]);
+    const comma = COMMAS[this.tag.slice(0, 2)] ?? ", ";
+    if (!and) return items.flatMap((one, place) => [...ours(place ? comma : ""), ...this.pieces(one)]);
     return new Intl.ListFormat(this.tag)
       .formatToParts(places)
       .flatMap(({ type, value }) => (type === "literal" ? ours(value) : this.pieces(items[Number(value)] ?? "")));

@@ -157,7 +157,7 @@ def test_a_page_follows_its_network_through_a_change(reader: Reader, tmp_path: P
 
 def test_a_page_whose_script_does_not_run_says_so(browser: Browser, site: Host) -> None:
     page = (site.folder / "index.html").read_bytes()
-    damaged = page.replace(b"Checked on your device", b"Checked on your devise")
+    damaged = page.replace(b"site.state.", b"site.stale.", 1)
     for has_script, served in ((False, page), (True, damaged)):
         site.changed["index.html"] = served
         with browser.new_context(java_script_enabled=has_script) as context:

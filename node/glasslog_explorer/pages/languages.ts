@@ -1,32 +1,46 @@
 /** The languages that the page speaks, and the one that its reader chose. */
 
+import { inflateSync, strFromU8 } from "fflate";
 import { type Catalogue, Language } from "../sentences.ts";
 import { recall, remember } from "./memory.ts";
 
+/** Each string is deflated JSON in base64. A language has the sentences in the order of `names`, null for a gap. */
+export interface Packed {
+  names: string;
+  languages: Record<string, { called: string; sentences: string }>;
+}
+
 /** The build puts them into the script, so that its digest in the content policy covers every word. */
-declare const CATALOGUES_JSON: string;
-const CATALOGUES: Record<string, Catalogue> = JSON.parse(CATALOGUES_JSON);
-export const TAGS = Object.keys(CATALOGUES);
+declare const PACKED_SENTENCES: Packed;
+
+export const LANGUAGES = Object.entries(PACKED_SENTENCES.languages).map(([tag, { called }]) => ({ tag, called }));
+
+function unpack<Item>(packed: string): Item[] {
+  return JSON.parse(strFromU8(inflateSync(Uint8Array.from(atob(packed), (letter) => letter.charCodeAt(0)))));
+}
+
+function readCatalogue(tag: string): Catalogue {
+  const sentences = unpack<Catalogue[string] | null>(PACKED_SENTENCES.languages[tag]?.sentences ?? "");
+  return Object.fromEntries(NAMES.flatMap((name, place) => (sentences[place] ? [[name, sentences[place]]] : [])));
+}
+
+const NAMES = unpack<string>(PACKED_SENTENCES.names);
+const ENGLISH = readCatalogue("en");
 
 function open(tag: string): Language {
-  const catalogue = CATALOGUES[tag] ?? {};
+  const catalogue = tag === "en" ? ENGLISH : readCatalogue(tag);
   document.documentElement.lang = tag;
   document.documentElement.dir = catalogue["site.language.direction"] === "rtl" ? "rtl" : "ltr";
-  const regional = navigator.languages.find((one) => one.startsWith(`${tag}-`) && /^\w+(-[A-Za-z0-9]+)+$/.test(one));
-  return new Language(regional ?? tag, catalogue, CATALOGUES.en);
+  const regional = navigator.languages.find((one) => new RegExp(`^${tag}-[A-Z]{2}$`).test(one));
+  return new Language(regional ?? tag, catalogue, ENGLISH);
 }
 
 const wished = [recall("language"), ...navigator.languages.map((tag) => tag.split("-")[0])];
-export let language = open(wished.find((tag) => tag && TAGS.includes(tag)) ?? "en");
+export let language = open(wished.find((one) => LANGUAGES.some(({ tag }) => tag === one)) ?? "en");
 
 export function chooseLanguage(tag: string): void {
   remember("language", tag);
   language = open(tag);
-}
-
-/** Return what a language calls itself. */
-export function nameLanguage(tag: string): string {
-  return String(CATALOGUES[tag]?.["site.language.name"] ?? tag);
 }
 
 /** Return the catalogue's tag. That of `language` may name a region too, for dates and numbers. */

@@ -6,7 +6,7 @@ import { element, fill, joined, plain, words } from "./dom.ts";
 import { showEntry } from "./entry.ts";
 import { showFile } from "./file.ts";
 import { showLab } from "./lab.ts";
-import { chooseLanguage, chosenTag, nameLanguage, TAGS } from "./languages.ts";
+import { chooseLanguage, chosenTag, LANGUAGES } from "./languages.ts";
 import { showList, showLookUp, showSearch } from "./look-up.ts";
 import { showModel } from "./model.ts";
 import { NETWORK } from "./network.ts";
@@ -36,9 +36,9 @@ const header = element("header");
 const footer = element("footer");
 
 function showSurroundings(page: string): void {
-  const option = (tag: string) =>
-    element("option", { value: tag, lang: tag, selected: tag === chosenTag() }, plain(nameLanguage(tag)));
-  const languages = element("select", {}, TAGS.map(option));
+  const option = ({ tag, called }: (typeof LANGUAGES)[number]) =>
+    element("option", { value: tag, lang: tag, selected: tag === chosenTag() }, plain(called));
+  const languages = element("select", {}, LANGUAGES.map(option));
   languages.addEventListener("change", () => {
     chooseLanguage(languages.value);
     showPage();

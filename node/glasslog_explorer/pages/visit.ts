@@ -21,6 +21,8 @@ export type Compared = { copy: Copy } & (Awaited<ReturnType<Log["compare"]>> | {
 
 const SEEN = `seen/${NETWORK.genesis}`;
 const COMPARED = 2;
+/** Another copy that hangs must not hold up the live page. */
+const OTHERS_LIMITS = { silence: 4_000 };
 
 let source: Source | null = location.protocol === "file:" ? null : webSource(HERE);
 let mayBeOlder = false;
@@ -100,7 +102,7 @@ export function compareWithSome(log: Log): Promise<Compared[]> {
 export function compareWith(log: Log, copies: Copy[]): Promise<Compared[]> {
   const compare = async (copy: Copy): Promise<Compared> => {
     try {
-      return { copy, ...(await log.compare(webSource(copy.address))) };
+      return { copy, ...(await log.compare(webSource(copy.address, OTHERS_LIMITS))) };
     } catch (why) {
       if (why instanceof Refusal && why.reason !== "fork") return { copy, relation: "unknown", why };
       return keepFork(why);

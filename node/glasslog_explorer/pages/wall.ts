@@ -29,8 +29,9 @@ export const showWall: Page = async (screen) => {
   screen.begin(say("site.wall.title"), aside(about, element("label", {}, pause, say("site.wall.pause"))));
   try {
     for (let opened = await visit(); screen.isLive; opened = await renew()) {
+      const next = waitForRound(screen);
       await screen.show(opened, { body: await tellRound(screen, opened) });
-      await waitForRound(screen);
+      await next;
     }
   } catch (error) {
     screen.fail(error);
