@@ -35,6 +35,7 @@ from glasslog.scitt.receipt import CONSISTENCY, INCLUSION, sign_root, with_proof
 from glasslog.scitt.transparent import TransparentStatement
 from glasslog.sealing.fields import FieldContent, list_fields
 from glasslog.sealing.openings import encode_openings
+from glasslog.sealing.sealed import Opening
 from golden_log import vary
 
 
@@ -160,7 +161,12 @@ def mutate_openings(rng: Random, rounds: int) -> Iterator[Case]:
     sealed = [replace(Bundle.decode(make_bundle(log().reader(), log().sealed + at)), checkpoint=note) for at in (0, 1)]
     by_fields, whole = [bundle.encode() for bundle in sealed]
     everything = BY_FIELDS.openings()
-    given = [(by_fields, everything), (by_fields, everything[:2]), (whole, [WHOLE.opening]), (whole, everything[:1])]
+    given: list[tuple[bytes, Sequence[Opening]]] = [
+        (by_fields, everything),
+        (by_fields, everything[:2]),
+        (whole, [WHOLE.opening]),
+        (whole, everything[:1]),
+    ]
     yield from (("bundle", bundle, policy(), encode_openings(openings)) for bundle, openings in given)
     opened = [open_bundle(by_fields, everything[0]), open_bundle(whole, WHOLE.opening)]
     for _ in range(rounds // 10):
