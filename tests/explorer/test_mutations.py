@@ -7,6 +7,7 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from functools import cache, partial
+from itertools import combinations
 from random import Random
 from typing import Any
 
@@ -222,6 +223,11 @@ def mutate_receipts(rng: Random, rounds: int) -> Iterator[Case]:
 def mutate_others(rng: Random, rounds: int) -> Iterator[Case]:
     spoken = [leaf for _, leaf in find_spoken(log().leaves, 0)][2:4]
     yield from (("vote", near(rng.choice(spoken), rng)) for _ in range(rounds))
+    last = bundle_of(log().entries[-1])
+    assert last.date is not None
+    for rules in combinations([log().place(at) for at, _ in find_spoken(log().leaves, 0)][:5], 3):
+        chosen = replace(last, date=replace(last.date, rules=rules), checkpoint=sign(log().leaves))
+        yield "bundle", chosen.encode(), policy(), None
     yield from (("bundle", forge(rng), policy(), None) for _ in range(rounds * 2))
     for count in range(2 + rounds // 10):
         data = log().hand_overs[1 + count % 2].encode()
