@@ -27,7 +27,21 @@ DIRECTIVE = re.compile(
     r"#\s*(?:noqa|(?:type|pyright):\s*ignore|pragma: no \w+|fmt: \w+)(?::\s*[A-Z]+\d+(?:,\s*[A-Z]+\d+)*|\[[\w\-, ]*\])?"
 )
 WORD = re.compile(r"[A-Za-z]{2,}")
-TEXT_SUFFIXES = {".py", ".md", ".toml", ".lock", ".cddl", ".txt", ".json", ".yml", ".yaml", ".service", ".ts", ".css", ""}
+TEXT_SUFFIXES = {
+    ".py",
+    ".md",
+    ".toml",
+    ".lock",
+    ".cddl",
+    ".txt",
+    ".json",
+    ".yml",
+    ".yaml",
+    ".service",
+    ".ts",
+    ".css",
+    "",
+}
 # What judges bytes from outside; a fault in them is a ProtocolError, never an assertion.
 JUDGES = ("decode", "parse", "verify", "check", "split", "read", "from_", "admit")
 

@@ -31,8 +31,15 @@ def prepare_node() -> str:
 def ask(driver: str, question: object, timeout: float = 300) -> Any:
     """Give a value as JSON to ``drivers/DRIVER.ts`` on its standard input, and return what it prints."""
     command = [prepare_node(), str(HERE / "drivers" / f"{driver}.ts")]
+    environment = {**os.environ, "NODE_COMPILE_CACHE": str(SOURCES / "node_modules" / ".compiled")}  # a quicker start
     done = subprocess.run(
-        command, input=json.dumps(question), capture_output=True, text=True, timeout=timeout, check=False
+        command,
+        input=json.dumps(question),
+        capture_output=True,
+        text=True,
+        timeout=timeout,
+        env=environment,
+        check=False,
     )
     assert done.returncode == 0, done.stderr
     return json.loads(done.stdout)
