@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import re
 import shlex
 import signal
 import subprocess
@@ -16,8 +15,7 @@ from glasslog_trials.digits.weights_file import write_tensors
 from readmes import PATIENCE, ROOT, await_node, blocks, commands, run, start
 
 README = ROOT / "README.md"
-NOT_HERE = {"deploy/run test": "this is it"}
-TRAINS = "deploy/run demo --once"
+NOT_HERE = {"deploy/run test": "this is it", "deploy/run demo --once": "explorer/test_journeys_processes.py runs it"}
 RUNS_ON = "deploy/run testnet up net"
 STATUS = "deploy/run status --config net/lab-1.example/config.toml"
 COMMANDS = commands(README)
@@ -36,9 +34,7 @@ def test_every_command_of_the_readme_does_what_it_says(tmp_path: Path) -> None:
                 network = start(command, tmp_path)
                 await_node(STATUS, tmp_path)
             else:
-                output = run(command, tmp_path)
-                if command == TRAINS:
-                    assert_lineage(output)
+                run(command, tmp_path)
             ran.append(command)
         (example,) = blocks(README, "python")
         assert "lab-1.example {" in run(f".venv/bin/python -c {shlex.quote(example)}", tmp_path)
@@ -47,16 +43,3 @@ def test_every_command_of_the_readme_does_what_it_says(tmp_path: Path) -> None:
             os.killpg(network.pid, signal.SIGINT)
             network.communicate(timeout=PATIENCE)
     assert len(ran) == len(COMMANDS) - len(NOT_HERE)
-
-
-def assert_lineage(output: str) -> None:
-    """What the README quotes is what the demonstration prints, but for digests, indices and times."""
-    quoted = next(block for block in blocks(README, "text") if "data set" in block)
-    printed = bare(output)
-    missing = [line for line in quoted.splitlines() if bare(line) not in printed]
-    assert not missing, output
-
-
-def bare(text: str) -> str:
-    """Without digests, numbers, what is left out, and the widths of columns."""
-    return re.sub(r"\s+", " ", re.sub(r"\d+", "0", re.sub(r"[0-9a-f]{8,16}…", "#", text))).replace("…", "").strip(" ,")

@@ -16,6 +16,7 @@ from urllib.request import urlopen
 import pytest
 
 from explorer.browser import Reader
+from readmes import ROOT, blocks
 
 QUESTIONS = ["What was it trained on?", "By what right?", "How good is it?", "Who else checked it?"]
 
@@ -32,10 +33,26 @@ def glasslog(command: str, folder: Path) -> str:
 
 
 @pytest.fixture(scope="module")
-def demo(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[str, Path]]:
-    """The address at which the printed command serves the page, and the file that is to be dropped on it."""
+def played(tmp_path_factory: pytest.TempPathFactory) -> tuple[Path, str]:
     folder = tmp_path_factory.mktemp("demo")
-    printed = glasslog("glasslog demo --once --keep kept", folder)
+    return folder, glasslog("glasslog demo --once --keep kept", folder)
+
+
+def test_the_readme_quotes_what_the_demonstration_prints(played: tuple[Path, str]) -> None:
+    _, printed = played
+    quoted = next(block for block in blocks(ROOT / "README.md", "text") if "data set" in block)
+    assert not [line for line in quoted.splitlines() if bare(line) not in bare(printed)], printed
+
+
+def bare(text: str) -> str:
+    """Without digests, numbers, what is left out, and the widths of columns."""
+    return re.sub(r"\s+", " ", re.sub(r"\d+", "0", re.sub(r"[0-9a-f]{8,16}…", "#", text))).replace("…", "").strip(" ,")
+
+
+@pytest.fixture(scope="module")
+def demo(played: tuple[Path, str]) -> Iterator[tuple[str, Path]]:
+    """The address at which the printed command serves the page, and the file that is to be dropped on it."""
+    folder, printed = played
     found = re.search(r"Serve it:\n +(.+)\nThen open (\S+) and drop this file on the page: (.+)", printed)
     assert found, printed
     command, address, model = found.groups()

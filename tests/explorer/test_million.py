@@ -6,7 +6,6 @@ import os
 import re
 import subprocess
 import sys
-import time
 from pathlib import Path
 from statistics import median
 
@@ -19,6 +18,12 @@ from glasslog_explorer.page import make_page
 
 LINE = {"offline": False, "latency": 50, "downloadThroughput": 20_000_000 // 8, "uploadThroughput": 20_000_000 // 8}
 ROUNDS = 5
+# By the page's own clock, which begins with the request for it.
+TIMING = """
+addEventListener("change", () => { window.dropped = performance.now() }, true);
+new MutationObserver(() => { if (document.querySelector(".card h2")) window.answered ??= performance.now() })
+    .observe(document, {childList: true, subtree: true});
+"""
 
 
 def measure(browser: Browser, address: str, model: Path) -> tuple[float, float, int, int]:
@@ -29,15 +34,14 @@ def measure(browser: Browser, address: str, model: Path) -> tuple[float, float, 
         tools.send("Network.enable")
         tools.send("Network.emulateNetworkConditions", LINE)
         tools.on("Network.loadingFinished", lambda event: sizes.append(event["encodedDataLength"]))
-        begun = time.monotonic()
+        page.add_init_script(TIMING)
         page.goto(address, wait_until="domcontentloaded")
-        dropped = time.monotonic()
         page.locator(".drop input").set_input_files(model)
-        page.wait_for_function("() => document.querySelector('.card h2')")
-        ended = time.monotonic()
+        page.wait_for_function("() => window.answered")
+        dropped, answered = page.evaluate("[dropped / 1000, answered / 1000]")
         assert "Yes. This is “needle-7B”" in reader.told
         assert "No institute signed" not in reader.status.inner_text()
-        return ended - begun, ended - dropped, sum(sizes), len(sizes)
+        return answered, answered - dropped, sum(sizes), len(sizes)
 
 
 @pytest.mark.soak

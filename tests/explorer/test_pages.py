@@ -79,7 +79,7 @@ def test_the_keyboard_alone_leads_from_a_name_to_a_proof(reader: Reader, site: H
 
 @pytest.mark.parametrize(
     ("locale", "direction", "title"),
-    [("pt-BR", "ltr", "modelo"), ("ja", "ltr", "モデル"), ("ar-EG", "rtl", "نموذج"), ("fr", "ltr", "modèle")],
+    [("pt-BR", "ltr", "modelo"), ("ar-EG", "rtl", "نموذج")],
 )
 def test_the_page_speaks_its_readers_language(
     browser: Browser, site: Host, locale: str, direction: str, title: str

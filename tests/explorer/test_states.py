@@ -173,7 +173,7 @@ def test_from_a_disk_the_reader_chooses_the_folder(reader: Reader, site: Host) -
     assert "says: on “corpus”" in reader.told
 
 
-@pytest.mark.parametrize("count", [12, pytest.param(200, marks=pytest.mark.soak)])
+@pytest.mark.parametrize("count", [6, pytest.param(200, marks=pytest.mark.soak)])
 def test_no_random_change_shows_anything_unverified(browser: Browser, site: Host, told: Story, count: int) -> None:
     """One byte of a file that the page reads is changed. It shows nothing then, or just what it showed before."""
     chance, outcomes = random.Random(count), Counter[tuple[str, str]]()

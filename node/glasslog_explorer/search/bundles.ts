@@ -34,11 +34,16 @@ export class Bundle {
     this.signed = count("signed");
   }
 
+  /** What each leaf is found by. */
+  get terms(): Terms[] {
+    this.#terms ??= this.#leaves.map(termsOf);
+    return this.#terms;
+  }
+
   /** Return the leaves that fit, in the order of the log. Most bundles are ruled out without being decoded. */
   hits(question: Question): { index: number; terms: Terms }[] {
     if (!this.#has(utf8(question.type ?? "")) || !question.wanted.every((one) => this.#mayHave(one))) return [];
-    this.#terms ??= this.#leaves.map(termsOf);
-    return this.#terms.flatMap((terms, at) => (fits(terms, question) ? [{ index: this.#first + at, terms }] : []));
+    return this.terms.flatMap((terms, at) => (fits(terms, question) ? [{ index: this.#first + at, terms }] : []));
   }
 
   /** Ids and words are worked out. Every other value stands in its leaf, a digest perhaps in hexadecimal (J3). */

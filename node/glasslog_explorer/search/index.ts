@@ -23,7 +23,13 @@ const COUNTED_AT_ONCE = 32;
 export async function openFinder(log: Log): Promise<Finder> {
   const [folder, bundles] = [new IndexFolder(log.source), new Bundles(log)];
   const heading = log.size < SMALL ? null : folder.head();
-  for (const bundle of bundles.numbers(log.size - (log.size % SMALL))) void bundles.get(bundle);
+  // Every search needs these. The list goes first, for a browser asks only six things at a time.
+  const tail = log.size - (log.size % SMALL);
+  const early = [
+    tail && folder.list(tail),
+    ...bundles.numbers(tail).map(async (one) => (await bundles.get(one)).terms),
+  ];
+  void Promise.allSettled(early);
   const head = await heading;
   const vouching = new Vouching(log, folder, bundles);
   if (head?.size) log.signposts = signpostsOf(folder, head);
