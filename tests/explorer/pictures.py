@@ -10,6 +10,11 @@ from explorer.browser import host, launch, read
 from explorer.sites import lengthen, list_places, tell, write_site
 from glasslog_explorer.page import Copy
 
+SPOILT: dict[str, dict[str, bytes | None]] = {
+    "unable": {"checkpoint": None},
+    "contradicts": {"tile/1/000.p/16": bytes(16 * 32)},
+}
+
 
 def main(out: Path, locale: str = "en-GB") -> None:
     story = tell()
@@ -19,9 +24,8 @@ def main(out: Path, locale: str = "en-GB") -> None:
         for width, scheme in product((320, 768, 1280), ("light", "dark")):
             with read(browser, viewport={"width": width, "height": 720}, color_scheme=scheme, locale=locale) as reader:
                 reader.page.clock.set_fixed_time(story.world.state.time / 1000)
-                spoilt = {"unable": {"checkpoint": None}, "contradicts": {"tile/1/000.p/16": bytes(16 * 32)}}
-                for name, place in (list_places(story) | dict.fromkeys(spoilt, "record")).items():
-                    site.changed = dict(spoilt.get(name, {}))
+                for name, place in (list_places(story) | dict.fromkeys(SPOILT, "record")).items():
+                    site.changed = dict(SPOILT.get(name, {}))
                     reader.open(site.address, place)
                     reader.page.wait_for_load_state("networkidle")
                     reader.page.screenshot(path=out / f"{name}-{width}-{scheme}.png", full_page=True)

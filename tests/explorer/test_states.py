@@ -198,10 +198,11 @@ def test_no_random_change_shows_anything_unverified(browser: Browser, site: Host
             state = reader.open(site.address, place)
             outcomes[kind, state] += 1
             if state == "checked":
-                assert kind in ("checkpoint", "dates", "index/head"), (name, place)  # others' lines, and hints
-                assert kind == "checkpoint" or shown(reader) == before, (name, place)
+                assert kind in ("dates", "index/head"), (name, place)  # these only say where to look
+                assert shown(reader) == before, (name, place)
             else:
                 assert reader.told == "", (name, place)
+                assert state == "contradicts" or kind not in ("tile", "index/4096"), (name, place)
                 assert "a fault of its own" not in reader.status.inner_text(), (name, place)
     print(*(f"{kind:14} {state:12} {times}" for (kind, state), times in sorted(outcomes.items())), sep="\n")  # noqa: T201 - the long run's result
 
@@ -213,5 +214,5 @@ def name_kind(path: str) -> str:
 def shown(reader: Reader) -> str:
     """What is told, without what rests on hints: where those are spoilt, a date has no lower bound."""
     expect(reader.page.get_by_text("Checking on your device")).to_have_count(0)
-    basis = r", by one institute's clock|, within 30 seconds|, by the clock of one institute alone|The (first|last) .*|All .* lines.*"
-    return re.sub(basis, "", reader.told)
+    basis = ", by one institute's clock|, within 30 seconds|, by the clock of one institute alone"
+    return re.sub(f"{basis}|(The (first|last)|All) [0-9,]+ lines.*", "", reader.told)

@@ -142,7 +142,7 @@ def _asking(coding: str) -> Request:
 
 
 def test_bundle_is_compressed_once_and_nobody_waits_for_it(monkeypatch: pytest.MonkeyPatch) -> None:
-    runs, begun, go_on, real = list[bytes](), threading.Event(), threading.Event(), reads._gzip
+    runs, begun, go_on, real = list[bytes](), threading.Event(), threading.Event(), reads.compress
 
     def slow(data: bytes) -> bytes:
         runs.append(data)
@@ -150,7 +150,7 @@ def test_bundle_is_compressed_once_and_nobody_waits_for_it(monkeypatch: pytest.M
         assert go_on.wait(30)
         return real(data)
 
-    monkeypatch.setattr(reads, "_gzip", slow)
+    monkeypatch.setattr(reads, "compress", slow)
     bundles, path, data = BundleAnswers(), TilePath(None, 0, 256), b"entry " * 1000
 
     async def main() -> None:
