@@ -102,6 +102,15 @@ class Reader:
             self.page.locator(".drop input").set_input_files(files)
         return self.state
 
+    def drag(self, file: Path) -> str:
+        """Let a file go at the page's edge, beside the zone."""
+        tools = self.page.context.new_cdp_session(self.page)
+        data = {"items": [], "files": [str(file)], "dragOperationsMask": 1}
+        with self.turning():
+            for step in ("dragEnter", "dragOver", "drop"):
+                tools.send("Input.dispatchDragEvent", {"type": step, "x": 20, "y": 200, "data": data})
+        return self.state
+
     def search(self, text: str) -> str:
         self.page.get_by_role("searchbox").fill(text)
         return self.follow("Search", role="button")

@@ -70,7 +70,7 @@ def demo(played: tuple[Path, str]) -> Iterator[tuple[str, Path]]:
 def test_from_a_dropped_file_to_a_proof(reader: Reader, demo: tuple[str, Path], tmp_path: Path) -> None:
     (address, model), page = demo, reader.page
     reader.open(address)
-    assert reader.drop(model) == "checked"
+    assert reader.drag(model) == "checked"
     assert "Yes. This is “digits”, as lab-1.example entered it in the log." in reader.told
     reader.follow("What was it trained on, and by what right?")
     assert page.locator(".answer h2").all_inner_texts() == QUESTIONS

@@ -67,7 +67,6 @@ export async function tellModel(finder: Finder, digest: Uint8Array, log: Log): P
     down,
     missing: known.lineage.missing,
     indices: [...indices].sort((one, other) => one - other),
-    hasImprint: only(known.stated, "imprint:v1").length > 0,
     isCut: claims.isCut,
   };
 }

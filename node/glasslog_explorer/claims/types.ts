@@ -70,7 +70,6 @@ export interface ModelStory {
   missing: Told[];
   /** Every entry that the story rests on. */
   indices: number[];
-  hasImprint: boolean;
   /** A limit was met, so that entries were left unread. */
   isCut: boolean;
 }

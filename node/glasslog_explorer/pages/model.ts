@@ -36,7 +36,7 @@ export const showModel: Page = async (screen, argument) => {
   const [byline, timeline] = await Promise.all([tellByline(log, story.thing), tellTimeline(log, story)]);
   await screen.show(opened, {
     title: story.thing.name,
-    lead: [byline, warnings(story.warnings)],
+    lead: [byline, story.releases.slice(0, 1).map((one) => aside(told(one))), warnings(story.warnings)],
     body: [
       story.isCut && paragraph(element("b", {}, say("site.cut"))),
       story.answers.map(answer),
