@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import re
 import shlex
 import subprocess
@@ -25,8 +26,14 @@ def glasslog(command: str, folder: Path) -> str:
     """Run a command as the page shows it."""
     program, *words = shlex.split(command)
     assert program == "glasslog"
+    wide = {**os.environ, "COLUMNS": "120"}  # as the README quotes it
     done = subprocess.run(
-        [sys.executable, "-m", "glasslog_cli", *words], cwd=folder, capture_output=True, text=True, check=False
+        [sys.executable, "-m", "glasslog_cli", *words],
+        cwd=folder,
+        env=wide,
+        capture_output=True,
+        text=True,
+        check=False,
     )
     assert done.returncode == 0, done.stdout + done.stderr
     return done.stdout
