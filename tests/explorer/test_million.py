@@ -44,6 +44,16 @@ def measure(browser: Browser, address: str, model: Path) -> tuple[float, float, 
         return answered, answered - dropped, sum(sizes), len(sizes)
 
 
+def look_without_index(browser: Browser, address: str, model: Path) -> None:
+    """A server that hides the index of a long log cannot make the page say that the log lacks a model."""
+    with read(browser) as reader:
+        reader.page.route("**/index/**", lambda route: route.fulfill(status=404))
+        reader.open(address)
+        reader.drop(model)
+        assert "Nothing was found, but not all of the log was searched." in reader.told
+        assert "Entries there are missing from this page." in reader.status.inner_text()
+
+
 @pytest.mark.soak
 def test_the_first_answer_takes_two_seconds_and_two_megabytes(browser: Browser, tmp_path: Path) -> None:
     """The browser has seen nothing, and the file is dropped as soon as the page stands. Nothing is compressed."""
@@ -59,6 +69,7 @@ def test_the_first_answer_takes_two_seconds_and_two_megabytes(browser: Browser, 
             assert server.stdout is not None
             (address,) = re.findall(r"http://[^)]+", server.stdout.readline().decode())
             rounds = [measure(browser, address, folder / "model.safetensors") for _ in range(ROUNDS)]
+            look_without_index(browser, address, folder / "model.safetensors")
         finally:
             server.terminate()
     whole, answering, size, requests = map(median, zip(*rounds, strict=True))

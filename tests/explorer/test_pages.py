@@ -161,6 +161,19 @@ def test_the_wall_lives(reader: Reader, tmp_path: Path) -> None:
         expect(main).to_have_attribute("data-state", "checked")
 
 
+def test_the_wall_does_not_judge_by_what_another_page_read(reader: Reader, tmp_path: Path) -> None:
+    world = tell().world
+    with host(write_site(world, tmp_path)) as site:
+        reader.page.clock.install(time=world.state.time / 1000)
+        reader.open(site.address, "record")
+        world.add_height(world.make_blocks(LAB, [1]), time=world.state.time + 600_000)
+        world.publish()
+        write_site(world, site.folder)
+        reader.page.clock.fast_forward(600_000)
+        reader.go("wall")
+        assert (reader.told.count("Signed in the last minute"), "not kept up to date" in reader.told) == (4, False)
+
+
 HOSTILE = '<img src=x onerror="hacked=1"></script><script>hacked=1</script>{name} $(id) \u202egnp.exe\u2069\u200f'
 SHOWN = HOSTILE.replace("\u202e", "⟨U+202E⟩").replace("\u2069", "⟨U+2069⟩").replace("\u200f", "⟨U+200F⟩")
 OURS = """[...document.querySelectorAll("img, svg, iframe, main style, main script, [onerror], [style]")]

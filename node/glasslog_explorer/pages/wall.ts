@@ -9,7 +9,7 @@ import { listEntries, typeOf } from "./entries.ts";
 import { aside, labLink, list, paragraph, section, told } from "./parts.ts";
 import type { Page, Screen } from "./screen.ts";
 import { signed, signedAt, tellCompared } from "./states.ts";
-import { type Compared, compareWith, listOtherCopies, readAgain, renew, type Visit, visit } from "./visit.ts";
+import { type Compared, compareWith, listOtherCopies, readAgain, renew, type Visit } from "./visit.ts";
 
 /** Validators sign at least this often, also while the log rests (specs/log.md, L9). */
 const ROUND_MS = 10_000;
@@ -28,7 +28,8 @@ export const showWall: Page = async (screen) => {
   const about = say("site.wall.about", { count: ROUND_MS / 1000 });
   screen.begin(say("site.wall.title"), aside(about, element("label", {}, pause, say("site.wall.pause"))));
   try {
-    for (let opened = await visit(); screen.isLive; opened = await renew()) {
+    // Anew from the first round on: what another page read minutes ago would look like silence.
+    for (let opened = await renew(); screen.isLive; opened = await renew()) {
       const next = waitForRound(screen);
       await screen.show(opened, { body: await tellRound(screen, opened) });
       await next;
