@@ -10,7 +10,6 @@ from audit_ledger import LAB, World
 from glasslog_explorer.index import Indexed, update_index
 from glasslog_explorer.page import Copy
 from glasslog_explorer.site import state_site
-from glasslog_node.store import Store, create_mark, default_mark_path
 
 COPIES = (Copy("a.example", "https://a.example/"), Copy("b.example", "https://b.example/log/"))
 LISTED = "".join(f"{name} {address}\n" for name, address in COPIES)
@@ -37,14 +36,6 @@ def state(world: World, validators: range, page: bytes = b"", indexed: Indexed |
     world.add_height([world.say(name, state_site(indexed or find_indexed(), page)) for name in names])
     world.publish()
     return names
-
-
-def write_store(world: World, folder: Path) -> Path:
-    create_mark(default_mark_path(folder), world.membership.genesis_hash)
-    with Store.open(folder, create=True, genesis=world.genesis) as store:
-        for records in world.records:
-            store.commit(records)
-    return folder
 
 
 def list_files(folder: Path) -> dict[str, bytes]:

@@ -13,7 +13,7 @@ import pytest
 
 from audit_ledger import LAB, World, flip, make_validator, make_world
 from explorer.mirrors import write_mirror
-from explorer.stated_log import COPIES, LISTED, list_files, make_indexed_world, state, write_store
+from explorer.stated_log import COPIES, LISTED, list_files, make_indexed_world, state
 from glasslog.policy import write_addresses
 from glasslog_cli.__main__ import run
 from glasslog_explorer.index import Indexed
@@ -23,6 +23,7 @@ from glasslog_reader.mirror.site import SiteWish
 from glasslog_reader.mirror.syncing import sync_mirror
 from glasslog_reader.sources.tlog import TilesFolder
 from reader.test_mirror import Site as Served
+from stored_ledger import write_store
 
 Glasslog = Callable[..., tuple[int, str]]
 SHARD = "index/4096/0/17"
@@ -74,7 +75,7 @@ def site(made: Path, tmp_path: Path) -> Path:
 
 def test_sites_that_are_made_apart_are_equal(glasslog: Glasslog, world: World, made: Path, tmp_path: Path) -> None:
     (tmp_path / "copies").write_text("\r\n".join(reversed(LISTED.splitlines())))
-    store, site = write_store(world, tmp_path / "data"), tmp_path / "site"
+    store, site = write_store(tmp_path / "data", world), tmp_path / "site"
     status, said = glasslog("mirror", "export", site, "--from", store, "--copies", tmp_path / "copies")
     assert status == 0
     shutil.rmtree(site / "dates")  # a store has kept a note, which the other's source has not

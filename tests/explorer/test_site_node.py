@@ -14,7 +14,7 @@ import trio
 from structlog.testing import capture_logs
 
 from audit_ledger import LAB, make_statement
-from explorer.stated_log import COPIES, LISTED, list_files, make_indexed_world, state, write_store
+from explorer.stated_log import COPIES, LISTED, list_files, make_indexed_world, state
 from glasslog.entry import StatementEntry, decode_leaf
 from glasslog.membership import read_genesis
 from glasslog.searching.lists import Head
@@ -35,6 +35,7 @@ from glasslog_reader.mirror.syncing import sync_mirror
 from glasslog_reader.sources import open_source
 from node.api_world import TOKEN, Api, with_api
 from node.author_world import Office, until
+from stored_ledger import write_store
 
 CORS = "access-control-allow-origin"
 QUICK = Pace(look=0.01, state=0.0, retry=0.01)
@@ -58,7 +59,7 @@ def test_node_and_mirror_serve_equal_bytes(tmp_path: Path) -> None:
     world.add_height(world.make_blocks(LAB, (2,)))
     world.publish()
     (tmp_path / "copies").write_text(LISTED)
-    with open_source(str(write_store(world, config.data))) as source:
+    with open_source(str(write_store(config.data, world))) as source:
         sync_mirror(source, mirror, None, lambda *_: None, threads=1, wish=SiteWish(is_asked=True, copies=COPIES))
     files = list_files(mirror)
     del files[".mirror.lock"], files["index/4096/0/summary"]

@@ -23,7 +23,7 @@ from glasslog.bundle.making import make_bundle
 from glasslog.identity import verify_ed25519
 from glasslog.merkle import hash_leaf
 from glasslog.proof import TlogProof
-from glasslog_node.store import Store, create_mark, default_mark_path
+from stored_ledger import write_store
 
 COMMAND = [sys.executable, "-m", "glasslog_node", "audit"]
 
@@ -44,14 +44,6 @@ def judge(*arguments: object) -> tuple[int, dict[str, Any]]:
     result = glasslog_audit(*arguments, "--json")
     assert len(result.stdout.splitlines()) == 1, result.stderr
     return result.returncode, json.loads(result.stdout)
-
-
-def write_store(folder: Path, world: World) -> Path:
-    create_mark(default_mark_path(folder), world.membership.genesis_hash)
-    with Store.open(folder, create=True, genesis=world.genesis) as store:
-        for records in world.records:
-            store.commit(records)
-    return folder
 
 
 class Network:

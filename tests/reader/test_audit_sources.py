@@ -26,17 +26,10 @@ from glasslog_node.store import Store, backup_replica, create_mark, default_mark
 from glasslog_node.store.environment import open_environment
 from glasslog_node.store.ledger import Ledger
 from glasslog_reader.sources import open_source
+from stored_ledger import write_store
 
 TESTS = Path(__file__).parent.parent
 CHILD = Path(__file__).with_name("audit_child.py")
-
-
-def fill_store(folder: Path, world: World) -> Path:
-    create_mark(default_mark_path(folder), world.membership.genesis_hash)
-    with Store.open(folder, create=True, genesis=world.genesis) as store:
-        for records in world.records:
-            store.commit(records)
-    return folder
 
 
 def large_world() -> World:
@@ -63,7 +56,7 @@ def assert_intact(report: Report, world: World) -> None:
 
 def test_store_and_its_backup_are_intact(tmp_path: Path) -> None:
     world = large_world()
-    folder = fill_store(tmp_path / "store", world)
+    folder = write_store(tmp_path / "store", world)
     report = judge(folder, world)
     assert_intact(report, world)
     assert report.certified == world.state.size
@@ -75,7 +68,7 @@ def test_store_and_its_backup_are_intact(tmp_path: Path) -> None:
 def test_running_nodes_store_is_read_by_its_lock(tmp_path: Path) -> None:
     """A second process, for an environment may be open only once in one."""
     world = large_world()
-    folder = fill_store(tmp_path / "store", world)
+    folder = write_store(tmp_path / "store", world)
     with Store.open(folder):
         (answer,) = audit_in_child(tmp_path, world, [folder])
     assert (answer["status"], answer["size"]) == (0, world.state.size), answer
@@ -83,13 +76,13 @@ def test_running_nodes_store_is_read_by_its_lock(tmp_path: Path) -> None:
 
 def test_store_with_nothing_but_its_genesis_is_unconfirmed(tmp_path: Path) -> None:
     world = World()
-    report = judge(fill_store(tmp_path / "store", world), world)
+    report = judge(write_store(tmp_path / "store", world), world)
     assert (report.status, report.size) == (3, len(world.genesis))
 
 
 def test_bundle_made_from_a_store_verifies(tmp_path: Path) -> None:
     world = large_world()
-    ledger = open_replica(fill_store(tmp_path / "store", world))
+    ledger = open_replica(write_store(tmp_path / "store", world))
     try:
         for index in (len(world.genesis), len(world.genesis) + 89, 210):
             verified = verify_bundle(make_bundle(ledger, index), world.policy)
@@ -113,7 +106,7 @@ ROWS = ("blocks", "spans", "heights", "certificates", "tiles", "tips", "meta")
 def test_changed_row_of_a_replica_is_never_accepted(tmp_path: Path, database: str) -> None:
     """One byte of every row, at several places, through LMDB itself: pages are sound, content is not."""
     world = large_world()
-    original = fill_store(tmp_path / "store", world)
+    original = write_store(tmp_path / "store", world)
     chosen = random.Random(database)
     environment = open_environment(original, readonly=True)
     with environment.read() as txn, txn.cursor(getattr(environment.db, database)) as cursor:
@@ -145,7 +138,7 @@ def test_changed_row_of_a_replica_is_never_accepted(tmp_path: Path, database: st
 )
 def test_missing_row_of_a_replica_is_never_accepted(tmp_path: Path, database: str, rule: str) -> None:
     world = large_world()
-    folder = fill_store(tmp_path / "store", world)
+    folder = write_store(tmp_path / "store", world)
     environment = open_environment(folder)
     with environment.env.begin(write=True) as txn, txn.cursor(getattr(environment.db, database)) as cursor:
         assert cursor.first()
