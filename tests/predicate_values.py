@@ -10,6 +10,7 @@ from hypothesis import HealthCheck, Phase, given, settings
 from hypothesis import strategies as st
 
 from glasslog.codec import INT_MAX, Map, Value
+from glasslog.gate.credentials import names_secret
 from glasslog.predicates.base import Predicate, Subject
 from glasslog.predicates.evaluation import EvaluationBar, SealedBar
 from glasslog.predicates.schema import (
@@ -34,7 +35,7 @@ digest_sets = st.dictionaries(
     min_size=1,
 )
 objects = st.dictionaries(
-    texts.filter(lambda name: name != "digest"),
+    texts.filter(lambda name: name != "digest" and names_secret(name) is None),  # these have rules of their own
     st.one_of(texts, st.integers(-9, 9), st.booleans(), st.none()),
     max_size=3,
 )
