@@ -13,12 +13,11 @@ from glasslog.records import SECRET_BYTES, Blinding
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.files import HAS_MODES, read_small, write_whole
 from glasslog_host.texts import in_utf8, quote
-from glasslog_lab.datasets.canonical_json import JsonError
 from glasslog_lab.datasets.croissant import Croissant, DeclaredFile, DigestCheck, open_croissant
 from glasslog_lab.datasets.index import DatasetFile, IndexWriter, MeasuredAs, RecordsIndex
 from glasslog_lab.datasets.keys import RecordRoots
-from glasslog_lab.datasets.normal import digest_normal
 from glasslog_lab.datasets.options import Notes, ReadOptions
+from glasslog_lab.datasets.pieces import Keying, key_records
 from glasslog_lab.datasets.planning import name_forms, plan, select
 from glasslog_lab.datasets.reading import read_records
 from glasslog_lab.datasets.record import Record
@@ -89,6 +88,7 @@ def measure_dataset(
             refuse("DATA-35", f"{path} holds none of the files that its description names")
         refuse("DATA-35", f"{path} holds no file")
     planned = plan(sources, options, described, notes)
+    keying = Keying(blinding=blinding, normal=options.normal, normal_fields=options.normal_fields)
     files, shapes = list[DatasetFile](), SeenShapes()
     read = dict[str, dict[str, bytes]]()
     wants_md5: frozenset[str] = frozenset() if described is None else described.wants_md5
@@ -98,8 +98,9 @@ def measure_dataset(
             with read_source(source, on_read, with_md5=source.name in wants_md5) as reading:
                 if form is not None:
                     for records in read_records(source, form, reading, options, notes):
-                        shapes.add(records)
-                        writer.add(*_list_keys(source.name, records, options, blinding))
+                        keyed = key_records(source.name, records, keying)
+                        shapes.merge(keyed.shapes)
+                        writer.add(_cut(keyed.exact), _cut(keyed.normal))
                         on_records(records)
             read[source.name] = reading.digests()
             count = None if form is None else writer.total - before
@@ -170,21 +171,8 @@ def _describe(
     )
 
 
-def _list_keys(
-    name: str, records: Sequence[Record], options: ReadOptions, blinding: Blinding | None
-) -> tuple[Sequence[bytes], Sequence[bytes]]:
-    """Return the keys of a file's records, and those of their normal forms where these are wanted.
-
-    Raises:
-        OperatingError: DATA-27 one has none of the fields that normal forms are made from.
-    """
-    exact, normal = [record.digest for record in records], list[bytes]()
-    if options.normal:
-        try:
-            normal = [digest_normal(record.meaning, options.normal_fields) for record in records]
-        except JsonError as error:
-            raise OperatingError(error.code, f"{quote(name)} has a record that {error.fact}") from error
-    return (exact, normal) if blinding is None else ([*map(blinding.blind, exact)], [*map(blinding.blind, normal)])
+def _cut(keys: bytes) -> list[bytes]:
+    return [keys[at : at + 32] for at in range(0, len(keys), 32)]
 
 
 def _refuse_mismatches(declared: Sequence[DeclaredFile]) -> None:

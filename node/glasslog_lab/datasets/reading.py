@@ -13,6 +13,7 @@ from glasslog_lab.datasets.arrow import read_arrow, read_parquet
 from glasslog_lab.datasets.folders import read_partition
 from glasslog_lab.datasets.json_texts import read_json_records
 from glasslog_lab.datasets.options import Notes, ReadOptions, RecordFormat
+from glasslog_lab.datasets.pieces import Piece, ReadPiece
 from glasslog_lab.datasets.planning import plan_members
 from glasslog_lab.datasets.record import Record, read_file
 from glasslog_lab.datasets.rows import read_line_records
@@ -36,7 +37,14 @@ _IN_COLUMNS = {"json", "csv", "tsv", "parquet", "arrow"}
 def read_records(
     source: FoundFile, form: RecordFormat, reading: Reading, options: ReadOptions, notes: Notes
 ) -> Iterator[list[Record]]:
-    """Yield a file's records, as many at a time as is handy.
+    """Yield a file's records, as many at a time as is handy; raises as ``read_pieces``."""
+    return (piece.records() for piece in read_pieces(source, form, reading, options, notes))
+
+
+def read_pieces(
+    source: FoundFile, form: RecordFormat, reading: Reading, options: ReadOptions, notes: Notes
+) -> Iterator[Piece]:
+    """Yield the pieces of a file, in order.
 
     Raises:
         OperatingError: DATA-nn, EXTRA-01.
@@ -46,7 +54,7 @@ def read_records(
     return _read(source.name, form, reading, options, notes)
 
 
-def _read_archive(name: str, reading: Reading, options: ReadOptions, notes: Notes) -> Iterator[list[Record]]:
+def _read_archive(name: str, reading: Reading, options: ReadOptions, notes: Notes) -> Iterator[Piece]:
     with reading.borrow() as stream, open_archive(name, stream, options) as archive:
         for source, form in plan_members(archive, options, Notes()):  # what there is to note was, when planned
             if form is not None:
@@ -55,11 +63,11 @@ def _read_archive(name: str, reading: Reading, options: ReadOptions, notes: Note
                     yield from _read(source.name, form, member, options, notes)
 
 
-def _read(name: str, form: RecordFormat, reading: Input, options: ReadOptions, notes: Notes) -> Iterator[list[Record]]:
+def _read(name: str, form: RecordFormat, reading: Input, options: ReadOptions, notes: Notes) -> Iterator[Piece]:
     if form in {"files", "unzipped"}:
         if options.format == "auto" and options.reading != 1:
             notes.add(_describe_whole(name, reading.head), name)
-        return iter([[read_file(name, iter(reading.read, b""), texts=options.texts)]])
+        return iter([ReadPiece(name, [read_file(name, iter(reading.read, b""), texts=options.texts)])])
     if options.reading != 1 and form in _IN_COLUMNS and (above := read_partition(name)):
         options = replace(options, above=tuple(above.items()))
         notes.add(f"its folders give its rows the columns {', '.join(above)}", name, read_otherwise=True)
@@ -67,13 +75,14 @@ def _read(name: str, form: RecordFormat, reading: Input, options: ReadOptions, n
     stream = expand(name, compression, reading, options.expansion_max, options.tmp)
     if form in {"parquet", "arrow"}:
         read = read_arrow if form == "arrow" else read_parquet
-        return read(name, stream if compression and options.reading != 1 else reading, options, notes)
+        found = read(name, stream if compression and options.reading != 1 else reading, options, notes)
+        return (ReadPiece(name, records) for records in found)
     if options.reading != 1:
         _check_content(name, form, stream.head)
         if not stream.head and form not in {"samples", "members"}:
             notes.add("empty, so there are no records in it", name)
             return iter(())
-    return _TEXT[form](name, stream, options, notes)
+    return (ReadPiece(name, records) for records in _TEXT[form](name, stream, options, notes))
 
 
 def _check_content(name: str, form: RecordFormat, head: bytes) -> None:

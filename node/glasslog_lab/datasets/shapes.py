@@ -62,6 +62,11 @@ class SeenShapes:
                 self._shapes = None
                 return
 
+    def merge(self, other: SeenShapes) -> None:
+        """Take note of what another has seen."""
+        both = None if self._shapes is None or other._shapes is None else self._shapes | other._shapes
+        self._shapes = both if both is None or len(both) <= _SHAPES_MAX else None
+
     def result(self, *, one_line: bool = False) -> RecordShapes:
         """Return what was seen."""
         found = tuple(sorted(self._shapes or (), key=repr))

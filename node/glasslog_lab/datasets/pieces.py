@@ -1,0 +1,79 @@
+"""Pieces of a data set: some records that follow one another, which any processor can turn into their keys."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import Protocol
+
+from glasslog.records import Blinding
+from glasslog_host.errors import OperatingError
+from glasslog_host.texts import quote
+from glasslog_lab.datasets.canonical_json import JsonError
+from glasslog_lab.datasets.normal import digest_normal
+from glasslog_lab.datasets.record import Record
+from glasslog_lab.datasets.shapes import SeenShapes
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Keying:
+    """Which keys are wanted of records: blinded or not, and whether those of normal forms too."""
+
+    blinding: Blinding | None
+    normal: bool
+    normal_fields: tuple[str, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class Keyed:
+    """What an index needs of a piece. Keys are 32 bytes each, one after another in the records' order."""
+
+    exact: bytes
+    normal: bytes  # empty where they are not wanted
+    shapes: SeenShapes
+
+
+class Piece(Protocol):
+    """Records that can be read apart from all others. A piece can be pickled, and holds no open file."""
+
+    def records(self) -> list[Record]:
+        """Return its records; raises OperatingError DATA-nn."""
+        ...
+
+    def keys(self, keying: Keying) -> Keyed:
+        """Return what ``key_records`` makes of its records, and raise what that raises."""
+        ...
+
+
+@dataclass(frozen=True, slots=True)
+class ReadPiece:
+    """Records of the file ``name`` that are read already."""
+
+    name: str
+    read: list[Record]
+
+    def records(self) -> list[Record]:
+        """Return its records."""
+        return self.read
+
+    def keys(self, keying: Keying) -> Keyed:
+        """Return their keys."""
+        return key_records(self.name, self.read, keying)
+
+
+def key_records(name: str, records: Sequence[Record], keying: Keying) -> Keyed:
+    """Return the keys of records of the file ``name``.
+
+    Raises:
+        OperatingError: DATA-27 one has none of the fields that normal forms are made from.
+    """
+    exact, normal, shapes = [record.digest for record in records], list[bytes](), SeenShapes()
+    shapes.add(records)
+    if keying.normal:
+        try:
+            normal = [digest_normal(record.meaning, keying.normal_fields) for record in records]
+        except JsonError as error:
+            raise OperatingError(error.code, f"{quote(name)} has a record that {error.fact}") from error
+    if (blinding := keying.blinding) is not None:
+        exact, normal = [*map(blinding.blind, exact)], [*map(blinding.blind, normal)]
+    return Keyed(b"".join(exact), b"".join(normal), shapes)
