@@ -13,6 +13,7 @@ from glasslog_lab.datasets.canonical_json import JsonError
 from glasslog_lab.datasets.normal import digest_normal
 from glasslog_lab.datasets.record import Record
 from glasslog_lab.datasets.shapes import SeenShapes
+from glasslog_lab.overlap.texts import SequenceKeying, SequenceKeys
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -22,6 +23,7 @@ class Keying:
     blinding: Blinding | None
     normal: bool
     normal_fields: tuple[str, ...]
+    sequences: SequenceKeying | None = None  # where those of their word sequences are wanted too
 
 
 @dataclass(frozen=True, slots=True)
@@ -31,6 +33,7 @@ class Keyed:
     exact: bytes
     normal: bytes  # empty where they are not wanted
     shapes: SeenShapes
+    sequences: SequenceKeys | None = None  # there just where ``Keying.sequences`` is
 
 
 class Piece(Protocol):
@@ -76,4 +79,5 @@ def key_records(name: str, records: Sequence[Record], keying: Keying) -> Keyed:
             raise OperatingError(error.code, f"{quote(name)} has a record that {error.fact}") from error
     if (blinding := keying.blinding) is not None:
         exact, normal = [*map(blinding.blind, exact)], [*map(blinding.blind, normal)]
-    return Keyed(b"".join(exact), b"".join(normal), shapes)
+    sequences = None if keying.sequences is None else keying.sequences.key_records(records)
+    return Keyed(b"".join(exact), b"".join(normal), shapes, sequences)

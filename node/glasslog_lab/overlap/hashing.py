@@ -6,6 +6,7 @@ What a sequence is, and its number, is defined in ``glasslog.detection.overlap.s
 from __future__ import annotations
 
 from collections.abc import Sequence
+from functools import lru_cache
 from typing import TYPE_CHECKING, NamedTuple
 
 from glasslog.detection.overlap.sequences import FACTOR, MIXING, WORDS, cut_words, hash_word, largest_kept
@@ -38,7 +39,7 @@ class Hasher:
             step = "pip install 'glasslog[detect]'"
             raise OperatingError("EXTRA-01", "sequences are found with the Python package numpy", step) from error
         self._largest = np.uint64(largest_kept(one_in))
-        self._words = _Words(epoch)
+        self._words = _find_words(epoch)
         self.sequences = 0
 
     def find(self, texts: Sequence[str]) -> Kept:
@@ -98,3 +99,6 @@ class _Words(dict[str, int]):
     def __missing__(self, word: str) -> int:
         found = self[word] = hash_word(word, self._epoch)
         return found
+
+
+_find_words = lru_cache(1)(_Words)  # the pieces of a data set have most words in common

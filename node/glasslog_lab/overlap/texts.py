@@ -6,8 +6,9 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from glasslog.detection.overlap.asking import Part, ShownRecord
+from glasslog.detection.overlap.asking import Part, ShownRecord, sequence_digest
 from glasslog.detection.overlap.sequences import find_texts, list_texts
+from glasslog.records import Blinding
 from glasslog_lab.datasets.canonical_json import write
 from glasslog_lab.datasets.record import Record
 from glasslog_lab.overlap.hashing import Hasher, Kept
@@ -87,6 +88,35 @@ class SequenceReader:
             texts += found
             places += [(record, at) for at in range(len(found))]
         return self._hasher.find(texts), places
+
+
+@dataclass(frozen=True, slots=True)
+class SequenceKeys:
+    """What an index of sequences needs of some records: the keys of those that are kept, 32 bytes each, as they came.
+
+    ``seen`` counts all sequences, ``without_text`` the records in which there is nothing to read.
+    """
+
+    keys: bytes
+    seen: int
+    without_text: int
+
+
+@dataclass(frozen=True, slots=True)
+class SequenceKeying:
+    """Which sequences an index keeps, and the secret of that index (H4)."""
+
+    epoch: bytes
+    one_in: int
+    blinding: Blinding | None
+
+    def key_records(self, records: Sequence[Record]) -> SequenceKeys:
+        """Return the keys of the sequences in records that were read with ``ReadOptions.texts``."""
+        reader = SequenceReader(self.epoch, self.one_in)
+        keys = [sequence_digest(number, self.epoch) for number in reader.read(records)[0].numbers.tolist()]
+        if self.blinding is not None:
+            keys = [*map(self.blinding.blind, keys)]
+        return SequenceKeys(b"".join(keys), reader.sequences, reader.without_text)
 
 
 class SequenceSet:
