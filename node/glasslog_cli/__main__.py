@@ -7,10 +7,10 @@ prints. ``audit`` adds its own (specs/auditing.md), and ``node`` 75: start it ag
 
 from __future__ import annotations
 
+import atexit
+import gc
 import os
 import sys
-import tempfile
-import traceback
 
 from glasslog_cli.output import (
     EXIT_BUG,
@@ -26,6 +26,9 @@ from glasslog_cli.output import (
 
 def main() -> None:
     """Run the command that the arguments name, and exit with its status."""
+    # httpx brings a command line of its own, and with it rich, click and pygments, unless that cannot be imported.
+    sys.modules.setdefault("httpx._main", None)  # type: ignore[arg-type]  # None is how Python is told so
+    atexit.register(gc.freeze)  # the system takes the memory back: nobody has to look through it for cycles first
     sys.exit(run(sys.argv[1:]))
 
 
@@ -65,6 +68,8 @@ def _status_of(stop: SystemExit) -> int:
 
 def _report(error: BaseException) -> int:
     if os.environ.get("GLASSLOG_DEBUG") == "1":
+        import traceback
+
         traceback.print_exception(error)
     if isinstance(error, KeyboardInterrupt):
         return EXIT_INTERRUPTED
@@ -83,6 +88,9 @@ def _report(error: BaseException) -> int:
 
 def _keep_details(error: BaseException) -> str:
     """Write the traceback to a file, since a screen of it helps nobody who did not write it; return where."""
+    import tempfile
+    import traceback
+
     try:
         with tempfile.NamedTemporaryFile("w", prefix="glasslog-bug-", suffix=".txt", delete=False) as file:
             file.writelines(traceback.format_exception(error))

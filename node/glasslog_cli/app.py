@@ -1,7 +1,7 @@
 """The table of commands, and how one is found: by name, imported when it is called and not before.
 
 ``glasslog verify`` must start where only the base package is installed, and fast: nothing here may import trio,
-libp2p, httpx or structlog. (Typer itself imports pydantic, once a command has options.) A test holds it to that.
+libp2p, httpx, pydantic or structlog. A test holds it to that.
 
 Other packages add words through the entry-point group ``glasslog.commands``: each entry point is a table like
 ``COMMANDS``. It is looked at for ``--help`` and for words that are not ours.
@@ -11,12 +11,13 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from importlib import import_module
-from importlib.metadata import entry_points
 from types import MappingProxyType
 from typing import Any, TypeAlias
 
 import typer
-from typer.core import TyperGroup
+from typer.core import TyperCommand, TyperGroup
+
+from glasslog_cli.plain_values import read_plainly
 
 Words: TypeAlias = "Mapping[str, tuple[str, str | Words]]"
 """By word: its help, and ``module:function`` (``command`` where none is named), or a table, which makes it a group."""
@@ -224,11 +225,13 @@ ENTRY_POINTS = "glasslog.commands"
 
 
 def _placeholder() -> None:
-    """Stand in for a command in a list of commands; never called."""
+    """Do nothing: a group has no work of its own."""
 
 
 def list_added() -> Words:
     """Return the words that installed packages add to ours; none of ours can be taken."""
+    from importlib.metadata import entry_points  # not above: slow, and our own commands do without
+
     added: dict[str, tuple[str, str | Words]] = {}
     for point in sorted(entry_points(group=ENTRY_POINTS), key=lambda point: point.name):
         if point.value != "glasslog_lab.cli.app:WORDS":  # of an installation from before: these words are ours now
@@ -256,12 +259,13 @@ class LazyGroup(TyperGroup):
         if args and args[0] not in self.commands:
             self._take_more()
         name, command, rest = super().resolve_command(ctx, args)
-        help_line, place = self.words.get(name or "", ("", {}))
-        if isinstance(place, str):
-            module, _, function = place.partition(":")
-            found = import_module(module, __package__)
-            command = _as_command(name or "", getattr(found, function or "command"), help_line)
-        return name, command, rest
+        if name is None:
+            return name, command, rest
+        help_line, place = self.words[name]
+        if not isinstance(place, str):
+            return name, typer.main.get_command(_as_group(place, help_line)), rest
+        module, _, function = place.partition(":")
+        return name, _as_command(name, getattr(import_module(module, __package__), function or "command")), rest
 
     def _take_more(self) -> None:
         if self.takes_more:
@@ -271,11 +275,9 @@ class LazyGroup(TyperGroup):
             self._add(added)
 
     def _add(self, words: Words) -> None:
-        for name, (help_line, what) in words.items():
-            if isinstance(what, str):
-                self.add_command(_as_command(name, _placeholder, help_line), name)
-            else:
-                self.add_command(typer.main.get_command(_as_group(what, help_line)), name)
+        """List the words; what stands behind one is made when it is called."""
+        for name, (help_line, _) in words.items():
+            self.add_command(TyperCommand(name, help=help_line, rich_markup_mode=None))
 
 
 def _as_group(table: Words, help_line: str, *, takes_more: bool = False) -> typer.Typer:
@@ -287,10 +289,13 @@ def _as_group(table: Words, help_line: str, *, takes_more: bool = False) -> type
     return group
 
 
-def _as_command(name: str, function: Any, help_line: str) -> Any:  # noqa: ANN401 - any signature Typer understands
+def _as_command(name: str, function: Any) -> Any:  # noqa: ANN401 - any signature Typer understands
     single = typer.Typer(add_completion=False, rich_markup_mode=None)
-    single.command(name=name, help=function.__doc__ if function is not _placeholder else help_line)(function)
-    return typer.main.get_command(single)
+    single.command(name=name, help=function.__doc__)(function)
+    command = typer.main.get_command(single)
+    for parameter in command.params:
+        read_plainly(parameter)
+    return command
 
 
 def build_app() -> typer.Typer:

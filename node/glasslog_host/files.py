@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import errno
 import os
-import secrets
 import stat
 from collections.abc import Generator, Iterable
 from contextlib import ExitStack, closing, contextmanager
@@ -123,7 +122,7 @@ def write_durably(path: Path, data: bytes | Iterable[bytes], *, mode: int = 0o66
         mode &= before.st_mode  # what was private stays so
     if replace:
         path = Path(os.path.realpath(path))  # a link stays: what it leads to is written
-    partial = path.with_name(f".{path.name[:80]}.{secrets.token_hex(8)}")
+    partial = path.with_name(f".{path.name[:80]}.{os.urandom(8).hex()}")
     try:
         with open(os.open(partial, os.O_WRONLY | os.O_CREAT | os.O_EXCL | PLAIN, mode), "wb") as file:  # noqa: PTH123 - opens a descriptor
             if before is not None and HAS_MODES and os.geteuid() == 0:

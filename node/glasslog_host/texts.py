@@ -5,7 +5,6 @@ from __future__ import annotations
 import codecs
 import json
 import re
-import tomllib
 from contextlib import suppress
 from typing import Any, cast
 
@@ -93,6 +92,8 @@ def parse_table(data: bytes, *, is_json: bool = False) -> dict[str, Any]:
     Raises:
         TextError: it is neither, with the line and what is probably the matter.
     """
+    import tomllib  # not above: every command imports this module, and few read a table
+
     text = decode_text(data)
     is_json = is_json or text.lstrip()[:1] == "{"
     kind = "JSON" if is_json else "TOML"

@@ -31,7 +31,7 @@ def test_words_of_another_package_are_found_and_ours_stay(
     monkeypatch.syspath_prepend(tmp_path)
     monkeypatch.delitem(sys.modules, "added_words", raising=False)
     point = EntryPoint("added", "added_words:WORDS", app.ENTRY_POINTS)
-    monkeypatch.setattr(app, "entry_points", lambda group: [point] if group == app.ENTRY_POINTS else [])
+    monkeypatch.setattr("importlib.metadata.entry_points", lambda group: [point] if group == app.ENTRY_POINTS else [])
     assert run(["greet", "you"]) == 0
     assert run(["more", "greet", "them"]) == 0
     assert capsys.readouterr().out == "hello you\nhello them\n"

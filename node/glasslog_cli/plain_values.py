@@ -1,0 +1,78 @@
+"""Plain values of options and arguments, read without pydantic.
+
+Typer converts every value with pydantic, whose import takes longer than many a command does. A word, a path, a number
+in digits or a choice needs none of it. Whatever is not plainly right is left to Typer, and so every refusal is Typer's.
+This leans on two members of Typer's parameters: where a release has others, Typer converts everything itself.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+from collections.abc import Callable
+from enum import Enum
+from pathlib import Path
+from typing import Any, Literal, cast, get_args, get_origin
+
+from typer.models import ParameterInfo
+
+_NUMBERS = {int: re.compile(r"0|[1-9][0-9]{0,14}"), float: re.compile(r"(0|[1-9][0-9]{0,14})(\.[0-9]{1,15})?")}
+_DEMANDS = ("parser", "clamp", "exists", "writable", "resolve_path", "allow_dash", "path_type")
+
+
+class _NotPlainError(Exception):
+    """Typer has to look at this value."""
+
+
+def read_plainly(parameter: Any) -> None:  # noqa: ANN401 - its type is a private one of Typer
+    """Let one of Typer's parameters read plain values by itself."""
+    described, by_typer = getattr(parameter, "type_descriptor", None), getattr(parameter, "get_runtime_param", None)
+    if described is None or by_typer is None:
+        return
+    info: ParameterInfo = described.parameter_info
+    if info.file_okay and info.dir_okay and info.case_sensitive and not any(getattr(info, one) for one in _DEMANDS):
+        reader = _Reader(described.annotation, info, by_typer)
+        parameter.get_runtime_param = lambda: reader
+
+
+class _Reader:
+    def __init__(self, kind: object, info: ParameterInfo, by_typer: Callable[[], Any]) -> None:
+        self._kind, self._info, self._by_typer = kind, info, by_typer
+
+    def coerce(self, value: object, param: Any, ctx: object) -> object:  # noqa: ANN401 - as Typer calls it
+        if value is None:
+            return () if param.multiple or param.nargs == -1 else None
+        try:
+            return _read(self._kind, value, self._info)
+        except _NotPlainError:
+            return self._by_typer().coerce(value, param=param, ctx=ctx)
+
+
+def _read(kind: object, value: object, info: ParameterInfo) -> object:
+    """Return what was typed, or the default, as Typer would."""
+    if get_origin(kind) is list and isinstance(value, list | tuple):
+        return [_read(get_args(kind)[0], item, info) for item in cast("list[object]", value)]
+    if kind is int or kind is float:
+        return _read_number(cast("type[int | float]", kind), value, info)
+    if kind is Path and isinstance(value, str | Path) and str(value).isprintable():
+        path = Path(value)
+        if os.access(path, os.R_OK) or not os.access(path, os.F_OK):
+            return path
+    if kind is str and type(value) is str and value.isprintable():
+        return value
+    if get_origin(kind) is Literal and type(value) is str and value in get_args(kind):
+        return value
+    if isinstance(kind, type) and issubclass(kind, Enum):
+        for choice in kind:
+            if value is choice or value == str(choice.value):
+                return choice
+    raise _NotPlainError
+
+
+def _read_number(kind: type[int | float], value: object, info: ParameterInfo) -> float:
+    if type(value) not in (str, int, kind) or not _NUMBERS[kind].fullmatch(str(value)):
+        raise _NotPlainError
+    number = kind(str(value))
+    if (info.min is not None and number < info.min) or (info.max is not None and number > info.max):
+        raise _NotPlainError
+    return number
