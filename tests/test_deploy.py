@@ -85,7 +85,7 @@ def test_release_is_the_same_bytes_wherever_it_is_made(tmp_path: Path) -> None:
     for number, mode in enumerate((0o644, 0o600)):
         tree = tmp_path / f"tree-{number}"
         for name in ("protocol", "node"):
-            left_out = shutil.ignore_patterns("__pycache__", "node_modules")
+            left_out = shutil.ignore_patterns("__pycache__", "node_modules", "target")
             shutil.copytree(ROOT / name, tree / name, ignore=left_out, copy_function=shutil.copyfile)
         (tree / "node/glasslog_explorer/node_modules/some").mkdir(parents=True)
         (tree / "node/glasslog_explorer/node_modules/some/gyp.py").touch()
@@ -103,7 +103,7 @@ def test_release_is_the_same_bytes_wherever_it_is_made(tmp_path: Path) -> None:
     sources = {
         path.relative_to(tree) for top in ("protocol", "node") for path in (tree / top).rglob("*") if path.is_file()
     }
-    shipped = re.compile(r"(?!glasslog_explorer/).*|glasslog_explorer/(\w+\.py|py\.typed|built/.+)")
+    shipped = re.compile(r"(?!glasslog_explorer/|kernel/).*|glasslog_explorer/(\w+\.py|py\.typed|built/.+)")
     assert named == set(filter(shipped.fullmatch, (Path(*path.parts[1:]).as_posix() for path in sources)))
     assert write_page(wheel).read_bytes() == (ROOT / "node/glasslog_explorer/built/explorer.html").read_bytes()
 

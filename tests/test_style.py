@@ -39,6 +39,7 @@ TEXT_SUFFIXES = {
     ".yaml",
     ".service",
     ".ts",
+    ".rs",
     ".css",
     "",
 }
@@ -131,7 +132,7 @@ def test_no_file_names_the_place_it_was_made_in() -> None:
         if path.is_file()
         and path.suffix in TEXT_SUFFIXES
         and not any(part.startswith(".") and part not in hidden_but_ours for part in path.relative_to(ROOT).parts)
-        and not {"__pycache__", "node_modules", "build", "dist", "htmlcov"} & set(path.parts)
+        and not {"__pycache__", "node_modules", "build", "dist", "htmlcov", "target"} & set(path.parts)
     ]
     assert ROOT / ".ci" / "run" in paths
     assert apply(find_workshop, paths) == []

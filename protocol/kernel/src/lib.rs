@@ -1,0 +1,22 @@
+//! Native code with which glasslog measures data sets faster, to the same bytes (specs/datasets.md).
+//!
+//! The Python of `glasslog_lab.datasets` is the judge. What a function here is not sure of, it hands back, and so it
+//! does with every fault in the data: refusals are worded in one place. Nothing here reads or writes a file.
+//!
+//! A new function is a `boundary::Function`, a line in `find`, and a typed wrapper in `glasslog_kernel/`.
+
+pub mod boundary;
+pub mod canonical;
+pub mod records;
+pub mod scan;
+pub mod sha256;
+
+/// Returns the function that Python calls by this name.
+fn find(name: &str) -> Option<boundary::Function> {
+    Some(match name {
+        "blind" => records::blind,
+        "hash_messages" => sha256::hash_messages,
+        "name_instructions" => sha256::name_instructions,
+        _ => return None,
+    })
+}

@@ -1,0 +1,21 @@
+"""For tests of what has a native path beside the plain one."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterator
+from contextlib import contextmanager
+from unittest.mock import patch
+
+import pytest
+
+from glasslog_lab.datasets.kernel import SWITCH, has_kernel, why_no_kernel
+
+needs_kernel = pytest.mark.skipif(not has_kernel(), reason=f"needs the kernel: {why_no_kernel()}")
+
+
+@contextmanager
+def without_kernel() -> Iterator[None]:
+    """Meanwhile Python does all the work, also in processes that are started."""
+    with patch.dict(os.environ, {SWITCH: "off"}):
+        yield
