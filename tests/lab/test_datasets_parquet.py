@@ -61,7 +61,7 @@ def written(table: Any, **how: Any) -> bytes:
 def digests(table: Any, field: str | None = None, **how: Any) -> list[bytes]:
     reading: Any = Bytes(written(table, **how))
     listed = read_parquet("a.parquet", reading, ReadOptions(field=field), Notes())
-    return [one.digest for records in listed for one in records]
+    return [one.digest for piece in listed for one in piece.records()]
 
 
 def typed(value: object) -> bytes:
@@ -200,8 +200,8 @@ def test_damaged_file_is_refused_or_read(at: int, change: int, end: int) -> None
     for damaged in (bytes(data), WHOLE[:end]):
         reading: Any = Bytes(damaged)
         try:
-            for listed in read_parquet("a.parquet", reading, ReadOptions(), Notes()):
-                assert all(len(one.digest) == 32 for one in listed)
+            for piece in read_parquet("a.parquet", reading, ReadOptions(), Notes()):
+                assert all(len(one.digest) == 32 for one in piece.records())
         except OperatingError as error:
             assert error.code.startswith("DATA-")  # noqa: PT017  either is fine: refused by its code, or read
 

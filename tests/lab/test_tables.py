@@ -28,7 +28,7 @@ def read(data: str | bytes, **said: Any) -> tuple[list[Record], Notes]:
     whole = data.encode() if isinstance(data, str) else data
     chunks = iter([whole[at : at + 999] for at in range(0, len(whole), 999)])
     found = read_table("t.csv", Expanded(chunks), usual, ReadOptions(table=table, **said), notes)
-    return [record for records in found for record in records], notes
+    return [record for piece in found for record in piece.records()], notes
 
 
 def rows(data: str | bytes, **said: Any) -> list[Any]:

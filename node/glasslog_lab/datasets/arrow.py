@@ -6,47 +6,49 @@ need a compiler of their own or pandas.
 
 from __future__ import annotations
 
-import importlib
-from collections.abc import Generator, Iterator
-from contextlib import ExitStack, contextmanager
+from collections.abc import Iterable, Iterator
+from contextlib import ExitStack
+from typing import TypeAlias
 
-from glasslog_host.errors import OperatingError, lacks_package, refuse
+from glasslog_host.errors import refuse
 from glasslog_host.texts import quote
+from glasslog_lab.datasets.arrow_pieces import Batches, ColumnsFile, import_arrow
 from glasslog_lab.datasets.arrow_rows import ArrowObject, Rows
 from glasslog_lab.datasets.options import Notes, ReadOptions
-from glasslog_lab.datasets.record import Record
-from glasslog_lab.datasets.signatures import tell_content, tell_page
+from glasslog_lab.datasets.pieces import Piece
 from glasslog_lab.datasets.sources import EXPANSION_FREE_BYTES, Input
 
 _BATCH_ROWS = 1_024
 _BATCH_BYTES_MAX = 1 << 29
+_PIECE_BYTES = 2 << 20
+_ROW_BYTES = 64  # what a row counts beside its values: its keys
 _LIMITS = {
     "thrift_string_size_limit": 64 << 20,  # of one text in a footer
     "thrift_container_size_limit": 1_000_000,  # of one list in it, such as columns times row groups
 }
-_FAILURES = (OSError, ValueError, TypeError, ArithmeticError, RecursionError, MemoryError)  # beside the library's own
 _SECONDS_MAX = (1 << 63) // 10**9 - 1  # as nanoseconds in 64 bits
 
+_Counted: TypeAlias = tuple[ArrowObject, int]  # a batch, and its size
 
-def read_parquet(name: str, reading: Input, options: ReadOptions, notes: Notes) -> Iterator[list[Record]]:
-    """Yield a file's rows, or one column's values: row groups, compression and encodings make no difference.
+
+def read_parquet(name: str, reading: Input, options: ReadOptions, notes: Notes) -> Iterator[Piece]:
+    """Yield pieces of a file's rows, or of one column: row groups, compression and encodings make no difference.
 
     Raises:
         OperatingError: EXTRA-01 pyarrow is not installed, DATA-16, DATA-21 it expands too much, DATA-23 not Parquet or
             a column of a type that has no canonical form, DATA-27 no such column.
     """
-    arrow, library = _import_arrow(name, "pyarrow.parquet")
-    with _refuse_others(name, "Parquet", arrow, reading.head), reading.borrow() as stream, ExitStack() as stack:
+    arrow, library = import_arrow(name, "pyarrow.parquet")
+    source = ColumnsFile(name, "Parquet", reading.head, options)
+    with source.refusing(arrow), reading.borrow() as stream, ExitStack() as stack:
 
         def open_as(unit: str) -> ArrowObject:
             file = library.ParquetFile(stream, pre_buffer=False, coerce_int96_timestamp_unit=unit, **_LIMITS)
             return stack.enter_context(file)
 
-        def read_batches(file: ArrowObject, columns: list[str] | None) -> Iterator[ArrowObject]:
-            bounds = _Bounds(name, size, options.expansion_max)
-            for batch in file.iter_batches(batch_size=_BATCH_ROWS, columns=columns, use_threads=False):
-                bounds.add(batch)
-                yield batch
+        def read_batches(file: ArrowObject, columns: list[str] | None) -> Iterator[_Counted]:
+            batches = file.iter_batches(batch_size=_BATCH_ROWS, columns=columns, use_threads=False)
+            return map(_Bounds(name, size, options.expansion_max).add, batches)
 
         file = open_as("ns")
         size = stream.seek(0, 2)
@@ -56,65 +58,57 @@ def read_parquet(name: str, reading: Input, options: ReadOptions, notes: Notes) 
         _Bounds(name, size, options.expansion_max).check(declared)
         if options.reading > 1 and (times := _find_int96(file.schema)):
             seconds = read_batches(open_as("s"), times)
-            if any(_is_far(arrow, column) for batch in seconds for column in batch.columns):
+            if any(_is_far(arrow, column) for batch, _ in seconds for column in batch.columns):
                 notes.add("has times before 1678 or after 2262, read to the microsecond", name, read_otherwise=True)
                 file = open_as("us")
         rows = Rows(name, arrow, file.schema_arrow, options)
-        yield from map(rows.read, read_batches(file, None if options.field is None else rows.names))
-        _note_rows(name, rows, notes)
+        yield from _gather(source, rows, read_batches(file, None if options.field is None else rows.names), notes)
 
 
-def read_arrow(name: str, reading: Input, options: ReadOptions, notes: Notes) -> Iterator[list[Record]]:
-    """Yield the rows of an Arrow file or stream, as of the same table in Parquet; raises as ``read_parquet``."""
-    arrow, library = _import_arrow(name, "pyarrow.ipc")
-    is_file = reading.head.startswith(b"ARROW1")
-    with _refuse_others(name, "Arrow", arrow, reading.head), reading.borrow() as stream:
+def read_arrow(name: str, reading: Input, options: ReadOptions, notes: Notes) -> Iterator[Piece]:
+    """Yield the pieces of an Arrow file or stream, as of the same table in Parquet; raises as ``read_parquet``."""
+    arrow, library = import_arrow(name, "pyarrow.ipc")
+    source = ColumnsFile(name, "Arrow", reading.head, options)
+    is_file = source.head.startswith(b"ARROW1")
+    with source.refusing(arrow), reading.borrow() as stream:
         bounds = _Bounds(name, stream.seek(0, 2), options.expansion_max)
         stream.seek(0)
         with library.open_file(stream) if is_file else library.open_stream(stream) as opened:
             rows = Rows(name, arrow, opened.schema, options)
             batches = map(opened.get_batch, range(opened.num_record_batches)) if is_file else opened
-            for batch in batches:
-                batch.validate(full=True)  # its bytes are used as they lie: damaged ones would lead out of memory
-                chosen = batch if options.field is None else batch.select(rows.names)
-                for at in range(0, batch.num_rows, _BATCH_ROWS):
-                    part = chosen.slice(at, _BATCH_ROWS)
-                    bounds.add(part)
-                    yield rows.read(part)
-            _note_rows(name, rows, notes)
+            yield from _gather(source, rows, map(bounds.add, _slice(batches, rows, options.field)), notes)
 
 
-def _note_rows(name: str, rows: Rows, notes: Notes) -> None:
-    """Take note of columns of one name, and of rows that only say where a picture or a sound lies."""
+def _slice(batches: Iterable[ArrowObject], rows: Rows, field: str | None) -> Iterator[ArrowObject]:
+    for batch in batches:
+        batch.validate(full=True)  # its bytes are used as they lie: damaged ones would lead out of memory
+        chosen = batch if field is None else batch.select(rows.names)
+        for at in range(0, batch.num_rows, _BATCH_ROWS):
+            yield chosen.slice(at, _BATCH_ROWS)
+
+
+def _gather(source: ColumnsFile, rows: Rows, batches: Iterable[_Counted], notes: Notes) -> Iterator[Piece]:
+    """Yield batches some at a time. Take note of columns of one name, and of rows that only say where a picture is."""
+    held, size, lacks_media = list[ArrowObject](), 0, False
+    try:
+        for batch, batch_bytes in batches:
+            lacks_media |= rows.lacks_media(batch)
+            held.append(batch)
+            size += batch_bytes + _ROW_BYTES * batch.num_rows
+            if size >= _PIECE_BYTES:
+                piece, held, size = Batches(source, rows, held), [], 0
+                yield piece
+    except Exception:
+        if held:
+            yield Batches(source, rows, held)  # a fault in these comes first
+        raise
+    if held:
+        yield Batches(source, rows, held)
     if rows.twice is not None:
-        notes.add(f"has two columns {quote(rows.twice)}; the second is called by its place too", name)
-    if rows.lacks_media:
-        notes.add("names pictures or sounds by their paths and does not hold them, so the paths are the records", name)
-
-
-def _import_arrow(name: str, module: str) -> tuple[ArrowObject, ArrowObject]:
-    """Return pyarrow and one of its modules, neither of which has types."""
-    try:
-        importlib.import_module("pyarrow.compute")
-        return importlib.import_module("pyarrow"), importlib.import_module(module)
-    except ImportError as error:
-        raise lacks_package(name, "pyarrow") from error
-
-
-@contextmanager
-def _refuse_others(name: str, what: str, arrow: ArrowObject, head: bytes) -> Generator[None]:
-    """Turn whatever pyarrow makes of a stranger's bytes into a refusal that says what the file is instead."""
-    try:
-        yield
-    except (arrow.ArrowException, *_FAILURES) as error:
-        fact = " ".join(str(error).split())[:200] or type(error).__name__
-        if "decrypt" in fact or "encrypted" in fact:
-            step = "decrypt it with its keys and attest what comes out"
-            raise OperatingError("DATA-23", f"{quote(name)} is encrypted: {fact}", step) from error
-        found = tell_page(name, head) or tell_content("", head)
-        if found is not None and what not in found.what:
-            raise OperatingError("DATA-23", f"{quote(name)} is no {what} but {found.what}", found.step) from error
-        raise OperatingError("DATA-23", f"{quote(name)} cannot be read as {what}: {fact}") from error
+        notes.add(f"has two columns {quote(rows.twice)}; the second is called by its place too", source.name)
+    if lacks_media:
+        fact = "names pictures or sounds by their paths and does not hold them, so the paths are the records"
+        notes.add(fact, source.name)
 
 
 class _Bounds:
@@ -135,17 +129,19 @@ class _Bounds:
         if size > self._most:
             refuse("DATA-21", f"{quote(self._name)} expands to more than {self._times} times its size")
 
-    def add(self, batch: ArrowObject) -> None:
-        """Count a batch in.
+    def add(self, batch: ArrowObject) -> _Counted:
+        """Count a batch in, and return it with its size.
 
         Raises:
             OperatingError: DATA-16 it is too large by itself, DATA-21 all are together.
         """
+        size = batch.nbytes
         # A run of one value is one value in the file and many records: each counts as a byte at least.
-        self._made += max(batch.nbytes, batch.num_rows)
+        self._made += max(size, batch.num_rows)
         self.check(self._made)
-        if batch.nbytes > _BATCH_BYTES_MAX:
-            refuse("DATA-16", f"{quote(self._name)} has {batch.num_rows} rows of {batch.nbytes} bytes together")
+        if size > _BATCH_BYTES_MAX:
+            refuse("DATA-16", f"{quote(self._name)} has {batch.num_rows} rows of {size} bytes together")
+        return batch, size
 
 
 def _find_int96(schema: ArrowObject) -> list[str]:

@@ -62,7 +62,7 @@ class Rows:
     def __init__(self, name: str, arrow: ArrowObject, schema: ArrowObject, options: ReadOptions) -> None:
         field = options.field
         self._name = name
-        self._arrow = arrow
+        self.arrow, self.schema = arrow, schema
         self._field = field
         self._texts = options.texts
         names = self._tell_apart(list(schema.names))
@@ -78,9 +78,13 @@ class Rows:
         self._is_bytes = field is not None and any(map(self._holds_bytes, self._joined))
         self._stored = [self._stored_type(kind) for kind in self._joined]
         self._media = [at for at, kind in enumerate(kinds) if self._holds_media(kind)]
-        self.lacks_media = False  # whether some row names a picture or a sound by its path, and does not hold it
         self._counts = field is None and any(_COUNTS.fullmatch(one) for one in names)
         self._members = {form: self._list_members(form) for form in _Form}
+
+    def lacks_media(self, batch: ArrowObject) -> bool:
+        """Whether some row names a picture or a sound by its path, and does not hold it."""
+        media = (batch.column(at) for at in self._media)
+        return any(one.field("bytes").null_count > one.field("path").null_count for one in media)
 
     def read(self, batch: ArrowObject) -> list[Record]:
         """Return the records that a batch of rows is, which has the columns ``names``.
@@ -88,9 +92,6 @@ class Rows:
         Raises:
             OperatingError: DATA-16 a row longer than 16 MiB, DATA-23 one that has no canonical form.
         """
-        for at in self._media:
-            content, path = (batch.column(at).field(name) for name in ("bytes", "path"))
-            self.lacks_media |= content.null_count > path.null_count
         columns = [self._read_column(batch.column(at), at) for at in range(len(self.names))]
         try:
             if self._field is None:
@@ -152,14 +153,14 @@ class Rows:
 
     def _is(self, kind: ArrowObject, names: Sequence[str]) -> bool:
         """Whether a type is one of those with these names."""
-        return any(getattr(self._arrow.types, f"is_{name}")(kind) for name in names)
+        return any(getattr(self.arrow.types, f"is_{name}")(kind) for name in names)
 
     def _holds_bytes(self, kind: ArrowObject) -> bool:
-        return self._is(kind.value_type if self._arrow.types.is_dictionary(kind) else kind, _BYTES)
+        return self._is(kind.value_type if self.arrow.types.is_dictionary(kind) else kind, _BYTES)
 
     def _holds_media(self, kind: ArrowObject) -> bool:
         """Whether a column is one of pictures or sounds, as `datasets` of Hugging Face has them."""
-        if not self._arrow.types.is_struct(kind) or kind.num_fields != 2:
+        if not self.arrow.types.is_struct(kind) or kind.num_fields != 2:
             return False
         return {kind.field(at).name for at in range(2)} == {"bytes", "path"}
 
@@ -167,11 +168,11 @@ class Rows:
         """Return a structure's type with those of its members changed."""
         fields = [kind.field(at) for at in range(kind.num_fields)]
         changed = [(one.name, change(one.type)) for one in fields]
-        return kind if changed == [(one.name, one.type) for one in fields] else self._arrow.struct(changed)
+        return kind if changed == [(one.name, one.type) for one in fields] else self.arrow.struct(changed)
 
     def _join_type(self, kind: ArrowObject) -> ArrowObject:
         """Return the type that a column has once runs and views in it are written out."""
-        arrow, types = self._arrow, self._arrow.types
+        arrow, types = self.arrow, self.arrow.types
         if types.is_run_end_encoded(kind):
             return self._join_type(kind.value_type)
         if self._is(kind, _LISTS + _VIEWS):
@@ -181,7 +182,7 @@ class Rows:
 
     def _join(self, column: ArrowObject) -> ArrowObject:
         """Return a column of the type ``_join_type``: the library's own cast of a view of lists loses their items."""
-        arrow, kind = self._arrow, column.type
+        arrow, kind = self.arrow, column.type
         if self._join_type(kind) == kind:
             return column
         if arrow.types.is_run_end_encoded(kind):
@@ -198,7 +199,7 @@ class Rows:
 
     def _stored_type(self, kind: ArrowObject) -> ArrowObject:
         """Return the type to cast a column to, so that its times come as plain integers."""
-        arrow, types = self._arrow, self._arrow.types
+        arrow, types = self.arrow, self.arrow.types
         if isinstance(kind, arrow.BaseExtensionType):
             return self._stored_type(kind.storage_type)
         if self._is(kind, ("timestamp", "duration", "time64", "date64")):
@@ -217,8 +218,8 @@ class Rows:
         return self._change_members(kind, self._stored_type) if types.is_struct(kind) else kind
 
     def _converter(self, kind: ArrowObject, form: _Form) -> Convert:
-        types = self._arrow.types
-        if isinstance(kind, self._arrow.BaseExtensionType):
+        types = self.arrow.types
+        if isinstance(kind, self.arrow.BaseExtensionType):
             extension = _EXTENSIONS.get(kind.extension_name)
             return self._converter(kind.storage_type, form) if extension is None else _optional(extension(form))
         if types.is_dictionary(kind):
@@ -241,7 +242,7 @@ class Rows:
         return _optional(self._scalar(kind)[form])
 
     def _scalar(self, kind: ArrowObject) -> Mapping[_Form, Convert]:  # noqa: PLR0911  one for each type
-        types = self._arrow.types
+        types = self.arrow.types
         if self._is(kind, ("null", "boolean", *_TEXTS)):
             return _in_json(lambda value: value)
         if types.is_integer(kind):

@@ -6,10 +6,11 @@ import re
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
 from enum import Enum, auto
+from itertools import chain
 
 from glasslog_lab.datasets.canonical_json import Json, order_members
 from glasslog_lab.datasets.options import Above
-from glasslog_lab.datasets.record import Record, read_field, read_value
+from glasslog_lab.datasets.record import RECORD_BYTES_MAX, Record, read_field, read_value
 
 _JUDGED_MAX = 50  # rows under the names that are looked at
 
@@ -44,28 +45,46 @@ class Columns:
         """Return the places of columns that hold nothing."""
         return tuple(place for place, name in enumerate(self.names) if name is None)
 
-    def choose_maker(self, field: str | None, above: Above) -> Callable[[list[str]], Record]:
-        """Return what makes a record of a row: an object of its fields, all text, or ``field`` alone.
 
-        Its meaning has numbers as others write them, and not the place of the row. ``above`` are members that all rows
-        of the file have, where none of its own columns is called so.
-        """
-        mean = _read_decimal_comma if self.decimal_comma else str
-        if field is not None:
-            at = self.names.index(field)
+@dataclass(frozen=True, slots=True)
+class RowMaking:
+    """How a row becomes a record: an object of its fields, all text, or ``field`` alone.
+
+    Its meaning has numbers as others write them, and not the place of the row. ``above`` are members that all rows
+    of the file have, where none of its own columns is called so.
+    """
+
+    columns: Columns
+    field: str | None
+    above: Above
+
+    def list_members(self, *, meant: bool = False) -> dict[str, Json]:
+        """Return the members of a record or of its meaning, in order: each the place of a column, or its value."""
+        names = self.columns.names
+        named = [(name, place) for place, name in enumerate(names) if name is not None]
+        extra = [(name, value) for name, value in self.above if name not in names]
+        return order_members([*(named[1:] if meant and self.columns.counts else named), *extra])
+
+    def choose_maker(self) -> Callable[[list[str]], Record]:
+        """Return what makes a record of a row; that raises as ``read_value``."""
+        mean = _read_decimal_comma if self.columns.decimal_comma else str
+        if self.field is not None:
+            at = self.columns.names.index(self.field)
             return lambda row: read_field(row[at], meaning=mean(row[at]))
-        extra = [(name, value) for name, value in above if name not in self.names]
-        named = [(place, name) for place, name in enumerate(self.names) if name is not None]
-        if len(named) == len(self.names) and not self.counts and not self.decimal_comma and not extra:
-            names = [name for _, name in named]
-            return lambda row: read_value(order_members(zip(names, row, strict=True)))
-        said = named[1:] if self.counts else named
+        members, said = self.list_members().items(), self.list_members(meant=True).items()
 
         def make(row: list[str]) -> Record:
-            meaning: Json = order_members([*((name, mean(row[place])) for place, name in said), *extra])
-            return read_value(order_members([*((name, row[place]) for place, name in named), *extra]), meaning=meaning)
+            value: Json = {name: row[at] if isinstance(at, int) else at for name, at in members}
+            if not (self.columns.counts or self.columns.decimal_comma):
+                return read_value(value)
+            return read_value(value, meaning={name: mean(row[at]) if isinstance(at, int) else at for name, at in said})
 
         return make
+
+    def count_safe_bytes(self) -> int:
+        """Return how long a row may be whose record surely is not too long, though each byte were written as six."""
+        written = [*self.columns.names, *chain.from_iterable(self.above)]
+        return RECORD_BYTES_MAX // 6 - sum(len((text or "").encode()) + 2 for text in written)
 
 
 def name_columns(header: Sequence[str], void: frozenset[int]) -> tuple[str | None, ...]:

@@ -284,9 +284,14 @@ def spell_separator(separator: str) -> str:
 
 
 def has_spaced_mark(line: str, separator: str) -> bool:
-    """Whether a field's mark follows spaces. Within a quoted text marks stand twice, so an odd number opens."""
+    """Whether a field's mark follows spaces."""
+    return re.search(spell_spaced_mark(separator), line) is not None
+
+
+def spell_spaced_mark(separator: str) -> str:
+    """Return the pattern of a mark after spaces. Within a quoted text marks stand twice, so an odd number opens."""
     between = re.escape(separator)
-    return re.search(rf'{between} +"(?:"")*[^"{between}\r\n]', line) is not None
+    return rf'{between} +"(?:"")*[^"{between}\r\n]'
 
 
 def _keep_backslashes(lines: Iterable[str], separator: str) -> Iterator[str]:

@@ -81,3 +81,16 @@ def key_records(name: str, records: Sequence[Record], keying: Keying) -> Keyed:
         exact, normal = [*map(blinding.blind, exact)], [*map(blinding.blind, normal)]
     sequences = None if keying.sequences is None else keying.sequences.key_records(records)
     return Keyed(b"".join(exact), b"".join(normal), shapes, sequences)
+
+
+def join_keyed(parts: Sequence[Keyed]) -> Keyed:
+    """Return the keys of pieces that follow one another as those of one."""
+    shapes = SeenShapes()
+    for part in parts:
+        shapes.merge(part.shapes)
+    found = [part.sequences for part in parts if part.sequences is not None]
+    sequences = SequenceKeys(
+        b"".join(one.keys for one in found), sum(one.seen for one in found), sum(one.without_text for one in found)
+    )
+    exact, normal = b"".join(part.exact for part in parts), b"".join(part.normal for part in parts)
+    return Keyed(exact, normal, shapes, sequences if found else None)

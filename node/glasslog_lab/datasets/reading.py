@@ -75,13 +75,14 @@ def _read(name: str, form: RecordFormat, reading: Input, options: ReadOptions, n
     stream = expand(name, compression, reading, options.expansion_max, options.tmp)
     if form in {"parquet", "arrow"}:
         read = read_arrow if form == "arrow" else read_parquet
-        found = read(name, stream if compression and options.reading != 1 else reading, options, notes)
-        return (ReadPiece(name, records) for records in found)
+        return read(name, stream if compression and options.reading != 1 else reading, options, notes)
     if options.reading != 1:
         _check_content(name, form, stream.head)
         if not stream.head and form not in {"samples", "members"}:
             notes.add("empty, so there are no records in it", name)
             return iter(())
+    if form in {"csv", "tsv"}:
+        return read_table(name, stream, "," if form == "csv" else "\t", options, notes)
     return (ReadPiece(name, records) for records in _TEXT[form](name, stream, options, notes))
 
 
@@ -115,8 +116,6 @@ def _describe_whole(name: str, head: bytes) -> str:
 _TEXT: dict[RecordFormat, Callable[[str, Expanded, ReadOptions, Notes], Iterator[list[Record]]]] = {
     "json": read_json_records,
     "lines": read_line_records,
-    "csv": lambda name, stream, options, notes: read_table(name, stream, ",", options, notes),
-    "tsv": lambda name, stream, options, notes: read_table(name, stream, "\t", options, notes),
     "samples": read_samples,
     "members": read_members,
 }

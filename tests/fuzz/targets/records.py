@@ -76,8 +76,8 @@ def run_json(data: bytes) -> None:
 
 
 def run_csv(data: bytes) -> None:
-    for records in read_table("x", Expanded(iter([data])), ",", ReadOptions(), Notes()):
-        assert all(len(record.digest) == 32 for record in records)
+    for piece in read_table("x", Expanded(iter([data])), ",", ReadOptions(), Notes()):
+        assert all(len(record.digest) == 32 for record in piece.records())
 
 
 def run_tar(data: bytes) -> None:

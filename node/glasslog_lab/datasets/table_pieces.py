@@ -1,0 +1,60 @@
+"""Pieces of a table of text, in which its reader has found nothing to refuse."""
+
+from __future__ import annotations
+
+import csv
+import io
+from collections.abc import Iterator
+from dataclasses import dataclass
+
+from glasslog_lab.datasets.columns import RowMaking
+from glasslog_lab.datasets.layouts import Quoting
+from glasslog_lab.datasets.pieces import Keyed, Keying, key_records
+from glasslog_lab.datasets.record import RECORD_BYTES_MAX, Record
+from glasslog_lab.datasets.regular_rows import Regular
+
+
+def allow_long_fields() -> None:
+    """Lift the limit of the module ``csv`` in this process, which is 128 KiB."""
+    csv.field_size_limit(max(csv.field_size_limit(), RECORD_BYTES_MAX))
+
+
+@dataclass(frozen=True, slots=True)
+class ParsedRows:
+    """Rows of the file ``name`` that were read line by line."""
+
+    name: str
+    making: RowMaking
+    rows: list[list[str]]
+
+    def records(self) -> list[Record]:
+        """Return its records."""
+        return [*map(self.making.choose_maker(), self.rows)]
+
+    def keys(self, keying: Keying) -> Keyed:
+        """Return their keys."""
+        return key_records(self.name, self.records(), keying)
+
+
+@dataclass(frozen=True, slots=True)
+class RegularRows:
+    """Regular rows of the file ``name`` as they stand there, and empty lines."""
+
+    name: str
+    making: RowMaking
+    regular: Regular
+    data: bytes
+
+    def records(self) -> list[Record]:
+        """Return its records."""
+        return [*map(self.making.choose_maker(), self.read_rows())]
+
+    def keys(self, keying: Keying) -> Keyed:
+        """Return their keys."""
+        return key_records(self.name, self.records(), keying)
+
+    def read_rows(self, start: int = 0) -> Iterator[list[str]]:
+        """Yield the rows from the one that begins at ``start``."""
+        allow_long_fields()
+        lines = io.TextIOWrapper(io.BytesIO(self.data[start:]), "utf-8", newline=self.regular.line_end)
+        return filter(None, Quoting(self.regular.mark).read(lines, self.regular.separator))

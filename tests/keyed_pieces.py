@@ -1,0 +1,40 @@
+"""For tests that hold one way of keying pieces against another."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from hypothesis import strategies as st
+
+from glasslog.records import Blinding
+from glasslog_host.errors import OperatingError
+from glasslog_lab.datasets.pieces import Keying, Piece, join_keyed
+from glasslog_lab.overlap.texts import SequenceKeying
+
+PLAIN = Keying(blinding=None, normal=True, normal_fields=())
+_BLINDING = Blinding(bytes(range(32)))
+_WORDS = (
+    "the", "Quick", "FOX", " ", " ", " ", "\n", "\t", "\xa0", "\u3000", "\ufeff", "\x1f", "\x85", '"', "\\", "\x7f", ",",
+    "-0", "1.50", "1e21", "007", "1e999", "TRUE", "gr\xf6\xdfer", "e\u0301", "\u212b", "\u1100\u1161", "\u6771\u4eac",
+    "\ufb01", "\U0001f600", "one two three four five six seven eight ",
+)  # fmt: skip
+
+TEXTS = st.one_of(
+    st.lists(st.sampled_from(_WORDS), max_size=6).map("".join), st.text(st.characters(codec="utf-8", min_codepoint=1))
+)
+KEYINGS = st.builds(
+    Keying,
+    blinding=st.sampled_from([None, _BLINDING]),
+    normal=st.sampled_from([True, True, False]),
+    normal_fields=st.sampled_from([(), (), (), (), ("text",), ("text", "id", "year"), ("year",)]),
+    sequences=st.sampled_from([None, SequenceKeying(b"e" * 32, 1, None), SequenceKeying(b"e" * 32, 2, _BLINDING)]),
+)
+
+
+def key_all(pieces: Iterable[Piece], keying: Keying) -> object:
+    """Return all that an index gets of some pieces, or the first refusal."""
+    try:
+        keyed = join_keyed([piece.keys(keying) for piece in pieces])
+    except OperatingError as error:
+        return str(error)
+    return f"{len(keyed.exact) // 32} records", keyed.exact, keyed.normal, keyed.shapes.result(), keyed.sequences
