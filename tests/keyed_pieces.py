@@ -14,9 +14,9 @@ from glasslog_lab.overlap.texts import SequenceKeying
 PLAIN = Keying(blinding=None, normal=True, normal_fields=())
 _BLINDING = Blinding(bytes(range(32)))
 _WORDS = (
-    "the", "Quick", "FOX", " ", " ", " ", "\n", "\t", "\xa0", "\u3000", "\ufeff", "\x1f", "\x85", '"', "\\", "\x7f", ",",
-    "-0", "1.50", "1e21", "007", "1e999", "TRUE", "gr\xf6\xdfer", "e\u0301", "\u212b", "\u1100\u1161", "\u6771\u4eac",
-    "\ufb01", "\U0001f600", "one two three four five six seven eight ",
+    "the", "Quick", "FOX", " ", " ", " ", "\n", "\t", "\xa0", "\u3000", "\ufeff", "\x1f", "\x85", '"', "\\", "\x7f",
+    ",", "-0", "1.50", "1e21", "007", "1e999", "TRUE", "gr\xf6\xdfer", "e\u0301", "\u212b", "\u1100\u1161",
+    "\u6771\u4eac", "\ufb01", "\U0001f600", "one two three four five six seven eight ",
 )  # fmt: skip
 
 TEXTS = st.one_of(

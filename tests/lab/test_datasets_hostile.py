@@ -491,20 +491,20 @@ def test_no_room_for_the_index_or_for_temporary_files_is_said(tmp_path: Path, mo
 
 @given(st.binary(max_size=300), st.sampled_from(["a.jsonl", "a.csv", "a.tar", "a.jsonl.gz", "a.tgz"]))
 def test_any_bytes_are_records_or_refused_by_code(data: bytes, name: str) -> None:
-    plain, compression = split_compression(name)
-    form = {"jsonl": "json", "csv": "csv", "tar": "samples"}[plain.rpartition(".")[2]]
+    plain = split_compression(name)[0]
+    form: Any = {"jsonl": "json", "csv": "csv", "tar": "samples"}[plain.rpartition(".")[2]]
 
     class Memory:
         size = len(data)
-        left = data
+        head = left = data
 
         def read(self, size: int = 1 << 20) -> bytes:
             found, self.left = self.left[:7], self.left[7:]
             return found
 
-    stream = sources.expand(name, compression, Memory(), 200)
+    file: Any = Memory()
     try:
-        for records in reading._TEXT[form](name, stream, ReadOptions(), Notes()):  # type: ignore[index]  # one of them
+        for records in reading.read_records(sources.FoundFile(name, Path(name)), form, file, ReadOptions(), Notes()):
             assert all(len(record.digest) == 32 for record in records)
     except OperatingError as error:
         assert error.code.startswith("DATA-")  # noqa: PT017  either is fine: refused by its code, or read

@@ -84,7 +84,7 @@ def cut(data: bytes, options: ReadOptions, notes: Notes, run_bytes: int) -> Iter
     chunks = iter([data[at : at + 61] for at in range(0, len(data), 61)])
     with patch.multiple(tables, _RUN_BYTES_MAX=run_bytes, _RUN_BYTES_MIN=1, TEXT_HEAD_BYTES=LOOKED_AT):
         for piece in tables.read_table("t.csv", Expanded(chunks), ",", options, notes):
-            yield pickle.loads(pickle.dumps(piece))  # noqa: S301  its own
+            yield pickle.loads(pickle.dumps(piece))
 
 
 def measure(data: bytes, options: ReadOptions, keying: Keying, run_bytes: int) -> object:
