@@ -5,6 +5,7 @@ from __future__ import annotations
 import codecs
 import re
 from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass
 from typing import NoReturn
 
 from glasslog_host.errors import OperatingError, refuse
@@ -12,25 +13,27 @@ from glasslog_host.texts import quote
 from glasslog_lab.datasets.canonical_json import Json, JsonError, order_members, parse, parse_next
 from glasslog_lab.datasets.decoding import TEXT_HEAD_BYTES, read_utf8, refuse_encoding
 from glasslog_lab.datasets.options import Above, Notes, ReadOptions
+from glasslog_lab.datasets.pieces import Piece, ReadPiece
 from glasslog_lab.datasets.record import RECORD_BYTES_MAX, Record, in_lists, read_field, read_value
-from glasslog_lab.datasets.rows import read_lines
+from glasslog_lab.datasets.rows import Lines, cut_lines
 from glasslog_lab.datasets.sources import Expanded, FoundFile, Opener, expand, find_suffix, split_compression
 
 _SPACE = re.compile(r"[ \t\r\n]*")
+_LAST_COMMA = re.compile(rb",[ \t\r\v\f]*\n")
 _BY_LINE = {".jsonl", ".ndjson"}
 _BEGINNINGS = frozenset(bytes([one]) for one in b'{["-0123456789tfnNI')
 
 
-def read_json_records(name: str, stream: Expanded, options: ReadOptions, notes: Notes) -> Iterator[list[Record]]:
-    """Yield the JSON values that a file holds, or one member of each.
+def read_json(name: str, stream: Expanded, options: ReadOptions, notes: Notes) -> Iterator[Piece]:
+    """Yield the pieces of a file whose records are the JSON values in it, or one member of each.
 
     Raises:
         OperatingError: DATA-14 to DATA-17 and DATA-27, with the line.
     """
-    make = _choose_maker(options.field, options.above)
+    reader = _JsonReader(options.field, options.above, strict=options.reading == 1)
     stream, converted = read_utf8(name, stream, options, notes)
     if options.reading == 1:
-        return read_lines(name, stream, lambda data: make(parse(data)))
+        return cut_lines(name, stream, reader)
     by_line = find_suffix(name) in _BY_LINE
     if options.format == "auto" and not by_line:
         notes.add("its JSON values are its records", name)
@@ -43,40 +46,52 @@ def read_json_records(name: str, stream: Expanded, options: ReadOptions, notes: 
             notes.add("its one line, an array, is one record; if its elements are records, name it .json", name)
     elif first.startswith((b"[", b"{")) and (more or one_line or not by_line):
         taken_before = _is_json(first) and not converted and options.field is None
-        return in_lists(_Values(name, stream, notes, taken_before=taken_before).read(make))
-    return read_lines(name, stream, lambda data: _read_line(name, data, make, notes))
+        records = _Values(name, stream, notes, taken_before=taken_before).read(reader.make)
+        return (ReadPiece(name, some) for some in in_lists(records))
+    return _note_commas(cut_lines(name, stream, reader), notes)
 
 
-def _read_line(name: str, data: bytes, make: Callable[[Json], Record], notes: Notes) -> Record:
-    """Return the record in a line as people leave them: with a comma at the end, as in an array."""
-    try:
-        return make(parse(data))
-    except JsonError as error:
-        text = data.strip()
-        if error.code == "DATA-14" and text.endswith(b",") and _is_json(text[:-1]):
-            notes.add("commas after its records are left out", name)
-            return make(parse(text[:-1]))
-        if error.code == "DATA-14" and text[:1] not in _BEGINNINGS:
-            begins = text[:20].decode(errors="replace")
-            raise JsonError("DATA-14", f"is not JSON: it begins with {quote(begins)}") from None
-        raise
+def _note_commas(pieces: Iterator[Lines], notes: Notes) -> Iterator[Lines]:
+    """A line that ends with a comma is no JSON: either the comma is left out, or the file is refused."""
+    for piece in pieces:
+        if _LAST_COMMA.search(piece.data):
+            notes.add("commas after its records are left out", piece.name)
+        yield piece
 
 
-def _choose_maker(field: str | None, above: Above) -> Callable[[Json], Record]:
-    """Return what makes a record of a value; ``above`` are members that all objects of the file get."""
-    if field is None and not above:
-        return read_value
+@dataclass(frozen=True, slots=True)
+class _JsonReader:
+    """``above`` are members that all objects of the file get; ``strict``: as the first release read lines."""
 
-    def make(value: Json) -> Record:
-        if above and isinstance(value, dict):
-            value = order_members({**dict(above), **value}.items())
-        if field is None:
+    field: str | None
+    above: Above
+    strict: bool
+    end: bytes = b"\n"
+
+    def read(self, line: bytes) -> Record:
+        """Return the record in a line as people leave them: with a comma at the end, as in an array."""
+        try:
+            return self.make(parse(line))
+        except JsonError as error:
+            if self.strict or error.code != "DATA-14":
+                raise
+            text = line.strip()
+            if text.endswith(b",") and _is_json(text[:-1]):
+                return self.make(parse(text[:-1]))
+            if text[:1] not in _BEGINNINGS:
+                begins = text[:20].decode(errors="replace")
+                raise JsonError("DATA-14", f"is not JSON: it begins with {quote(begins)}") from None
+            raise
+
+    def make(self, value: Json) -> Record:
+        """Return the record that a value is."""
+        if self.above and isinstance(value, dict):
+            value = order_members({**dict(self.above), **value}.items())
+        if self.field is None:
             return read_value(value)
-        if not isinstance(value, dict) or field not in value:
-            raise JsonError("DATA-27", f"has no field {ascii(field)[:60]}")
-        return read_field(value[field])
-
-    return make
+        if not isinstance(value, dict) or self.field not in value:
+            raise JsonError("DATA-27", f"has no field {ascii(self.field)[:60]}")
+        return read_field(value[self.field])
 
 
 def _is_json(data: bytes) -> bool:

@@ -11,12 +11,12 @@ from glasslog_host.texts import quote
 from glasslog_lab.datasets import first_release
 from glasslog_lab.datasets.arrow import read_arrow, read_parquet
 from glasslog_lab.datasets.folders import read_partition
-from glasslog_lab.datasets.json_texts import read_json_records
+from glasslog_lab.datasets.json_texts import read_json
 from glasslog_lab.datasets.options import Notes, ReadOptions, RecordFormat
 from glasslog_lab.datasets.pieces import Piece, ReadPiece
 from glasslog_lab.datasets.planning import plan_members
 from glasslog_lab.datasets.record import Record, read_file
-from glasslog_lab.datasets.rows import read_line_records
+from glasslog_lab.datasets.rows import read_text_lines
 from glasslog_lab.datasets.signatures import is_text, tell_content, tell_page
 from glasslog_lab.datasets.sources import (
     Expanded,
@@ -83,6 +83,8 @@ def _read(name: str, form: RecordFormat, reading: Input, options: ReadOptions, n
             return iter(())
     if form in {"csv", "tsv"}:
         return read_table(name, stream, "," if form == "csv" else "\t", options, notes)
+    if form in {"json", "lines"}:
+        return (read_json if form == "json" else read_text_lines)(name, stream, options, notes)
     return (ReadPiece(name, records) for records in _TEXT[form](name, stream, options, notes))
 
 
@@ -114,8 +116,6 @@ def _describe_whole(name: str, head: bytes) -> str:
 
 
 _TEXT: dict[RecordFormat, Callable[[str, Expanded, ReadOptions, Notes], Iterator[list[Record]]]] = {
-    "json": read_json_records,
-    "lines": read_line_records,
     "samples": read_samples,
     "members": read_members,
 }
