@@ -44,6 +44,49 @@ pub fn write_escape(out: &mut Vec<u8>, byte: u8) {
     out.extend_from_slice(&[b'\\', letter]);
 }
 
+/// Writes the text that `write_string` made these bytes of.
+pub fn read_string(out: &mut Vec<u8>, written: &[u8]) {
+    let (text, mut at) = (&written[1..written.len() - 1], 0);
+    loop {
+        let end = find(text, at, |byte| byte == b'\\');
+        out.extend_from_slice(&text[at..end]);
+        let Some((code, next)) = read_escape(text, end) else { break };
+        out.push(code as u8);
+        at = next;
+    }
+}
+
+/// Returns the UTF-16 code unit that an escape of JSON at this place stands for, and where the escape ends.
+#[inline(always)]
+pub fn read_escape(text: &[u8], at: usize) -> Option<(u32, usize)> {
+    let byte = match *text.get(at..)? {
+        [b'\\', b'u', a, b, c, d, ..] => {
+            let code = [a, b, c, d].iter().fold(0, |code, &digit| code << 4 | HEXADECIMAL[usize::from(digit)]);
+            return (code <= 0xffff).then_some((code, at + 6));
+        }
+        [b'\\', byte @ (b'"' | b'\\' | b'/'), ..] => byte,
+        [b'\\', b'b', ..] => 0x08,
+        [b'\\', b't', ..] => b'\t',
+        [b'\\', b'n', ..] => b'\n',
+        [b'\\', b'f', ..] => 0x0c,
+        [b'\\', b'r', ..] => b'\r',
+        _ => return None,
+    };
+    Some((byte.into(), at + 2))
+}
+
+/// The value of each digit; of other bytes, more than four digits can say.
+static HEXADECIMAL: [u32; 256] = {
+    let (mut values, mut byte) = ([1 << 16; 256], 0);
+    while byte < values.len() {
+        if let Some(value) = (byte as u8 as char).to_digit(16) {
+            values[byte] = value;
+        }
+        byte += 1;
+    }
+    values
+};
+
 /// Compares names of members, in UTF-8 and without escapes, by their UTF-16 code units.
 #[inline]
 pub fn compare_names(one: &[u8], other: &[u8]) -> Ordering {
@@ -200,7 +243,7 @@ impl<'a> Number<'a> {
     }
 
     /// Returns a fraction of few digits without the zeros at its end, which is how its double is written.
-    fn shorten(self) -> Option<&'a [u8]> {
+    pub fn shorten(self) -> Option<&'a [u8]> {
         let size = self.text.len();
         if self.fraction_end != size || size > EXACT_DIGITS + 1 || self.text[self.whole_end..].starts_with(b".000000") {
             return None;

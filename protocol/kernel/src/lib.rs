@@ -7,9 +7,12 @@
 
 pub mod boundary;
 pub mod canonical;
+pub mod normal;
 pub mod records;
 pub mod scan;
 pub mod sha256;
+pub mod unicode;
+pub mod utf8;
 
 /// Returns the function that Python calls by this name.
 fn find(name: &str) -> Option<boundary::Function> {
@@ -17,6 +20,7 @@ fn find(name: &str) -> Option<boundary::Function> {
         "blind" => records::blind,
         "hash_messages" => sha256::hash_messages,
         "name_instructions" => sha256::name_instructions,
+        "normalise_texts" => normal::normalise_texts,
         _ => return None,
     })
 }

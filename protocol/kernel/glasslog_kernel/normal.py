@@ -1,0 +1,62 @@
+"""Normal forms of texts (specs/datasets.md, D15), by this Python's own tables of Unicode."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Iterator
+from functools import cache
+from unicodedata import combining, decomposition, is_normalized, normalize
+
+from glasslog_kernel.boundary import call, pack
+
+_PLANES = 17
+_PAGE = 256
+_SPACE = re.compile(r"\s")  # what ``str.split`` parts at
+
+
+def normalise_texts(texts: Iterable[bytes]) -> list[bytes]:
+    """Return the normal form of each text as canonical JSON; nothing for one that is left to Python."""
+    return call("normalise_texts", pack(texts), describe_unicode())
+
+
+@cache
+def describe_unicode() -> bytes:
+    """Return what ``src/unicode.rs`` has to know of characters, in lines.
+
+    The first says how many code points are described. The others are a letter and numbers: ``s`` white space, ``c`` a
+    mark and its class, ``d`` a character and all its parts, ``p`` one and the pair that is joined to it, ``x`` one that
+    NFC replaces. Describing a plane takes time, so the last ones, which hardly a text uses, are left to Python, as long
+    as nothing in them is made of parts.
+    """
+    planes = [_list_characters(plane) for plane in range(_PLANES)]
+    while is_normalized("NFD", planes[-1]):
+        planes.pop()
+    characters = "".join(planes)
+    lines = [str(len(characters)), *(f"s {ord(space)}" for space in _SPACE.findall(characters))]
+    lines += (f"c {ord(mark)} {combining(mark)}" for mark in filter(combining, characters))
+    for at in range(0, len(characters), _PAGE):
+        if not is_normalized("NFD", page := characters[at : at + _PAGE]):
+            lines += _describe_parts(page)
+    return "\n".join(lines).encode()
+
+
+def _list_characters(plane: int) -> str:
+    units = bytearray(4 << 16)
+    units[0::4] = bytes(range(256)) * 256
+    units[1::4] = b"".join(bytes([high]) * 256 for high in range(256))
+    units[2::4] = bytes([plane]) * (1 << 16)
+    if plane == 0:
+        units[4 * 0xD800 : 4 * 0xE000] = bytes(4 * 0x800)  # surrogates, which are no characters
+    return units.decode("utf-32-le")
+
+
+def _describe_parts(characters: str) -> Iterator[str]:
+    for whole in filter(decomposition, characters):
+        if (parts := normalize("NFD", whole)) == whole or "\uac00" <= whole <= "\ud7a3":  # Hangul goes by arithmetic
+            continue
+        yield f"d {ord(whole)} {' '.join(str(ord(part)) for part in parts)}"
+        if normalize("NFC", whole) != whole:
+            yield f"x {ord(whole)}"
+        else:
+            first, second = decomposition(whole).split()
+            yield f"p {ord(whole)} {int(first, 16)} {int(second, 16)}"
