@@ -119,6 +119,7 @@ COMMANDS: Words = {
         "Measurements.",
         {
             "load": ("Put load on a real local network and measure it from outside.", ".trials.bench:load"),
+            "compare": ("Measure every goal of speed beside its floor or peer.", ".trials.compare"),
             "audit": ("Audit a log of a million attestations, and measure that.", ".trials.bench:audit"),
             "overlap": ("Estimate how much of one text is in another, and check that.", ".trials.overlap:bench"),
             "imprints": ("How often imprints of strangers match, and what they find.", ".trials.imprints:calibrate"),

@@ -12,6 +12,7 @@ import subprocess
 import sys
 from collections.abc import AsyncGenerator, Mapping
 from contextlib import asynccontextmanager
+from dataclasses import dataclass
 from typing import Any
 
 import httpx
@@ -27,17 +28,29 @@ ASK_SECONDS = 2.0
 LOG_FILE = "node.log"
 
 
+@dataclass(frozen=True, slots=True)
+class Installation:
+    """How a ``glasslog`` is called: the words before its own, and its environment (None: that of this process)."""
+
+    command: tuple[str, ...] = (sys.executable, "-m", "glasslog_node")
+    environment: Mapping[str, str] | None = None
+
+
+THIS = Installation()
+
+
 class Fleet:
     """The running nodes of a testnet, by name. Made by ``open_fleet``."""
 
-    def __init__(self, testnet: Testnet) -> None:
+    def __init__(self, testnet: Testnet, installation: Installation = THIS) -> None:
         self.testnet = testnet
+        self.installation = installation
         self.processes: dict[str, trio.Process] = {}
         self._clients: dict[str, httpx.AsyncClient] = {}
 
     async def start(self, node: TestnetNode) -> trio.Process:
         """Start one node; its output goes to ``node.log`` in its folder."""
-        command = [sys.executable, "-m", "glasslog_node", "node", "run", "--with-parent"]
+        command = [*self.installation.command, "node", "run", "--with-parent"]
         with (node.folder / LOG_FILE).open("ab") as log:
             process = await trio.lowlevel.open_process(
                 [*command, "--config", str(node.config_path)],
@@ -46,7 +59,7 @@ class Fleet:
                 stderr=subprocess.STDOUT,
                 # Ctrl-C goes to the whole terminal: the nodes are to hear it from us, in order.
                 start_new_session=True,
-                env={**os.environ, "PYTHONUNBUFFERED": "1"},
+                env={**(self.installation.environment or os.environ), "PYTHONUNBUFFERED": "1"},
             )
         self.processes[node.name] = process
         return process
@@ -154,9 +167,11 @@ def _as_text(line: str) -> str:
 
 
 @asynccontextmanager
-async def open_fleet(testnet: Testnet, *, start: bool = True) -> AsyncGenerator[Fleet]:
+async def open_fleet(
+    testnet: Testnet, *, start: bool = True, installation: Installation = THIS
+) -> AsyncGenerator[Fleet]:
     """Run a testnet's nodes while the block lasts; on leaving it, stop them."""
-    fleet = Fleet(testnet)
+    fleet = Fleet(testnet, installation)
     try:
         if start:
             for node in testnet.nodes:

@@ -27,7 +27,7 @@ def load(
     labs: Annotated[int, typer.Option(min=1, help="Labs that submit.")] = 1,
     size: Annotated[int, typer.Option(help="Bytes of one entry.")] = 256,
     rate: Annotated[
-        float | None, typer.Option(min=0.1, help="Attestations a second, one a request; default: as many as go.")
+        float | None, typer.Option(min=0, help="Attestations a second, one a request; default: as many as go.")
     ] = None,
     seconds: Annotated[float, typer.Option(min=1, help="How long to measure, after a warm-up.")] = 30,
     keep: Annotated[Path | None, typer.Option(help="Keep the network in this new folder.")] = None,
@@ -60,13 +60,19 @@ def _tell(line: str) -> None:
 
 def _print(measured: Measured) -> None:
     print_line(f"{measured.attestations_per_second:,.0f} attestations/s over {measured.seconds:.0f} s")
-    print_line(
-        f"acknowledged to published: p50 {measured.p50_ms:.0f} ms, p90 {measured.p90_ms:.0f} ms, "
-        f"p99 {measured.p99_ms:.0f} ms"
-    )
-    print_line(f"CPU: {measured.cpu_seconds_per_1000:.4f} s per 1,000 attestations, all processes together")
-    print_line(f"sent: {measured.sent_bytes_per_attestation:,.0f} bytes per attestation, all processes together")
-    print_line(f"disk: {measured.disk_bytes_per_attestation:,.0f} bytes per attestation, all replicas together")
+    if measured.p50_ms is not None:
+        print_line(
+            f"acknowledged to published: p50 {measured.p50_ms:.0f} ms, p90 {measured.p90_ms:.0f} ms, "
+            f"p99 {measured.p99_ms:.0f} ms"
+        )
+        print_line(f"everything was published {measured.drain_seconds:.1f} s after the load had ended")
+    if measured.published:
+        print_line(f"CPU: {measured.cpu_seconds_per_1000:.4f} s per 1,000 attestations, all processes together")
+        print_line(f"sent: {measured.sent_bytes_per_attestation:,.0f} bytes per attestation, all processes together")
+        print_line(f"disk: {measured.disk_bytes_per_attestation:,.0f} bytes per attestation, all replicas together")
+    if measured.heights:
+        print_line(f"{measured.heights} heights, each {measured.cpu_ms_per_height:.1f} ms of CPU for one validator")
+    print_line(f"all nodes together kept {measured.cpu_seconds_per_second:.3f} processors busy")
     for name, rss in sorted(measured.peak_rss_bytes.items()):
         cpu = measured.cpu_by_process.get(name, 0.0)
         print_line(f"{name}: {rss / 2**20:.0f} MiB anonymous memory at most, {cpu:.1f} s CPU")

@@ -6,7 +6,7 @@ import json
 import subprocess
 import sys
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from concurrent.futures import Executor
 from dataclasses import dataclass
 from pathlib import Path
@@ -17,7 +17,7 @@ from glasslog.tiles import split_entries
 from glasslog_host.errors import OperatingError
 from glasslog_reader.auditing.scouting import count_processors, open_processes
 from glasslog_reader.sources import open_source
-from glasslog_trials.bench.gauges import anonymous_rss
+from glasslog_trials.bench.gauges import anonymous_rss, list_family
 
 _LOOK_SECONDS = 0.1  # oftener, and the look itself would take a part of a processor
 
@@ -96,18 +96,10 @@ def _audit(folder: Path, processes: int) -> tuple[float, int]:
     peak = 0
     with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, text=True) as process:  # noqa: S603 - our own command
         while process.poll() is None:
-            peak = max(peak, sum(map(anonymous_rss, _list_family(process.pid))))
+            peak = max(peak, sum(map(anonymous_rss, list_family(process.pid))))
             time.sleep(_LOOK_SECONDS)
         assert process.stdout is not None, "a pipe"
         answer = json.loads(process.stdout.read() or "{}")
     if answer.get("verdict") != "intact":
         raise OperatingError("BENCH-02", f"the audit said {answer.get('verdict')}")
     return answer["seconds"], peak
-
-
-def _list_family(pid: int) -> Sequence[int]:
-    try:
-        children = Path(f"/proc/{pid}/task/{pid}/children").read_text(encoding="ascii").split()
-    except OSError:
-        return [pid]
-    return [pid, *(one for child in children for one in _list_family(int(child)))]

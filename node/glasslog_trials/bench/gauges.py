@@ -3,6 +3,9 @@
 from __future__ import annotations
 
 import re
+import sys
+import time
+from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 
@@ -10,17 +13,18 @@ import httpx
 import psutil  # type: ignore[import-untyped]  # publishes no types
 import trio
 
+from glasslog_host.errors import OperatingError
 from glasslog_trials.fleet import Fleet, open_client
 from glasslog_trials.testnet import TestnetNode
 
 SAMPLE_SECONDS = 0.5
+_ANSWER_SECONDS = 60.0  # a node that is far behind answers late
 
 
 @dataclass(slots=True)
 class Usage:
-    """Totals at one moment: CPU seconds by process, bytes sent by all, bytes on all disks."""
+    """Totals at one moment: bytes sent by all nodes, and bytes on all disks."""
 
-    cpu: dict[str, float]
     sent_bytes: float
     disk_bytes: int
 
@@ -32,11 +36,19 @@ class Gauges:
     fleet: Fleet
     peak_rss: dict[str, int] = field(default_factory=dict[str, int])
 
+    def cpu(self) -> dict[str, float]:
+        """Return the processor seconds of each node so far. No node is asked, so this costs them nothing."""
+        return {name: cpu_seconds(process.pid) for name, process in self.fleet.processes.items()}
+
     async def usage(self) -> Usage:
-        """Return the totals now."""
-        cpu = {name: _cpu_seconds(process.pid) for name, process in self.fleet.processes.items()}
-        sent = [await _sent_bytes(node) for node in self.fleet.testnet.nodes]
-        return Usage(cpu, sum(sent), sum(_disk_bytes(node.config.data) for node in self.fleet.testnet.nodes))
+        """Return the totals now; raises ``OperatingError`` BENCH-02 where a node does not say them."""
+        nodes = self.fleet.testnet.nodes
+        sent = [await _sent_bytes(node) for node in nodes]
+        return Usage(sum(sent), sum(_disk_bytes(node.config.data) for node in nodes))
+
+    async def height(self) -> int:
+        """Return the height of the first validator; errors as ``usage``."""
+        return int((await _ask(self.fleet.testnet.validators[0], "/v1/status")).json()["height"])
 
     async def watch(self) -> None:
         """Sample memory until cancelled."""
@@ -47,9 +59,27 @@ class Gauges:
             await trio.sleep(SAMPLE_SECONDS)
 
 
-def _cpu_seconds(pid: int) -> float:
-    times = psutil.Process(pid).cpu_times()
-    return float(times.user + times.system)
+def list_family(pid: int) -> list[int]:
+    """Return a process and all that live below it, whichever of its threads started them."""
+    family = [pid]
+    with suppress(OSError):  # it has gone, or the system does not say
+        for thread in Path(f"/proc/{pid}/task").iterdir():
+            with suppress(OSError):
+                children = (thread / "children").read_text(encoding="ascii").split()
+                family += [one for child in children for one in list_family(int(child))]
+    return family
+
+
+def cpu_seconds(pid: int) -> float:
+    """Return the processor time, user and system, of a process and of its children, living or waited for."""
+    total = 0.0
+    for one in list_family(pid):
+        with suppress(OSError, psutil.NoSuchProcess):  # a child that ended just now is counted by its parent
+            times = psutil.Process(one).cpu_times()
+            # Linux has a clock for each process (clock_getcpuclockid). Ticks of 10 ms are too coarse for an idle node.
+            own = time.clock_gettime(~one << 3 | 2) if sys.platform == "linux" else times.user + times.system
+            total += own + times.children_user + times.children_system
+    return total
 
 
 def anonymous_rss(pid: int) -> int:
@@ -68,10 +98,15 @@ def _disk_bytes(folder: Path) -> int:
 
 
 async def _sent_bytes(node: TestnetNode) -> float:
-    async with open_client(node.config) as client:
+    found = re.search(r"^glasslog_sent_bytes (\S+)$", (await _ask(node, "/metrics")).text, re.MULTILINE)
+    if found is None:
+        raise OperatingError("BENCH-02", f"{node.name} does not say what it has sent", "read its node.log")
+    return float(found[1])
+
+
+async def _ask(node: TestnetNode, path: str) -> httpx.Response:
+    async with open_client(node.config, timeout=_ANSWER_SECONDS) as client:
         try:
-            text = (await client.get("/metrics")).text
-        except httpx.HTTPError:
-            return 0.0
-    found = re.search(r"^glasslog_sent_bytes (\S+)$", text, re.MULTILINE)
-    return 0.0 if found is None else float(found[1])
+            return (await client.get(path)).raise_for_status()
+        except httpx.HTTPError as error:
+            raise OperatingError("BENCH-02", f"{node.name} did not answer {path}", "read its node.log") from error

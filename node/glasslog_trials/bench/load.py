@@ -7,6 +7,7 @@ from collections import deque
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from itertools import count as naturals
+from statistics import fmean
 from typing import Any
 
 import trio
@@ -32,17 +33,21 @@ Tell = Callable[[str], None]
 
 @dataclass(slots=True)
 class Traffic:
-    """What happened: counts by when they were published, latencies in seconds from acknowledgement."""
+    """What happened: counts by when they were published, latencies in seconds from acknowledgement.
+
+    ``whole`` are the same latencies from before the request was sent.
+    """
 
     acknowledged: int = 0
     published: int = 0
     refused: int = 0
     latencies: list[float] = field(default_factory=list[float])
+    whole: list[float] = field(default_factory=list[float])
 
 
 @dataclass(frozen=True, slots=True)
 class Load:
-    """What to drive: statements a second over all labs (None: as many as there is room for), and for how long."""
+    """What to drive: statements a second over all labs (None: all there is room for; 0: none), and for how long."""
 
     entry_bytes: int
     rate: float | None
@@ -51,20 +56,41 @@ class Load:
 
 @dataclass(frozen=True, slots=True)
 class Measured:
-    """The outcome of one run."""
+    """The outcome of one run. Processor time is that of the nodes alone; None is what nothing was seen of.
+
+    ``p50_whole_ms`` and ``longest_ms`` count from before a request was sent. ``drain_seconds`` is how long after the
+    load had ended everything was published. ``cpu_ms_per_height`` is that of one validator, the mean of all.
+    Bytes are those of the whole run, warm-up and end included, so that nothing is under way when they are counted.
+    """
 
     attestations_per_second: float
     seconds: float
     published: int
     refused: int
-    p50_ms: float
-    p90_ms: float
-    p99_ms: float
-    cpu_seconds_per_1000: float
+    p50_ms: float | None
+    p90_ms: float | None
+    p99_ms: float | None
+    p50_whole_ms: float | None
+    longest_ms: float | None
+    drain_seconds: float
+    heights: int
+    cpu_seconds_per_second: float
+    cpu_seconds_per_1000: float | None
+    cpu_ms_per_height: float | None
     cpu_by_process: dict[str, float]
-    sent_bytes_per_attestation: float
-    disk_bytes_per_attestation: float
+    sent_bytes_per_attestation: float | None
+    disk_bytes_per_attestation: float | None
     peak_rss_bytes: dict[str, int]
+
+
+@dataclass(frozen=True, slots=True)
+class _Window:
+    """What happened while it was measured."""
+
+    seconds: float
+    published: int
+    cpu: dict[str, float]
+    heights: int
 
 
 class Driver:
@@ -84,11 +110,10 @@ class Driver:
 
     async def run(self, nursery: trio.Nursery, rate: float | None) -> None:
         """Submit until cancelled."""
-        if rate is None:
-            while True:
-                await self._slots.acquire_on_behalf_of(token := object())
-                nursery.start_soon(self._one, BATCH, token)
-                await trio.lowlevel.checkpoint()
+        while rate is None:
+            await self.fill(nursery, BATCH)
+        if rate == 0:
+            return
         due, every = trio.current_time(), max(1, round(rate / FOLLOWED_PER_SECOND))
         for number in naturals(1):
             due += 1 / rate
@@ -99,9 +124,16 @@ class Driver:
                 await self._slots.acquire_on_behalf_of(token := object())
                 nursery.start_soon(self._one, 1, token)
 
+    async def fill(self, nursery: trio.Nursery, count: int) -> None:
+        """Submit so many statements, as fast as there is room."""
+        for done in range(0, count, BATCH):
+            await self._slots.acquire_on_behalf_of(token := object())
+            nursery.start_soon(self._one, min(BATCH, count - done), token)
+
     async def _one(self, size: int, token: object | None) -> None:
         """Submit one batch; with a token, also wait until its checkpoint is published."""
-        location = await self._post(self._maker.batch(size))
+        body, sent = self._maker.batch(size), trio.current_time()
+        location = await self._post(body)
         acknowledged = trio.current_time()
         counting = self.counting
         self._traffic.acknowledged += size
@@ -112,6 +144,7 @@ class Driver:
             self._note(await self._follow(location))
             if counting:
                 self._traffic.latencies.append(trio.current_time() - acknowledged)
+                self._traffic.whole.append(trio.current_time() - sent)
         finally:
             self._slots.release_on_behalf_of(token)
 
@@ -159,6 +192,7 @@ async def measure(fleet: Fleet, load: Load, tell: Tell) -> Measured:
     labs = fleet.testnet.labs
     drivers = [Driver(lab, load, traffic) for lab in labs]
     rate = None if load.rate is None else load.rate / len(labs)
+    before = await gauges.usage()
     async with trio.open_nursery() as watching:
         watching.start_soon(gauges.watch)
         async with trio.open_nursery() as following:
@@ -167,52 +201,77 @@ async def measure(fleet: Fleet, load: Load, tell: Tell) -> Measured:
                     driving.start_soon(driver.run, following, rate)
                 tell(f"warming up for {WARM_UP_SECONDS:g} s")
                 await trio.sleep(WARM_UP_SECONDS)
-                before, published, begun = await gauges.usage(), traffic.published, trio.current_time()
-                for driver in drivers:
-                    driver.counting = True
                 tell(f"measuring for {load.seconds:g} s")
-                await trio.sleep(load.seconds)
-                seconds = trio.current_time() - begun
-                published = traffic.published - published
-                after = await gauges.usage()
+                window = await _watch(gauges, traffic, drivers, load.seconds)
                 driving.cancel_scope.cancel()
+            ended = trio.current_time()
             tell("waiting until everything acknowledged is published")
             following.cancel_scope.deadline = trio.current_time() + DRAIN_SECONDS
         with trio.move_on_after(DRAIN_SECONDS):
             for driver in drivers:
                 await driver.drain()
+        drained = trio.current_time() - ended
         watching.cancel_scope.cancel()
     for driver in drivers:
         await driver.close()
     if traffic.published != traffic.acknowledged:
         lost = traffic.acknowledged - traffic.published
         raise OperatingError("BENCH-03", f"{lost} acknowledged attestations were not published")
-    return _result(traffic, published, seconds, (before, after), gauges)
+    return _result(traffic, window, drained, (before, await gauges.usage()), gauges)
 
 
-def _result(traffic: Traffic, count: int, seconds: float, span: tuple[Usage, Usage], gauges: Gauges) -> Measured:
+async def fill(fleet: Fleet, entry_bytes: int, count: int) -> None:
+    """Have so many attestations published through the first lab; raises ``OperatingError`` BENCH-02, it refused."""
+    driver = Driver(fleet.testnet.labs[0], Load(entry_bytes, None, 0), Traffic())
+    async with trio.open_nursery() as following:
+        await driver.fill(following, count)
+    await driver.close()
+
+
+async def _watch(gauges: Gauges, traffic: Traffic, drivers: list[Driver], seconds: float) -> _Window:
+    """Measure for so long. A validator is asked for its height outside of that time: answering is work too."""
+    height = await gauges.height()
+    cpu, published, begun = gauges.cpu(), traffic.published, trio.current_time()
+    for driver in drivers:
+        driver.counting = True
+    await trio.sleep(seconds)
+    cpu = {name: total - cpu[name] for name, total in gauges.cpu().items()}
+    return _Window(trio.current_time() - begun, traffic.published - published, cpu, await gauges.height() - height)
+
+
+def _result(traffic: Traffic, window: _Window, drained: float, span: tuple[Usage, Usage], gauges: Gauges) -> Measured:
     before, after = span
-    cpu = {name: after.cpu[name] - before.cpu[name] for name in after.cpu}
-    each = max(count, 1)
+    count, cpu, heights = window.published, sum(window.cpu.values()), window.heights
+    of_validator = fmean(window.cpu[node.name] for node in gauges.fleet.testnet.validators)
     return Measured(
-        attestations_per_second=count / seconds,
-        seconds=seconds,
+        attestations_per_second=count / window.seconds,
+        seconds=window.seconds,
         published=count,
         refused=traffic.refused,
         p50_ms=_percentile(traffic.latencies, 0.50),
         p90_ms=_percentile(traffic.latencies, 0.90),
         p99_ms=_percentile(traffic.latencies, 0.99),
-        cpu_seconds_per_1000=sum(cpu.values()) / each * 1000,
-        cpu_by_process=cpu,
-        sent_bytes_per_attestation=(after.sent_bytes - before.sent_bytes) / each,
-        disk_bytes_per_attestation=(after.disk_bytes - before.disk_bytes) / each,
+        p50_whole_ms=_percentile(traffic.whole, 0.50),
+        longest_ms=_percentile(traffic.whole, 1),
+        drain_seconds=drained,
+        heights=heights,
+        cpu_seconds_per_second=cpu / window.seconds,
+        cpu_seconds_per_1000=_divide(1000 * cpu, count),
+        cpu_ms_per_height=_divide(1000 * of_validator, heights),
+        cpu_by_process=window.cpu,
+        sent_bytes_per_attestation=_divide(after.sent_bytes - before.sent_bytes, traffic.published),
+        disk_bytes_per_attestation=_divide(after.disk_bytes - before.disk_bytes, traffic.published),
         peak_rss_bytes=gauges.peak_rss,
     )
 
 
-def _percentile(latencies: list[float], part: float) -> float:
-    """Return the nearest-rank percentile in milliseconds; 0 where nothing was measured."""
+def _divide(total: float, count: int) -> float | None:
+    return total / count if count else None
+
+
+def _percentile(latencies: list[float], part: float) -> float | None:
+    """Return the nearest-rank percentile in milliseconds."""
     if not latencies:
-        return 0.0
+        return None
     ordered = sorted(latencies)
     return ordered[max(0, math.ceil(part * len(ordered)) - 1)] * 1000

@@ -1,0 +1,137 @@
+"""``glasslog bench compare``: every goal of speed beside its floor or peer, as one table (specs/speed.md)."""
+
+from __future__ import annotations
+
+import math
+import platform
+import shutil
+import sys
+import tempfile
+from collections import Counter
+from collections.abc import Sequence
+from dataclasses import asdict
+from pathlib import Path
+from statistics import median
+from typing import Annotated
+
+import typer
+
+from glasslog_cli.output import EXIT_UNABLE, print_error, print_json, print_line
+from glasslog_host.errors import refuse
+from glasslog_host.version import read_version
+from glasslog_reader.auditing.scouting import count_processors
+from glasslog_trials.bench.compare.rows import Result, Row, Unmeasured, Verdict
+from glasslog_trials.bench.compare.setting import Setting, make_environment
+from glasslog_trials.bench.compare.table import TRIALS, choose, measure_rows
+from glasslog_trials.fleet import THIS, Installation
+
+_COLUMNS = {"row": 20, "ratio": 6, "pairs": 14, "goal": 7, "verdict": 12, "what, beside what": 0}
+
+
+def command(
+    against: Annotated[
+        str | None, typer.Option(metavar="PATH", help="The `glasslog` of another installation: a release.")
+    ] = None,
+    only: Annotated[
+        list[str] | None, typer.Option(metavar="ROW", help="This row, or all that begin so; again for more.")
+    ] = None,
+    slow: Annotated[bool, typer.Option("--slow", help="Also the slow rows, without naming them.")] = False,
+    scale: Annotated[float, typer.Option(min=0.00001, max=100, help="Times as much data as the goals name.")] = 1,
+    pairs: Annotated[int, typer.Option(min=1, max=100, help="How often both sides are measured.")] = 3,
+    seconds: Annotated[float, typer.Option(min=1, max=3600, help="How long a network is measured.")] = 8,
+    listing: Annotated[bool, typer.Option("--list", help="Name the rows, and measure nothing.")] = False,
+    as_json: Annotated[bool, typer.Option("--json", help="Print one JSON object; the table goes to stderr.")] = False,
+) -> None:
+    """Measure each goal of speed beside its floor or peer, in turn, and print the ratios as one table.
+
+    Status: 0 whether goals are met or not, 2 something that was measured failed. Its data goes to TMPDIR.
+    """
+    rows = choose(only or (), slow=slow or listing)
+    if listing:
+        _list(rows, as_json=as_json)
+        return
+    program = None if against is None else shutil.which(against)
+    if against is not None and program is None:
+        refuse("BENCH-06", f"{against} is no program", "name the file bin/glasslog of the other installation")
+    show = print_error if as_json else print_line
+    about = {
+        "version": read_version(), "python": platform.python_version(), "processors": count_processors(),
+        "against": program, "scale": scale, "pairs": pairs, "seconds": seconds,
+    }  # fmt: skip
+    show(", ".join(f"{name} {value}" for name, value in about.items() if value is not None))
+    show("")
+    show(_line(*_COLUMNS))
+    show(_line(*("-" * max(width, 3) for width in _COLUMNS.values())))
+    results: list[Result] = []
+    with tempfile.TemporaryDirectory(prefix="glasslog-bench-") as place:
+        folder = Path(place)
+        environment = make_environment(folder)
+        release = None if program is None else Installation((str(Path(program).absolute()),), environment)
+        ours = Installation(THIS.command, environment)
+        setting = Setting(ours, release, folder / "data", folder / "scratch", scale, pairs, seconds)
+        setting.data.mkdir()
+        for result in measure_rows(rows, setting):
+            results.append(result)
+            show(describe(result))
+    for line in ["", *sum_up(results, scale)]:
+        show(line)
+    if as_json:
+        print_json({**about, "rows": [result.to_value() for result in results]})
+    if any(result.verdict is Verdict.FAILED for result in results):
+        sys.exit(EXIT_UNABLE)
+
+
+def _list(rows: Sequence[Row], *, as_json: bool) -> None:
+    slow = {row for trial in TRIALS if trial.is_slow for row in trial.rows}
+    if as_json:
+        print_json({"rows": [{**asdict(row), "slow": row in slow} for row in rows]})
+        return
+    for row in rows:
+        print_line(f"{row.name:<20} {_show_goal(row):<7} {row.what}, beside {row.beside}{' (slow)' * (row in slow)}")
+
+
+def describe(result: Result) -> str:
+    """Return a row of the table, which is Markdown too."""
+    row, outcome = result.row, result.outcome
+    if isinstance(outcome, Unmeasured):
+        return _line(row.name, "", "", _show_goal(row), result.verdict.value, f"{row.what}: {outcome.why}")
+    ratios = outcome.ratios
+    ours, other = (f"{_show(median(pair[side] for pair in outcome.figures))} {row.unit}" for side in (0, 1))
+    said = [f"{row.what}: {ours}", f"{row.beside}: {other}", outcome.note]
+    if result.was_quiet is False:
+        said.append(f"NOT QUIET: other work kept {result.others:.1f} processors busy")
+    spread = f"{_show(min(ratios))} to {_show(max(ratios))}" if len(ratios) > 1 else "one"
+    cells = (row.name, _show(median(ratios)), spread, _show_goal(row), result.verdict.value)
+    return _line(*cells, "; ".join(filter(None, said)))
+
+
+def sum_up(results: Sequence[Result], scale: float) -> list[str]:
+    """Return how many rows came to what, and what takes from their worth."""
+    counts = Counter(result.verdict for result in results)
+    lines = [", ".join(f"{counts[verdict]} {verdict.value}" for verdict in Verdict if counts[verdict])]
+    measured = [result for result in results if not isinstance(result.outcome, Unmeasured)]
+    if busy := sum(result.was_quiet is False for result in measured):
+        lines.append(f"The machine was not quiet during {busy} of the rows: measure them again when it is.")
+    if unknown := sum(result.was_quiet is None for result in measured):
+        lines.append(f"Whether the machine was quiet is not known for {unknown} of the rows.")
+    if scale != 1:
+        lines.append(f"The goals are set for scale 1, and this was scale {scale:g}.")
+    return lines
+
+
+def _line(*cells: str) -> str:
+    padded = (cell.replace("|", "/").ljust(width) for cell, width in zip(cells, _COLUMNS.values(), strict=True))
+    return f"| {' | '.join(padded)} |"
+
+
+def _show_goal(row: Row) -> str:
+    if row.at_most is not None:
+        return f"<= {row.at_most:g}"
+    return "" if row.at_least is None else f">= {row.at_least:g}"
+
+
+def _show(figure: float) -> str:
+    """Return a figure to three digits, or all that stand before its point."""
+    if figure == int(figure):
+        return f"{figure:,.0f}"
+    return f"{figure:,.{max(0, 2 - math.floor(math.log10(abs(figure))))}f}"

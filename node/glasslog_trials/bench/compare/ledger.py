@@ -1,0 +1,151 @@
+"""The rows of the ledger. Each installation makes and runs a network of its own; this one's driver loads both."""
+
+from __future__ import annotations
+
+import shutil
+import tempfile
+from collections.abc import AsyncGenerator, Callable, Sequence
+from contextlib import asynccontextmanager
+from functools import partial
+from pathlib import Path
+from statistics import median
+
+import trio
+
+from glasslog_host.errors import OperatingError
+from glasslog_trials.bench.compare.costs import run
+from glasslog_trials.bench.compare.rows import Outcome, Pairs, Row, Trial, Unmeasured
+from glasslog_trials.bench.compare.setting import NO_RELEASE, Setting
+from glasslog_trials.bench.load import Load, Measured, measure
+from glasslog_trials.fleet import Fleet, Installation, open_fleet
+from glasslog_trials.testnet import Testnet, load_testnet
+
+ENTRY_BYTES = 256
+START_SECONDS = 300.0  # 26 nodes on two processors, and no bytecode yet
+_PUBLISHED_SECONDS = 10.0
+_LONGER = 4  # times as long are 25 validators watched: falling behind takes a while to show
+_RELEASE = "the release"
+
+
+def found(installation: Installation, scratch: Path, validators: int) -> Testnet:
+    """Return a new network with one lab, without the explorer's search index: that is off unless somebody wants it."""
+    folder = Path(tempfile.mkdtemp(dir=scratch))
+    run(installation, "testnet", "new", folder, "--validators", validators)
+    for config in folder.glob("*/config.toml"):
+        config.write_text(config.read_text("utf-8").replace("\nindex = true\n", "\nindex = false\n"), "utf-8")
+    return load_testnet(folder)
+
+
+@asynccontextmanager
+async def connected(testnet: Testnet, installation: Installation) -> AsyncGenerator[Fleet]:
+    """Run a network whose nodes have found one another. One starts first, and compiles the bytecode for all."""
+    async with open_fleet(testnet, start=False, installation=installation) as fleet:
+        for nodes in (testnet.nodes[:1], testnet.nodes[1:]):
+            for node in nodes:
+                await fleet.start(node)
+            await fleet.wait_until_connected(START_SECONDS)
+        yield fleet
+
+
+def _load(setting: Setting, installation: Installation, validators: int, *loads: Load) -> list[Measured]:
+    """Return what each load came to, one after the other on one new network."""
+    testnet = found(installation, setting.scratch, validators)
+
+    async def drive() -> list[Measured]:
+        async with connected(testnet, installation) as fleet:
+            return [await measure(fleet, load, lambda _: None) for load in loads]
+
+    measured = trio.run(drive)
+    shutil.rmtree(testnet.folder)
+    return measured
+
+
+def _load_both(setting: Setting, validators: int, *rates: float | None) -> list[list[tuple[Measured, Measured]]]:
+    """Return for each rate the pairs of this installation's run and the release's."""
+    loads = [Load(ENTRY_BYTES, rate, setting.seconds) for rate in rates]
+    ours, theirs = (partial(_load, setting, one, validators, *loads) for one in (setting.ours, setting.release))
+    pairs = setting.in_turn(ours, theirs)
+    return [[(one[number], other[number]) for one, other in pairs] for number in range(len(rates))]
+
+
+def _seen(figure: float | None) -> float:
+    if not figure:
+        raise OperatingError("BENCH-03", "nothing was published while it was measured", "give more --seconds")
+    return figure
+
+
+def _compare(
+    pairs: Sequence[tuple[Measured, Measured]], pick: Callable[[Measured], float | None], note: str = ""
+) -> Pairs:
+    return Pairs([(_seen(pick(ours)), _seen(pick(theirs))) for ours, theirs in pairs], note)
+
+
+def _tell(pairs: Sequence[tuple[Measured, Measured]], what: str, pick: Callable[[Measured], float | None]) -> str:
+    ours, theirs = (median(pick(pair[side]) or 0 for pair in pairs) for side in (0, 1))
+    return f"{what} {ours:,.0f} against {theirs:,.0f}"
+
+
+def _measure_full(setting: Setting) -> list[Outcome]:
+    rate: Outcome = Unmeasured(NO_RELEASE)
+    if setting.against is None:
+        load = Load(ENTRY_BYTES, None, setting.seconds)
+        ours = [_load(setting, setting.ours, 4, load)[0] for _ in range(setting.pairs)]
+    else:
+        (pairs,) = _load_both(setting, 4, None)
+        note = _tell(pairs, "µs of all nodes an attestation:", lambda one: 1000 * _seen(one.cpu_seconds_per_1000))
+        ours, rate = [pair[0] for pair in pairs], _compare(pairs, lambda one: one.attestations_per_second, note)
+    return [Pairs([(_seen(one.sent_bytes_per_attestation), 4 * ENTRY_BYTES) for one in ours]), rate]
+
+
+def _measure_light(setting: Setting) -> list[Outcome]:
+    light, idle = _load_both(setting, 4, 100, 0)
+    whole = _tell(light, "ms from before the request: p50", lambda one: one.p50_whole_ms)
+    longest = [max(_seen(pair[side].longest_ms) for pair in light) for side in (0, 1)]
+    return [
+        _compare(light, lambda one: one.p50_ms, f"{whole}, the longest {longest[0]:,.0f} against {longest[1]:,.0f}"),
+        _compare(light, lambda one: one.cpu_seconds_per_second, _tell(light, "heights:", lambda one: one.heights)),
+        _compare(idle, lambda one: one.cpu_seconds_per_second),
+    ]
+
+
+def _measure_heights(setting: Setting) -> list[Outcome]:
+    (pairs,) = _load_both(setting, 13, 10)
+    note = f"{_tell(pairs, 'heights:', lambda one: one.heights)}; {_tell(pairs, 'p50 in ms:', lambda one: one.p50_ms)}"
+    return [_compare(pairs, lambda one: one.cpu_ms_per_height, note)]
+
+
+def _measure_many(setting: Setting) -> list[Outcome]:
+    load = Load(ENTRY_BYTES, 10, _LONGER * setting.seconds)
+    runs = [_load(setting, setting.ours, 25, load)[0] for _ in range(setting.pairs)]
+    longest = [max(_seen(one.longest_ms) / 1000, one.drain_seconds) for one in runs]
+    p50, busy = median(_seen(one.p50_ms) for one in runs), median(one.cpu_seconds_per_second for one in runs)
+    note = f"p50 {p50:,.0f} ms; the nodes kept {busy:.2f} processors busy"
+    return [Pairs([(seconds, _PUBLISHED_SECONDS) for seconds in longest], note)]
+
+
+TRIALS = (
+    Trial(
+        (
+            Row("ledger-sent", "sent per attestation, 4 validators, full load", "4 x entry size", "B", at_most=1.1),
+            Row("ledger-rate", "attestations, 4 validators, full load", _RELEASE, "/s", at_least=1.4),
+        ),
+        _measure_full,
+    ),
+    Trial(
+        (
+            Row("ledger-p50", "p50 to a published proof, 4 validators, 100/s", _RELEASE, "ms", at_most=0.65),
+            Row("ledger-light", "busy with all nodes, 4 validators, 100/s", _RELEASE, "processors", at_most=0.5),
+            Row("ledger-idle", "busy with all nodes, nothing submitted", _RELEASE, "processors", at_most=0.5),
+        ),
+        _measure_light,
+    ),
+    Trial(
+        (Row("ledger-height", "processor time per height, 1 of 13 validators, 10/s", _RELEASE, "ms", at_most=0.5),),
+        _measure_heights,
+    ),
+    Trial(
+        (Row("validators-25", "longest wait until published, 25 validators, 10/s", "10 s", "s", at_most=1),),
+        _measure_many,
+        is_slow=True,
+    ),
+)

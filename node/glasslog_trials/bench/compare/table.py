@@ -1,0 +1,65 @@
+"""All trials in the order of the table, which of them are chosen, and running them."""
+
+from __future__ import annotations
+
+import shutil
+from collections.abc import Iterator, Sequence
+
+import httpx
+
+from glasslog_host.errors import OperatingError, refuse
+from glasslog_trials.bench.compare import ledger
+from glasslog_trials.bench.compare.costs import OtherWork, adopt_orphans
+from glasslog_trials.bench.compare.rows import Outcome, Result, Row, Trial, Unmeasured
+from glasslog_trials.bench.compare.setting import LackingError, Setting
+
+TRIALS: tuple[Trial, ...] = (*ledger.TRIALS,)
+
+
+def choose(names: Sequence[str], *, slow: bool) -> list[Row]:
+    """Return the rows that have these names or begin with them and a dash; without names, all that are not slow.
+
+    Raises:
+        OperatingError: BENCH-06, a name is that of no row.
+    """
+    rows = [row for trial in TRIALS for row in trial.rows]
+    if not names:
+        return [row for trial in TRIALS if slow or not trial.is_slow for row in trial.rows]
+    named = {name: [row for row in rows if f"{row.name}-".startswith(f"{name}-")] for name in names}
+    for name, found in named.items():
+        if not found:
+            refuse("BENCH-06", f"no row is called {name!r}, or begins so")
+    return [row for row in rows if any(row in found for found in named.values())]
+
+
+def measure_rows(rows: Sequence[Row], setting: Setting) -> Iterator[Result]:
+    """Yield each row when it is done. One that lacks something or fails does not keep the others from running."""
+    adopt_orphans()
+    for trial in TRIALS:
+        if any(row in rows for row in trial.rows):
+            setting.scratch.mkdir()
+            work = OtherWork()
+            outcomes = _attempt(trial, setting)
+            others = work.count()
+            shutil.rmtree(setting.scratch)
+            yield from (Result(*done, others) for done in zip(trial.rows, outcomes, strict=True) if done[0] in rows)
+
+
+def _attempt(trial: Trial, setting: Setting) -> Sequence[Outcome]:
+    try:
+        return trial.measure(setting)
+    except* LackingError as errors:
+        unmeasured = Unmeasured(str(_first(errors)))
+    except* (OperatingError, httpx.HTTPError) as errors:
+        error = _first(errors)
+        said = (
+            f"{error.code} {error.fact}" if isinstance(error, OperatingError) else f"a node gave no answer: {error!r}"
+        )
+        unmeasured = Unmeasured(said, failed=True)
+    return [unmeasured] * len(trial.rows)
+
+
+def _first(error: BaseException) -> BaseException:
+    """Return the first error inside of what nurseries wrapped."""
+    inside: Sequence[BaseException] = getattr(error, "exceptions", ())
+    return _first(inside[0]) if inside else error
