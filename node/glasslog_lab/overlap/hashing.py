@@ -1,20 +1,33 @@
-"""The sequences of many texts at once, with numpy (specs/overlap.md, H1 and H2).
+"""The sequences of many texts at once, with the kernel or with numpy (specs/overlap.md, H1 and H2).
 
 What a sequence is, and its number, is defined in ``glasslog.detection.overlap.sequences``.
 """
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Sequence
 from functools import lru_cache
 from typing import TYPE_CHECKING, NamedTuple
 
-from glasslog.detection.overlap.sequences import FACTOR, MIXING, WORDS, cut_words, hash_word, largest_kept
+from glasslog.detection.overlap.sequences import (
+    FACTOR,
+    MIXING,
+    WORDS,
+    cut_words,
+    fold,
+    hash_word,
+    largest_kept,
+    tell_character,
+)
 from glasslog_host.errors import OperatingError
+from glasslog_lab.datasets.kernel import has_kernel
 
 if TYPE_CHECKING:
     import numpy as np
     from numpy.typing import NDArray
+
+    from glasslog_kernel.words import Sequences
 
 _KNOWN_WORDS_MAX = 1 << 20
 _TOGETHER_CHARACTERS = 4 << 20  # words take some ten times the room of their text
@@ -39,6 +52,7 @@ class Hasher:
             step = "pip install 'glasslog[detect]'"
             raise OperatingError("EXTRA-01", "sequences are found with the Python package numpy", step) from error
         self._largest = np.uint64(largest_kept(one_in))
+        self._epoch = epoch
         self._words = _find_words(epoch)
         self.sequences = 0
 
@@ -58,6 +72,14 @@ class Hasher:
         """Find them in a few texts, the first of which is number ``first``."""
         import numpy as np
 
+        if has_kernel():
+            from glasslog_kernel.boundary import pack
+
+            # Half of a surrogate pair separates words, as the mark does that stands for it.
+            found = find_packed(pack(text.encode(errors="replace") for text in texts), self._epoch, int(self._largest))
+            self.sequences += found.seen
+            places, firsts = np.frombuffer(found.texts, np.int64), np.frombuffer(found.words, np.int64)
+            return Kept(np.frombuffer(found.numbers, np.uint64), places + first, firsts)
         words, ends = list[str](), list[int]()
         for text in texts:
             before = len(words)
@@ -77,6 +99,29 @@ class Hasher:
         whole = at + WORDS <= bounds[np.minimum(places + 1, len(ends))]
         at, places = at[whole], places[whole]
         return Kept(numbers[at], places + first, at - bounds[places])
+
+
+def find_packed(texts: bytes, epoch: bytes, largest: int) -> Sequences:
+    """Return what the kernel finds in texts that are packed for it. It is told what this Python knows of Unicode."""
+    from glasslog_kernel import words
+
+    folded, characters = fold(words.list_unfolded(texts)), _told.characters
+    while isinstance(found := words.find_sequences(texts, folded, characters, epoch, largest), str):
+        more = bytearray(characters.ljust(sys.maxunicode + 1, b"\0"))
+        for character in found:
+            becomes, length = tell_character(character)
+            more[ord(character)] = {" ": words.SPACE, "": words.NOTHING}.get(becomes, length or words.LETTER)
+        _told.characters = characters = bytes(more)
+    return found
+
+
+class _Told:
+    """A byte for each character, as the kernel wants it, of those that came so far. Threads replace it whole."""
+
+    characters = b""
+
+
+_told = _Told()
 
 
 def _mix(numbers: NDArray[np.uint64]) -> NDArray[np.uint64]:

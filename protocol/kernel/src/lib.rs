@@ -5,6 +5,7 @@
 //!
 //! A new function is a `boundary::Function`, a line in `find`, and a typed wrapper in `glasslog_kernel/`.
 
+pub mod blake2b;
 pub mod boundary;
 pub mod canonical;
 pub mod normal;
@@ -13,6 +14,7 @@ pub mod scan;
 pub mod sha256;
 pub mod unicode;
 pub mod utf8;
+pub mod words;
 
 /// Returns the function that Python calls by this name.
 fn find(name: &str) -> Option<boundary::Function> {
@@ -21,6 +23,8 @@ fn find(name: &str) -> Option<boundary::Function> {
         "hash_messages" => sha256::hash_messages,
         "name_instructions" => sha256::name_instructions,
         "normalise_texts" => normal::normalise_texts,
+        "find_sequences" => words::find_sequences,
+        "list_unfolded" => words::list_unfolded,
         _ => return None,
     })
 }

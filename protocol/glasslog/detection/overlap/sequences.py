@@ -65,8 +65,19 @@ def cut_words(text: str) -> list[str]:
     return words
 
 
+def fold(text: str) -> str:
+    """Return a text in the form in which its words are cut."""
+    return normalize("NFKC", text).casefold()
+
+
+def tell_character(character: str) -> tuple[str, int | None]:
+    """Return what a folded character becomes, and the length of a word in its script where that has no spaces."""
+    found = _PIECES.match(character)
+    return character.translate(_characters), _CHARACTERS.get((found and found.lastgroup) or "")
+
+
 def _cut_line(line: str) -> list[str]:
-    folded = normalize("NFKC", line).casefold()
+    folded = fold(line)
     words = folded.translate(_characters).split()
     if _UNSPACED.search(folded) is None:
         return words
