@@ -3,17 +3,79 @@
 from __future__ import annotations
 
 import sys
+import time
 from collections.abc import Callable, Generator
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from typing import TypeAlias
 
 PROGRESS_BYTES_MIN = 256 << 20  # below, the work is done before a bar is read
+BAR_SECONDS, LINE_SECONDS = 1.0, 60.0  # before the first is shown
+READING_BYTES = "reading"  # the stage whose steps are bytes
 Steps: TypeAlias = Callable[[str, int, int], None]
 """What is told of what there are steps, how many are done, and how many there are."""
 
 
 def tell_nobody(_what: str, _done: int, _total: int) -> None:
     """Pass over steps."""
+
+
+def count_steps(on_steps: Steps, what: str, total: int) -> Callable[[int], None]:
+    """Return what is to be told of each number of steps more."""
+    done = 0
+
+    def advance(count: int) -> None:
+        nonlocal done
+        done += count
+        on_steps(what, min(done, total), total)
+
+    return advance
+
+
+@contextmanager
+def show_stages() -> Generator[Steps]:
+    """Yield what is to be told of the steps of long work: a terminal gets a bar, and a log a line every minute."""
+    is_terminal = sys.stderr.isatty()
+    due = time.monotonic() + (BAR_SECONDS if is_terminal else LINE_SECONDS)
+    with ExitStack() as stack:
+        show: Steps | None = None
+
+        def tell(what: str, done: int, total: int) -> None:
+            nonlocal due, show
+            if time.monotonic() < due:
+                return
+            if is_terminal:
+                show = show or stack.enter_context(_show_bar())
+                show(what, done, total)
+            else:
+                due = time.monotonic() + LINE_SECONDS
+                sys.stderr.write(f"{_describe_stage(what, total)}: {100 * done // max(1, total)} %\n")
+
+        yield tell
+
+
+def _describe_stage(what: str, total: int) -> str:
+    return f"{what} {total / 1e9:.2f} GB" if what == READING_BYTES else what
+
+
+@contextmanager
+def _show_bar() -> Generator[Steps]:
+    from rich import progress
+    from rich.console import Console
+
+    columns = (progress.TextColumn("{task.description}"), progress.BarColumn(), progress.TaskProgressColumn())
+    with progress.Progress(
+        *columns, progress.TimeRemainingColumn(), console=Console(stderr=True), transient=True, redirect_stdout=False
+    ) as bar:
+        task, stage = bar.add_task(""), ""
+
+        def show(what: str, done: int, total: int) -> None:
+            nonlocal stage
+            if what != stage:
+                stage = what
+                bar.reset(task, description=_describe_stage(what, total), total=total, completed=done)
+            bar.update(task, completed=done)
+
+        yield show
 
 
 @contextmanager

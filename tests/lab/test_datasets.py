@@ -16,11 +16,8 @@ from typing import Any
 
 import pytest
 import typer
-from hypothesis import given, settings
-from hypothesis import strategies as st
 from typer.testing import CliRunner
 
-from example_counts import few
 from glasslog import merkle
 from glasslog.records import (
     Blinding,
@@ -42,7 +39,6 @@ from glasslog_lab.datasets.facts import read_croissant_facts, size_band
 from glasslog_lab.datasets.index import RecordsIndex
 from glasslog_lab.datasets.measure import DatasetMeasured, measure_dataset, open_blinding
 from glasslog_lab.datasets.options import ReadOptions
-from glasslog_lab.datasets.sorting import KeySorter
 
 ROWS: list[dict[str, Any]] = [{"id": number, "text": f"row {number} é"} for number in range(700)]
 
@@ -269,28 +265,6 @@ def test_other_record_or_place_is_no_placement(data: Path) -> None:
     measure(data / "a.jsonl", order=False)
     with RecordsIndex(data.parent / "x.index") as index, pytest.raises(OperatingError, match="without the order"):
         index.exact.prove_place(0, digest, None)
-
-
-@settings(max_examples=few(60))
-@given(st.lists(st.integers(0, 60), max_size=300), st.integers(1, 40))
-def test_sorting_in_runs_gives_every_key_once_with_its_count(numbers: list[int], run: int) -> None:
-    keys = [sha256(bytes((number,))).digest() if number % 2 else bytes((0, number)) * 16 for number in numbers]
-    sorter = KeySorter(None, run_keys=run)
-    for at in range(0, len(keys), 7):
-        sorter.add(keys[at : at + 7])
-    entries = [(entry[:32], int.from_bytes(entry[32:], "big")) for batch in sorter.entries() for entry in batch]
-    assert entries == sorted(Counter(keys).items())
-
-
-def test_runs_are_merged_in_several_passes(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("glasslog_lab.datasets.sorting.RUNS_MAX", 3)
-    monkeypatch.setattr("glasslog_lab.datasets.sorting._BUFFER_ENTRIES", 1)
-    keys = [sha256(str(number % 9_000).encode()).digest() for number in range(20_000)]
-    sorter = KeySorter(None, run_keys=500)
-    for at in range(0, len(keys), 100):
-        sorter.add(keys[at : at + 100])
-    entries = [entry for batch in sorter.entries() for entry in batch]
-    assert entries == [key + count.to_bytes(8, "big") for key, count in sorted(Counter(keys).items())]
 
 
 # --- descriptions ---------------------------------------------------------------------------------

@@ -21,11 +21,10 @@ from hypothesis import strategies as st
 from example_counts import few
 from glasslog.records import record_digest
 from glasslog_host.errors import OperatingError
-from glasslog_lab.datasets import canonical_json, index, measure, reading, rows, sources, tables
+from glasslog_lab.datasets import canonical_json, measure, reading, rows, sources, tables
 from glasslog_lab.datasets.canonical_json import JsonError, canonicalize
 from glasslog_lab.datasets.measure import measure_dataset
 from glasslog_lab.datasets.options import Notes, ReadOptions
-from glasslog_lab.datasets.sorting import KeySorter
 from glasslog_lab.datasets.sources import Expanded, list_sources, split_compression
 from glasslog_lab.datasets.tar import TarReader, read_members, read_samples
 
@@ -484,7 +483,7 @@ def test_no_room_for_the_index_or_for_temporary_files_is_said(tmp_path: Path, mo
     (tmp_path / "a.txt").write_text("x\n" * 10)
     with pytest.raises(OperatingError, match=r"FILE-08 cannot write .*: no such file"):
         measure_dataset(tmp_path / "a.txt", tmp_path / "absent" / "index")
-    monkeypatch.setattr(index, "KeySorter", lambda tmp: KeySorter(tmp, run_keys=2))
+    monkeypatch.setattr("glasslog_lab.datasets.sorting.RUN_KEYS", 2)
     said = refuse(tmp_path / "a.txt", tmp=tmp_path / "absent", format="lines")
     assert "FILE-08 cannot write a temporary file" in said
 

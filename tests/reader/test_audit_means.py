@@ -34,8 +34,9 @@ from glasslog.predicates.values import HEAD, STATEMENT, Resource
 from glasslog.predicates.withdrawal import Withdrawal
 from glasslog.statement import decode_statement
 from glasslog_host.errors import OperatingError, StoreError
+from glasslog_host.processors import open_cluster
 from glasslog_reader.auditing.auditor import Means, open_auditor
-from glasslog_reader.auditing.scouting import Scouts, open_cluster
+from glasslog_reader.auditing.scouting import Scouts
 from glasslog_reader.auditing.shelf import SqliteShelf
 from glasslog_reader.sources import open_source
 from glasslog_trials.bench.replica import make_replica

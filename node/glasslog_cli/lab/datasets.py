@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Generator, Sequence
-from contextlib import closing, contextmanager
+from contextlib import contextmanager
 from dataclasses import dataclass, replace
-from functools import partial
 from pathlib import Path
 from typing import Annotated
 
@@ -39,13 +39,14 @@ from glasslog_host.errors import as_operating, refuse
 from glasslog_host.files import write_whole
 from glasslog_lab.datasets.croissant import open_croissant
 from glasslog_lab.datasets.facts import Facts, read_croissant_facts, read_facts, read_size
-from glasslog_lab.datasets.measure import DatasetMeasured, measure_dataset, open_blinding, read_measured
+from glasslog_lab.datasets.measure import DatasetMeasured, Means, measure_dataset, open_blinding, read_measured
 from glasslog_lab.datasets.options import READING, ReadOptions, Table
+from glasslog_lab.datasets.resuming import find_folder
 from glasslog_lab.datasets.sources import EXPANSION_MAX
 from glasslog_lab.datasets.statements import build_statement, check_facts, make_manifest, needs_manifest
 from glasslog_lab.overlap.drawing import find_owner
 from glasslog_lab.overlap.index import ENOUGH, ONE_IN, IndexMade, IndexMaker, list_indexes
-from glasslog_lab.progress import show_progress
+from glasslog_lab.progress import show_stages
 
 IndexFile = Annotated[
     Path | None, typer.Option(help="Where to write its index, for proofs later. [default: NAME.records here]")
@@ -73,6 +74,7 @@ Overlap = Annotated[
         "--overlap", help="Also make an index of its word sequences, in which others' texts can be looked up."
     ),
 ]
+Jobs = Annotated[int | None, typer.Option(min=1, max=1_024, help="How many processors work. [default: all]")]
 OneIn = Annotated[int, typer.Option(min=1, max=1 << 32, help="With --overlap: keep one in so many sequences.")]
 
 
@@ -110,6 +112,7 @@ def attest_dataset(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an a
     order: Annotated[bool, typer.Option(help="Commit to the order of the records too.")] = True,
     tmp: Temporary = None,
     expansion: Expansion = EXPANSION_MAX,
+    jobs: Jobs = None,
     overlap: Overlap = False,
     one_in: OneIn = ONE_IN,
     case: CaseBeside = None,
@@ -139,7 +142,10 @@ def attest_dataset(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an a
     made: IndexMade | None = None
     if from_index is None:
         apart = (facts, to.output, *list_files(case))
-        measured, blinding, made = _measure(path, kept, None if plain else key, options, croissant, apart, wanted)
+        means = Means(jobs=jobs)
+        measured, blinding, made = _measure(
+            path, kept, None if plain else key, options, croissant, apart, wanted, means
+        )
     else:
         _refuse_beside(path, index, options, plain=plain)
         measured, blinding = read_measured(from_index, key, croissant=croissant)
@@ -163,9 +169,11 @@ class _WantedIndex:
     epoch: bytes
     case: Case | None
 
-    def place(self, index: Path) -> Path:
-        """Return where it goes: beside the records' index, and not over that under another epoch."""
-        return Path(f"{index}.overlap" + ("" if self.case is None else f"-{self.epoch.hex()[:8]}"))
+    def prepare(self, path: Path, index: Path, blinding: Blinding | None) -> IndexMaker:
+        """Return what writes it beside the records' index, and not over that under another epoch."""
+        case = self.case
+        place = Path(f"{index}.overlap" + ("" if case is None else f"-{self.epoch.hex()[:8]}"))
+        return IndexMaker(place, self.epoch, self.one_in, blinding, lambda root: case and find_owner(case, root, path))
 
 
 def _want_index(
@@ -200,6 +208,7 @@ def _measure(
     croissant: Path | None,
     apart: Sequence[Path | None],
     wanted: _WantedIndex | None,
+    means: Means,
 ) -> tuple[DatasetMeasured, Blinding | None, IndexMade | None]:
     """Measure a data set under the secret in the file ``key``, made where it is not there; without one, plain."""
     if path is None:
@@ -208,23 +217,13 @@ def _measure(
     blinding = None if key is None else open_blinding(key, create=True)
     beside = [one for one in (Path(f"{index}.files"), key, *apart) if one is not None]
     beside += list_indexes(index)
-    measure = partial(measure_dataset, path, index, blinding=blinding, croissant=croissant, apart=beside)
-    with _dropping(new), show_progress(lambda: _sum_sizes(path)) as on_read:
-        if wanted is None:
-            return measure(options=options, on_read=on_read), blinding, None
-        with closing(IndexMaker(wanted.epoch, wanted.one_in, blinding, options.tmp)) as maker:
-            measured = measure(options=replace(options, texts=True), on_read=on_read, on_records=maker.add)
-            if wanted.case is not None:
-                find_owner(wanted.case, measured.records_root, path)
-            return measured, blinding, maker.write(wanted.place(index), measured.records_root)
-
-
-def _sum_sizes(path: Path) -> int:
-    """Return about how many bytes will be read; what cannot be read is told by whoever reads it."""
-    try:
-        return sum(one.stat().st_size for one in ([path] if path.is_file() else path.rglob("*")))
-    except OSError:
-        return 0
+    with _dropping(new, index), show_stages() as on_steps:
+        maker = None if wanted is None else wanted.prepare(path, index, blinding)
+        measured = measure_dataset(
+            path, index, options=options, blinding=blinding, croissant=croissant, apart=beside, sequences=maker,
+            means=replace(means, on_steps=on_steps, tell=lambda line: sys.stderr.write(f"{line}\n")),
+        )  # fmt: skip
+    return measured, blinding, None if maker is None else maker.made
 
 
 def _refuse_beside(path: Path | None, index: Path | None, options: ReadOptions, *, plain: bool) -> None:
@@ -287,11 +286,12 @@ def _read_options(**said: str | list[str] | None) -> Facts:
 
 
 @contextmanager
-def _dropping(new: Sequence[Path]) -> Generator[None]:
-    """Take a new secret and what was measured with it away again where nothing comes to be stated."""
+def _dropping(new: Sequence[Path], index: Path) -> Generator[None]:
+    """Take a new secret and what was measured with it away again where nothing comes to be stated, or to go on."""
     try:
         yield
     except BaseException:
-        for one in new:
-            one.unlink(missing_ok=True)
+        if not find_folder(index).is_dir():
+            for one in new:
+                one.unlink(missing_ok=True)
         raise

@@ -12,27 +12,24 @@ any record, but names of files and columns; without blinding, guesses can be tes
 from __future__ import annotations
 
 import os
-from collections.abc import Generator, Sequence
-from contextlib import ExitStack, contextmanager, suppress
+from collections.abc import Sequence
+from contextlib import ExitStack
 from dataclasses import dataclass, field
 from itertools import pairwise
 from pathlib import Path
-from types import TracebackType
 from typing import BinaryIO, Self
 
 from glasslog import codec
 from glasslog.codec import ArrayReader
 from glasslog.errors import DecodeError
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.files import cannot_read, cannot_write
+from glasslog_host.files import cannot_read
 from glasslog_lab.datasets import keys
 from glasslog_lab.datasets.keys import IndexPart, Keys, KeysWriter, RecordRoots
 from glasslog_lab.datasets.shapes import RecordShape, RecordShapes
-from glasslog_lab.datasets.sorting import KeySorter
 
 MAGIC = b"glasslog-records-index/v2\n"
 _DOMAIN = "glasslog/records-index/v2"
-_WRITE_BYTES = 1 << 20
 _ABOUT_BYTES_MAX = 1 << 20
 _FILE_BYTES_MAX = 8_192
 
@@ -58,76 +55,29 @@ class MeasuredAs:
     shapes: RecordShapes = field(default_factory=RecordShapes)
 
 
-class IndexWriter:
-    """Writes an index. Nothing has its name until it is complete; a disk that is full is refused as FILE-08."""
-
-    def __init__(self, path: Path, *, order: bool = True, normal: bool = True, tmp: Path | None = None) -> None:
-        self._path = path
-        self._partial = path.with_name(path.name + ".partial")
-        if path.exists() and not path.is_file():
-            refuse("FILE-08", f"cannot write {path}: it is no file, and an index would take its place")
-        self._sorted = KeySorter(tmp)
-        self._normal = KeySorter(tmp) if normal else None
-        with self._writing():
-            self._file: BinaryIO = self._partial.open("wb", buffering=_WRITE_BYTES)
-            self._file.write(MAGIC)
-            self._exact = KeysWriter(self._file, order=order)
-
-    def __enter__(self) -> Self:
-        return self
-
-    def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, _: TracebackType | None) -> None:
-        self._sorted.close()
-        if self._normal is not None:
-            self._normal.close()
-        with suppress(OSError):  # a full disk says so here again
-            self._file.close()
-        with suppress(FileNotFoundError):
-            self._partial.unlink()
-
-    @property
-    def total(self) -> int:
-        """How many records were taken."""
-        return self._exact.total
-
-    def add(self, exact: Sequence[bytes], normal: Sequence[bytes]) -> None:
-        """Take the next records' keys in their order, and their normal forms'; raises OperatingError FILE-08."""
-        with self._writing():
-            self._exact.add(exact)
-        self._sorted.add(exact)
-        if self._normal is not None:
-            self._normal.add(normal)
-
-    def finish(
-        self, keys_root: bytes | None, about: MeasuredAs, files: Sequence[DatasetFile]
-    ) -> tuple[RecordRoots, RecordRoots | None]:
-        """Take the rest, complete the file, give it its name, and return the roots; raises OperatingError FILE-08."""
-        with self._writing():
-            roots, normal_roots = self._exact.finish(keys_root, self._sorted.entries()), None
-            ends = [self._file.tell()]
-            if self._normal is not None:
-                writer = KeysWriter(self._file, order=False)
-                writer.total = self.total
-                normal_roots = writer.finish(keys_root, self._normal.entries())
-            ends.append(self._file.tell())
-            for file in files:
-                self._file.write(codec.encode([file.name, file.size, file.sha256, file.records]))
-            ends.append(self._file.tell())
-            self._file.write(_encode_about(about))
-            ends.append(self._file.tell())
-            trailer = codec.encode([_DOMAIN, *ends])
-            self._file.write(trailer + len(trailer).to_bytes(4, "big"))
-            self._file.flush()
-            os.fsync(self._file.fileno())
-            self._partial.replace(self._path)
-        return roots, normal_roots
-
-    @contextmanager
-    def _writing(self) -> Generator[None]:
-        try:
-            yield
-        except OSError as error:
-            raise cannot_write(self._partial, error) from error
+def write_index(
+    file: BinaryIO,
+    writer: KeysWriter,
+    exact: BinaryIO,
+    normal: BinaryIO | None,
+    about: MeasuredAs,
+    files: Sequence[DatasetFile],
+    *,
+    order: bool,
+) -> tuple[RecordRoots, RecordRoots | None]:
+    """Write the index of the keys in ``exact`` and ``normal``, and return the roots; raises as ``KeysWriter.write``."""
+    file.write(MAGIC)
+    roots = writer.write(file, exact, order=order)
+    ends = [file.tell()]
+    normal_roots = None if normal is None else writer.write(file, normal, order=False)
+    ends.append(file.tell())
+    file.writelines(codec.encode([one.name, one.size, one.sha256, one.records]) for one in files)
+    ends.append(file.tell())
+    file.write(_encode_about(about))
+    ends.append(file.tell())
+    trailer = codec.encode([_DOMAIN, *ends])
+    file.write(trailer + len(trailer).to_bytes(4, "big"))
+    return roots, normal_roots
 
 
 class RecordsIndex:

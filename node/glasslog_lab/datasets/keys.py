@@ -10,11 +10,13 @@ memory in pieces only, whatever it says its sizes are.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
+import os
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import closing
+from dataclasses import dataclass, field
 from itertools import groupby
 from pathlib import Path
-from struct import iter_unpack
+from struct import iter_unpack, pack
 from typing import BinaryIO, NamedTuple, overload
 
 from glasslog import codec, merkle
@@ -36,12 +38,15 @@ from glasslog.records import (
     walk,
 )
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_lab.datasets.sorting import ENTRY_BYTES
+from glasslog_lab.datasets import sorting
+from glasslog_lab.datasets.folding import SUBTREE, TILE, fold_entries, hash_tiles
+from glasslog_lab.datasets.sorting import ENTRY_BYTES, Runs, merge_entries, sort_keys
+from glasslog_lab.datasets.workers import Alone, Started, Workers, in_order
 
 MAGIC = b"glasslog-records-index/v1\n"
 _DOMAIN = "glasslog/records-index/v1"
 _KEY = 32
-_TILE = 4_096
+_TOP = ">Q32s"
 _TOP_BYTES = 40
 _FOOTER_BYTES_MAX = 512
 _BITS_MAX = 16
@@ -104,76 +109,77 @@ class RecordRoots:
         return None if self.order_tree is None else order_root(self.keys_root, self.total, self.order_tree)
 
 
+@dataclass(frozen=True, slots=True, kw_only=True)
 class KeysWriter:
-    """Writes the keys of one level to where the file stands: first every key in order, then the sorted entries.
+    """Writes the keys of a level to where a file stands. ``on_sorted`` is told of each key twice, as work goes on."""
 
-    What a full disk says is the caller's to tell.
-    """
+    keys_root: bytes | None
+    tmp: Path | None = None
+    workers: Workers = field(default_factory=Alone)
+    on_sorted: Callable[[int], None] = lambda _count: None
 
-    def __init__(self, file: BinaryIO, *, order: bool = True) -> None:
-        self._file = file
-        self._order = order
-        self.total = 0
-        self._tile: list[bytes] = []
-        self._tiles = bytearray()
-        self._file.write(MAGIC)
+    def write(self, file: BinaryIO, keys: BinaryIO, *, order: bool) -> RecordRoots:
+        """Write all that ``keys`` holds, and return the roots. What a full disk says is the caller's to tell.
 
-    def add(self, keys: Sequence[bytes]) -> None:
-        """Take the next keys in the order of the records."""
-        self.total += len(keys)
-        if not self._order:
-            return
-        self._file.write(b"".join(keys))
-        self._tile += keys
-        whole = len(self._tile) - len(self._tile) % _TILE
-        for at in range(0, whole, _TILE):
-            self._tiles += merkle.root(merkle.hash_leaves(self._tile[at : at + _TILE]))
-        del self._tile[:whole]
+        Raises:
+            OperatingError: FILE-08 no room for temporary files.
+        """
+        total, tiles, workers = keys.seek(0, os.SEEK_END) // _KEY, bytearray(), self.workers
+        bits = min(_BITS_MAX, (total // _ENTRIES_PER_TOP).bit_length())
+        keys.seek(0)
+        file.write(MAGIC)
 
-    def finish(self, keys_root: bytes | None, entries: Iterator[list[bytes]]) -> RecordRoots:
-        """Take the sorted entries, write what is left, and return the roots."""
-        bits = min(_BITS_MAX, max(0, (self.total // _ENTRIES_PER_TOP).bit_length()))
-        leaves = _Leaves(self._file, entries)
-        tops = [
-            (beginning, fold(leaves.count(group)), leaves.seen)
-            for beginning, group in groupby(leaves, key=lambda leaf: _beginning(leaf[0], bits))
-        ]
-        if self._tile:
-            self._tiles += merkle.root(merkle.hash_leaves(self._tile))
-        tiles = bytes(self._tiles)
-        order_tree = merkle.root(tiles) if self._order else None
-        self._file.write(tiles)
-        end = next_place = 0
-        for place, subtree, own_end in tops:
-            self._file.write((end.to_bytes(8, "big") + bytes(32)) * (place - next_place))
-            self._file.write(own_end.to_bytes(8, "big") + subtree)
-            end, next_place = own_end, place + 1
-        self._file.write((end.to_bytes(8, "big") + bytes(32)) * ((1 << bits) - next_place))
-        tree = fold((_first_key(place, bits), subtree) for place, subtree, _ in tops)
-        roots = RecordRoots(keys_root, end, self.total, bits, tree, order_tree)
-        footer = codec.encode([_DOMAIN, keys_root, end, self.total, bits, tree, order_tree])
-        self._file.write(footer + len(footer).to_bytes(4, "big"))
-        return roots
+        def start_runs() -> Iterator[Started[tuple[bytes, bytes]]]:
+            while some := keys.read(sorting.RUN_KEYS * _KEY):
+                yield workers.start(_sort_run, some, order)
+                file.write(some if order else b"")
+                self.on_sorted(len(some) // _KEY)
+
+        with closing(Runs(self.tmp)) as runs:
+            for run, hashes in in_order(start_runs(), workers.ahead):
+                runs.add(run)
+                tiles += hashes
+            table, tree, distinct = _fold_tops(self._write_entries(file, runs, bits, total), bits)
+        order_tree = merkle.root(bytes(tiles)) if order else None
+        footer = codec.encode([_DOMAIN, self.keys_root, distinct, total, bits, tree, order_tree])
+        file.writelines((tiles, table, footer, len(footer).to_bytes(4, "big")))
+        return RecordRoots(self.keys_root, distinct, total, bits, tree, order_tree)
+
+    def _write_entries(self, file: BinaryIO, runs: Runs, bits: int, left: int) -> Iterator[tuple[bytes, int, bytes]]:
+        """Write the entries of all shards, and yield their subtrees, none of which is above a top."""
+        workers = self.workers
+        tasks = (workers.start(_fold_shard, one.entries, max(bits, one.bits)) for one in runs.shards(workers))
+        for entries, subtrees in in_order(tasks, workers.ahead):
+            file.write(entries)
+            left -= len(entries) // ENTRY_BYTES
+            self.on_sorted(len(entries) // ENTRY_BYTES)
+            yield from iter_unpack(SUBTREE, subtrees)
+        self.on_sorted(left)  # those that came again
 
 
-class _Leaves:
-    """The leaves of sorted entries, each written as it comes; ``seen`` counts those that ``count`` let pass."""
+def _sort_run(keys: bytes, order: bool) -> tuple[bytes, bytes]:
+    return sort_keys(keys), hash_tiles(keys) if order else b""
 
-    def __init__(self, file: BinaryIO, batches: Iterator[list[bytes]]) -> None:
-        self._file = file
-        self._batches = batches
-        self.seen = 0
 
-    def __iter__(self) -> Iterator[Subtree]:
-        for batch in self._batches:
-            self._file.write(b"".join(batch))
-            for entry in batch:
-                yield _as_leaf(entry)
+def _fold_shard(entries: bytes, bits: int) -> tuple[bytes, bytes]:
+    merged = merge_entries(entries)
+    return merged, fold_entries(merged, bits)
 
-    def count(self, leaves: Iterator[Subtree]) -> Iterator[Subtree]:
-        for leaf in leaves:
-            self.seen += 1
-            yield leaf
+
+def _fold_tops(subtrees: Iterable[tuple[bytes, int, bytes]], bits: int) -> tuple[bytearray, bytes, int]:
+    """Return the table of the tops, the hash of the tree, and how many entries it has."""
+    table, tops, end = bytearray(), list[Subtree](), 0
+    for place, group in groupby(subtrees, key=lambda subtree: _beginning(subtree[0], bits)):
+        below = list(group)
+        table += pack(_TOP, end, b"") * (place - len(table) // _TOP_BYTES)
+        key, count, top = below[0]
+        if len(below) > 1:
+            count, top = sum(one[1] for one in below), fold((one[0], one[2]) for one in below)
+        end += count
+        table += pack(_TOP, end, top)
+        tops.append((key, top))
+    table += pack(_TOP, end, b"") * ((1 << bits) - len(table) // _TOP_BYTES)
+    return table, fold(tops), end
 
 
 class Keys:
@@ -193,7 +199,7 @@ class Keys:
         ordered = self.roots.total if self.roots.order_tree is not None else 0
         self._entries_at = len(MAGIC) + ordered * _KEY
         self._tiles_at = self._entries_at + self.roots.distinct * ENTRY_BYTES
-        self._tops_at = self._tiles_at + -(-ordered // _TILE) * 32
+        self._tops_at = self._tiles_at + -(-ordered // TILE) * 32
         if self._tops_at + (_TOP_BYTES << self.roots.bits) != end:
             refuse("DATA-26", f"{self._path} has another size than its counts say: it is damaged")
 
@@ -278,7 +284,7 @@ class Keys:
         bits = self.roots.bits
         table = self._at(self._tops_at, _TOP_BYTES << bits)
         tops, ends, last = list[Subtree](), list[int](), 0
-        for place, (end, subtree) in enumerate(iter_unpack(">Q32s", table)):
+        for place, (end, subtree) in enumerate(iter_unpack(_TOP, table)):
             if end > last:
                 tops.append((_first_key(place, bits), subtree))
                 ends.append(end)
@@ -288,8 +294,8 @@ class Keys:
         return tops, ends
 
     def _subtree(self, low: int, high: int) -> bytes:
-        if low % _TILE == 0 and (high % _TILE == 0 or high == self.roots.total):
-            first, last = low // _TILE, -(-high // _TILE)
+        if low % TILE == 0 and (high % TILE == 0 or high == self.roots.total):
+            first, last = low // TILE, -(-high // TILE)
             return merkle.root(self._at(self._tiles_at + first * 32, (last - first) * 32))
         return merkle.root(merkle.hash_leaves(self.keys(low, high - low)))
 

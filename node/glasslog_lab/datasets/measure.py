@@ -3,28 +3,30 @@
 from __future__ import annotations
 
 import secrets
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import closing
 from dataclasses import dataclass, replace
+from functools import partial
 from pathlib import Path
 from shlex import quote as shell_quote
-from typing import TypeAlias
+from typing import BinaryIO, Protocol
 
 from glasslog.records import SECRET_BYTES, Blinding
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.files import HAS_MODES, read_small, write_whole
 from glasslog_host.texts import in_utf8, quote
 from glasslog_lab.datasets.croissant import Croissant, DeclaredFile, DigestCheck, open_croissant
-from glasslog_lab.datasets.index import DatasetFile, IndexWriter, MeasuredAs, RecordsIndex
-from glasslog_lab.datasets.keys import RecordRoots
+from glasslog_lab.datasets.index import DatasetFile, MeasuredAs, RecordsIndex, write_index
+from glasslog_lab.datasets.keys import KeysWriter, RecordRoots
 from glasslog_lab.datasets.options import Notes, ReadOptions
-from glasslog_lab.datasets.pieces import Keying, key_records
+from glasslog_lab.datasets.pieces import Keying
 from glasslog_lab.datasets.planning import name_forms, plan, select
-from glasslog_lab.datasets.reading import read_records
-from glasslog_lab.datasets.record import Record
-from glasslog_lab.datasets.shapes import SeenShapes
-from glasslog_lab.datasets.sources import OnRead, list_sources, read_source
-
-OnRecords: TypeAlias = Callable[[Sequence[Record]], None]
+from glasslog_lab.datasets.resuming import Found, Work, list_leftovers, open_work
+from glasslog_lab.datasets.sources import OnRead, list_sources
+from glasslog_lab.datasets.spreading import OnRecords, Pass, open_pass
+from glasslog_lab.datasets.stretches import Job
+from glasslog_lab.overlap.texts import SequenceKeying
+from glasslog_lab.progress import READING_BYTES, Steps, count_steps, tell_nobody
 
 _SECRET_FILE_BYTES_MAX = 4_096
 
@@ -59,7 +61,33 @@ class DatasetMeasured:
         return self.keys_root is not None
 
 
-def measure_dataset(
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Means:
+    """Who measures, and who is told how far they are. None of it changes what is measured (D24).
+
+    ``jobs`` is how many processors of this machine work, None for all that this process may use.
+    ``tell`` gets a sentence where work is taken up again, or kept for that.
+    """
+
+    jobs: int | None = None
+    on_steps: Steps = tell_nobody
+    tell: Callable[[str], object] = lambda _line: None
+
+
+class SequenceTaker(Protocol):
+    """Who makes an index of the word sequences that a pass finds."""
+
+    @property
+    def keying(self) -> SequenceKeying:
+        """Which sequences it wants."""
+        ...
+
+    def take(self, records_root: bytes, keys: BinaryIO, found: Found, writer: KeysWriter) -> None:
+        """Take their keys, once the data set's own index is written."""
+        ...
+
+
+def measure_dataset(  # noqa: PLR0913  all but two are named, and may be left out
     path: Path,
     index: Path,
     *,
@@ -68,56 +96,84 @@ def measure_dataset(
     croissant: Path | None = None,
     apart: Sequence[Path] = (),
     on_read: OnRead = lambda _count: None,
-    on_records: OnRecords = lambda _records: None,
+    on_records: OnRecords | None = None,
+    sequences: SequenceTaker | None = None,
+    means: Means | None = None,
 ) -> DatasetMeasured:
-    """Read every file of a data set once and write its index.
+    """Read every file of a data set and write its index; go on from where the same call was stopped (D25).
 
     ``croissant`` describes the files beside it: those it names are the data set's, and their digests are checked.
     Files in ``apart`` may lie in the folder and are no part of the data set: a secret, the facts. ``on_records`` is
-    given all records, some at a time.
+    given all records, some at a time: they are then all read in this thread, from the first on.
 
     Raises:
         OperatingError: DATA-nn, and nothing is left where the index would have been.
     """
-    options = options or ReadOptions()
+    options, means, notes = options or ReadOptions(), means or Means(), Notes()
     described = None if croissant is None else open_croissant(croissant)
-    notes = Notes()
-    sources = select(list_sources(path), [index, *apart, *([] if croissant is None else [croissant])], described)
+    others = [index, *list_leftovers(index), *apart, *([] if croissant is None else [croissant])]
+    sources = select(list_sources(path), others, described)
     if not sources and not options.empty:
         if described is not None:
             refuse("DATA-35", f"{path} holds none of the files that its description names")
         refuse("DATA-35", f"{path} holds no file")
     planned = plan(sources, options, described, notes)
-    keying = Keying(blinding=blinding, normal=options.normal, normal_fields=options.normal_fields)
-    files, shapes = list[DatasetFile](), SeenShapes()
-    read = dict[str, dict[str, bytes]]()
-    wants_md5: frozenset[str] = frozenset() if described is None else described.wants_md5
-    with IndexWriter(index, order=options.order, normal=options.normal, tmp=options.tmp) as writer:
-        for source, form in planned:
-            before = writer.total
-            with read_source(source, on_read, with_md5=source.name in wants_md5) as reading:
-                if form is not None:
-                    for records in read_records(source, form, reading, options, notes):
-                        keyed = key_records(source.name, records, keying)
-                        shapes.merge(keyed.shapes)
-                        writer.add(_cut(keyed.exact), _cut(keyed.normal))
-                        on_records(records)
-            read[source.name] = reading.digests()
-            count = None if form is None else writer.total - before
-            files.append(DatasetFile(source.name, reading.size, read[source.name]["sha256"], count))
-        if not writer.total and not options.empty and options.reading != 1:
+    job = _make_job(options, blinding, described, sequences)
+    with open_pass(job, planned, means.jobs, on_records) as reader, open_work(index, job, planned, means.tell) as work:
+        found = _read(reader, work, means, on_read)
+        if not found.records and not options.empty and options.reading != 1:
             refuse("DATA-35", f"{path} holds no records")
-        declared = () if described is None else described.check(read)
-        _refuse_mismatches(declared)
+        declared = _check_declared(described, found.files, found.md5)
         about = MeasuredAs(
             name=path.name or path.resolve().name,
             reading=options.reading,
             record_form=name_forms(planned) + (f" field {options.field}" if options.field is not None else ""),
             normal_fields=options.normal_fields,
-            shapes=shapes.result(one_line=all(form in {None, "lines"} for _, form in planned)),
+            shapes=found.shapes.result(one_line=all(form in {None, "lines"} for _, form in planned)),
         )
-        exact, normal = writer.finish(None if blinding is None else blinding.keys_root(), about, files)
-    return replace(_describe(about, files, exact, normal, declared, described), notes=tuple(notes.lines()))
+        writer = KeysWriter(
+            keys_root=None if blinding is None else blinding.keys_root(),
+            tmp=options.tmp,
+            workers=reader.sorters,
+            on_sorted=count_steps(means.on_steps, "sorting", 2 * sum(file.tell() // 32 for file in work.keys)),
+        )
+        with work.write_index() as file:
+            normal_keys = work.keys[1] if options.normal else None
+            exact, normal = write_index(
+                file, writer, work.keys[0], normal_keys, about, found.files, order=options.order
+            )
+        if sequences is not None:
+            sequences.take(exact.records, work.keys[2], found, writer)
+    notes.merge(found.notes)
+    return replace(_describe(about, found.files, exact, normal, declared, described), notes=tuple(notes.lines()))
+
+
+def _make_job(
+    options: ReadOptions, blinding: Blinding | None, described: Croissant | None, sequences: SequenceTaker | None
+) -> Job:
+    wanted = None if sequences is None else sequences.keying
+    keying = Keying(blinding=blinding, normal=options.normal, normal_fields=options.normal_fields, sequences=wanted)
+    options = options if sequences is None else replace(options, texts=True)
+    return Job(options, keying, frozenset() if described is None else described.wants_md5)
+
+
+def _read(reader: Pass, work: Work, means: Means, on_read: OnRead) -> Found:
+    """Read all that is not done yet, and return what is found in all files."""
+    total = sum(reader.sizes)
+    digests = partial(reader.digest, on_read=count_steps(means.on_steps, "checking what is done", total))
+    if said := work.resume(digests if reader.on_records is None else None):
+        means.tell(said)
+    done, advance = len(work.found.files), count_steps(means.on_steps, READING_BYTES, total)
+    advance(sum(reader.sizes[:done]))
+
+    def tell_both(count: int) -> None:
+        on_read(count)
+        advance(count)
+
+    with closing(reader.read(done, work.found.mark, tell_both)) as stretches:
+        for stretch in stretches:
+            work.take(stretch)
+    return work.found
 
 
 def read_measured(
@@ -139,8 +195,7 @@ def read_measured(
             refuse("DATA-26", f"{index} is of the first release, and has no list of the files")
         files = opened.files()
         normal = None if opened.normal is None else opened.normal.roots
-        declared = () if described is None else described.check({one.name: {"sha256": one.sha256} for one in files})
-        _refuse_mismatches(declared)
+        declared = _check_declared(described, files, {})
         return _describe(opened.about, files, roots, normal, declared, described), blinding
 
 
@@ -171,15 +226,19 @@ def _describe(
     )
 
 
-def _cut(keys: bytes) -> list[bytes]:
-    return [keys[at : at + 32] for at in range(0, len(keys), 32)]
-
-
-def _refuse_mismatches(declared: Sequence[DeclaredFile]) -> None:
+def _check_declared(
+    described: Croissant | None, files: Sequence[DatasetFile], md5: Mapping[str, bytes]
+) -> tuple[DeclaredFile, ...]:
+    """Return what a description declares of the files; raises OperatingError DATA-25 where they are otherwise."""
+    if described is None:
+        return ()
+    read = {one.name: {"sha256": one.sha256} | ({"md5": md5[one.name]} if one.name in md5 else {}) for one in files}
+    declared = described.check(read)
     wrong = [one for one in declared if one.checked is DigestCheck.MISMATCH]
     if wrong:
         first = f"{quote(wrong[0].name)}, {wrong[0].why}"
         refuse("DATA-25", f"{len(wrong)} of {len(declared)} files are not what is declared of them: {first}")
+    return declared
 
 
 def open_blinding(path: Path, *, create: bool = False) -> Blinding:

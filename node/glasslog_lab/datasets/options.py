@@ -128,6 +128,29 @@ class Notes:
         self._files.setdefault(fact, {})[name] = None
         self.read_otherwise |= read_otherwise
 
+    def merge(self, later: Notes) -> None:
+        """Take note of what a reader told another afterwards."""
+        for fact, names in later._files.items():
+            self._files.setdefault(fact, {}).update(names)
+        self.read_otherwise |= later.read_otherwise
+
+    def take(self) -> Notes:
+        """Return the facts so far, and forget them."""
+        taken = Notes()
+        taken._files, taken.read_otherwise, self._files = self._files, self.read_otherwise, {}
+        return taken
+
+    def as_plain(self) -> tuple[dict[str, dict[str, None]], bool]:
+        """Return what readers told, as JSON can hold it."""
+        return self._files, self.read_otherwise
+
+    @classmethod
+    def from_plain(cls, plain: tuple[dict[str, dict[str, None]], bool]) -> Notes:
+        """Return the notes that ``as_plain`` told of."""
+        notes = cls()
+        notes._files, notes.read_otherwise = plain
+        return notes
+
     def lines(self) -> list[str]:
         """Return a line for each fact, with the first file that it is about and how many more."""
         found = [

@@ -67,6 +67,18 @@ class SeenShapes:
         both = None if self._shapes is None or other._shapes is None else self._shapes | other._shapes
         self._shapes = both if both is None or len(both) <= _SHAPES_MAX else None
 
+    def as_plain(self) -> list[RecordShape] | None:
+        """Return what was seen, as JSON can hold it."""
+        return None if self._shapes is None else sorted(self._shapes, key=repr)
+
+    @classmethod
+    def from_plain(cls, plain: list[RecordShape] | None) -> SeenShapes:
+        """Return what ``as_plain`` told of, also where JSON has made lists of its tuples."""
+        seen = cls()
+        listed = ((kind, None if some is None else tuple((a, b) for a, b in some)) for kind, some in plain or ())
+        seen._shapes = None if plain is None else set(listed)
+        return seen
+
     def result(self, *, one_line: bool = False) -> RecordShapes:
         """Return what was seen."""
         found = tuple(sorted(self._shapes or (), key=repr))

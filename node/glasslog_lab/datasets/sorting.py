@@ -1,138 +1,165 @@
-"""Sorting more keys than fit in memory: sorted runs in files that have no name, merged by ranges of keys.
+"""Sorting more keys than fit in memory, in tasks that any processor can do (D12).
 
-An entry is a key of 32 bytes and how often it came, 8 bytes. Nothing is assumed about how keys are distributed:
-whoever contributes records to a data set can choose digests that begin alike.
+An entry is a key of 32 bytes and how often it came, 8 bytes. Keys are sorted in runs, which lie in a file that has no
+name. What all runs hold of some first bytes is a shard, and is merged by itself. Too large a shard is cut by the next
+byte in the same way. So nothing is assumed about how keys are distributed: whoever contributes records to a data set
+can choose digests that begin alike.
 """
 
 from __future__ import annotations
 
 import tempfile
-from bisect import bisect_right
+from array import array
+from bisect import bisect_left
 from collections import Counter
-from collections.abc import Iterator, Sequence
-from itertools import groupby
+from collections.abc import Generator, Iterable, Iterator
+from contextlib import contextmanager, suppress
+from itertools import islice
+from operator import eq, itemgetter, sub
 from pathlib import Path
 from struct import iter_unpack
-from typing import BinaryIO
+from typing import BinaryIO, NamedTuple
 
+from glasslog.records.tree import KEY_BYTES
 from glasslog_host.files import cannot_read, cannot_write
+from glasslog_lab.datasets.kernel import has_kernel
 from glasslog_lab.datasets.sources import MAKE_ROOM
+from glasslog_lab.datasets.workers import Workers, in_order
 
 ENTRY_BYTES = 40
-RUN_KEYS = 400_000
-RUNS_MAX = 48  # merged at once
-_BUFFER_ENTRIES = 300_000  # of all runs together
+RUN_KEYS = 1 << 17  # whole tiles of the order tree; also the most entries of a shard
+_SHARDS_A_RUN = 4  # small shards are put together up to this part of a run: all processors then end at about one time
 _ONCE = (1).to_bytes(8, "big")
-_AFTER_ANY_COUNT = b"\xff" * 8
 
 
-class KeySorter:
-    """Takes keys in any order; gives each once, in order, with its count."""
+def cut(packed: bytes, size: int) -> list[bytes]:
+    """Return the keys, entries or hashes of ``size`` bytes that stand one after another."""
+    return [*map(itemgetter(0), iter_unpack(f"{size}s", packed))]
 
-    def __init__(self, tmp: Path | None, *, run_keys: int = RUN_KEYS) -> None:
-        self._tmp = tmp
-        self._run_keys = run_keys
-        self._keys: list[bytes] = []
-        self._runs: list[BinaryIO] = []
 
-    def add(self, keys: Sequence[bytes]) -> None:
-        """Take more keys.
+def sort_keys(keys: bytes) -> bytes:
+    """Return the entries of keys: each key once, in ascending order, with its count."""
+    if has_kernel():
+        from glasslog_kernel import sorting
 
-        Raises:
-            OperatingError: FILE-08 no room for temporary files.
-        """
-        self._keys += keys
-        if len(self._keys) >= self._run_keys:
-            self._write_run(iter([_sort(self._keys)]))
-            self._keys = []
-            if len(self._runs) >= RUNS_MAX:
-                merged, self._runs = self._runs, []
-                self._write_run(_merge(merged))
+        return sorting.sort_keys(keys)
+    found = sorted(cut(keys, KEY_BYTES))
+    if any(map(eq, found, islice(found, 1, None))):
+        return _pack(Counter(found))
+    return _ONCE.join([*found, b""])
 
-    def entries(self) -> Iterator[list[bytes]]:
-        """Yield all entries in ascending order of their keys, in lists; the sorter is empty afterwards."""
-        last, self._keys = _sort(self._keys), []
-        runs, self._runs = self._runs, []
-        if not runs:
-            yield last
+
+def merge_entries(entries: bytes) -> bytes:
+    """Return entries in ascending order, those of one key as one."""
+    if has_kernel():
+        from glasslog_kernel import sorting
+
+        return sorting.merge_entries(entries)
+    found = sorted(cut(entries, ENTRY_BYTES))  # which finds the runs and merges them
+    merged = b"".join(found)
+    beginnings = memoryview(merged).cast("Q")[:: ENTRY_BYTES // 8]
+    if not any(map(eq, beginnings, beginnings[1:])):
+        return merged
+    counts = Counter[bytes]()
+    for key, count in iter_unpack(">32sQ", merged):
+        counts[key] += count
+    return _pack(counts)
+
+
+def _pack(counts: Counter[bytes]) -> bytes:
+    return b"".join([key + count.to_bytes(8, "big") for key, count in counts.items()])
+
+
+class Shard(NamedTuple):
+    """All entries whose keys begin with some values of ``bits`` bits, yet to be merged."""
+
+    entries: bytes
+    bits: int
+
+
+class Runs:
+    """Sorted runs whose keys agree in their first ``depth`` bytes. One alone stays in memory."""
+
+    def __init__(self, tmp: Path | None, depth: int = 0) -> None:
+        self._tmp, self._depth = tmp, depth
+        self._first = b""
+        self._file: BinaryIO | None = None
+        self._runs = list[tuple[int, "array[int]"]]()  # where each begins, and its entries before each next byte
+        self._sizes = [0] * 256
+        self._end = 0
+
+    def add(self, entries: bytes) -> None:
+        """Take a run; raises OperatingError FILE-08 where there is no room for it."""
+        column = entries[self._depth :: ENTRY_BYTES]
+        fences = array("I", [bisect_left(column, byte) for byte in range(257)])
+        self._sizes = [*map(sum, zip(self._sizes, map(sub, fences[1:], fences), strict=True))]
+        if not self._runs:
+            self._first = entries
+        else:
+            with _writing():
+                self._file = self._file or tempfile.TemporaryFile(dir=self._tmp)  # noqa: SIM115  until ``close``
+                self._file.writelines((self._first, entries))
+                self._file.flush()
+            self._first = b""
+        self._runs.append((self._end, fences))
+        self._end += len(entries)
+
+    def shards(self, workers: Workers) -> Iterator[Shard]:
+        """Yield all shards in ascending order; raises OperatingError FILE-01 or FILE-08 for a temporary file."""
+        if self._file is None:
+            yield Shard(self._first, 8 * self._depth)
             return
-        if last:
-            self._write_run(iter([last]))
-            del last
-            runs, self._runs = runs + self._runs, []
+        low = 0
+        while low < 256:
+            high, size = low + 1, self._sizes[low]
+            while high < 256 and (size + self._sizes[high]) * _SHARDS_A_RUN <= RUN_KEYS:
+                high, size = high + 1, size + self._sizes[high]
+            if size > RUN_KEYS and self._depth + 1 < KEY_BYTES:
+                yield from self._cut_further(self._read(self._file, low, high), workers)
+            elif size:
+                yield Shard(b"".join(self._read(self._file, low, high)), 8 * (self._depth + 1))
+            low = high
+
+    def close(self) -> None:
+        """Give the file back."""
+        if self._file is not None:
+            with suppress(OSError):  # a full disk says so here again
+                self._file.close()
+
+    def _cut_further(self, parts: Iterable[bytes], workers: Workers) -> Iterator[Shard]:
+        deeper = Runs(self._tmp, self._depth + 1)
         try:
-            yield from _merge(runs)
+            for run in in_order((workers.start(merge_entries, some) for some in _gather(parts)), workers.ahead):
+                deeper.add(run)
+            yield from deeper.shards(workers)
+        finally:
+            deeper.close()
+
+    def _read(self, file: BinaryIO, low: int, high: int) -> Iterator[bytes]:
+        try:
+            for start, fences in self._runs:
+                file.seek(start + fences[low] * ENTRY_BYTES)
+                yield file.read((fences[high] - fences[low]) * ENTRY_BYTES)
         except OSError as error:
             raise cannot_read("a temporary file", error) from error
 
-    def close(self) -> None:
-        """Forget everything, and the files."""
-        for run in self._runs:
-            run.close()
-        self._keys, self._runs = [], []
 
-    def _write_run(self, batches: Iterator[list[bytes]]) -> None:
-        try:
-            run = tempfile.TemporaryFile(dir=self._tmp)  # noqa: SIM115  it lives as long as the sorter
-            self._runs.append(run)
-            for batch in batches:
-                run.write(b"".join(batch))
-            run.seek(0)
-        except OSError as error:
-            self.close()
-            raise cannot_write("a temporary file", error, MAKE_ROOM) from error
+def _gather(parts: Iterable[bytes]) -> Iterator[bytes]:
+    """Yield entries about a run at a time."""
+    held, size = list[bytes](), 0
+    for part in parts:
+        held.append(part)
+        size += len(part)
+        if size >= RUN_KEYS * ENTRY_BYTES:
+            yield b"".join(held)
+            held, size = [], 0
+    if size:
+        yield b"".join(held)
 
 
-def _sort(keys: list[bytes]) -> list[bytes]:
-    counts = Counter(keys)
-    if len(counts) == len(keys):
-        return [key + _ONCE for key in sorted(keys)]
-    return [key + counts[key].to_bytes(8, "big") for key in sorted(counts)]
-
-
-class _Run:
-    """A sorted run and the entries of it that are in memory."""
-
-    def __init__(self, file: BinaryIO, buffer: int) -> None:
-        self._file = file
-        self._bytes = buffer * ENTRY_BYTES
-        self.entries: list[bytes] = []
-        self.ended = False
-        self.fill()
-
-    def fill(self) -> None:
-        """Read more where no entry is left."""
-        if not self.entries and not self.ended:
-            data = self._file.read(self._bytes)
-            self.entries = [entry for (entry,) in iter_unpack("40s", data)]
-            if len(data) < self._bytes:
-                self.ended = True
-                self._file.close()
-
-    def take(self, up_to: bytes) -> list[bytes]:
-        """Remove and return the entries whose keys are not above ``up_to``."""
-        if self.entries and self.entries[-1] <= up_to:
-            taken, self.entries = self.entries, []
-            return taken
-        at = bisect_right(self.entries, up_to)
-        taken, self.entries = self.entries[:at], self.entries[at:]
-        return taken
-
-
-def _merge(files: Sequence[BinaryIO]) -> Iterator[list[bytes]]:
-    runs = [_Run(file, max(256, _BUFFER_ENTRIES // len(files))) for file in files]
-    while runs := [run for run in runs if run.entries]:
-        # Up to here every run has in memory all that it holds.
-        bounds = [run.entries[-1] for run in runs if not run.ended] or [max(run.entries[-1] for run in runs)]
-        up_to = min(bounds)[:32] + _AFTER_ANY_COUNT
-        batch = [entry for run in runs for entry in run.take(up_to)]
-        batch.sort()  # which finds the runs and merges them
-        if len({entry[:32] for entry in batch}) < len(batch):
-            batch = [_add_up(list(group)) for _, group in groupby(batch, key=lambda entry: entry[:32])]
-        yield batch
-        for run in runs:
-            run.fill()
-
-
-def _add_up(entries: list[bytes]) -> bytes:
-    return entries[0][:32] + sum(int.from_bytes(entry[32:], "big") for entry in entries).to_bytes(8, "big")
+@contextmanager
+def _writing() -> Generator[None]:
+    try:
+        yield
+    except OSError as error:
+        raise cannot_write("a temporary file", error, MAKE_ROOM) from error

@@ -13,9 +13,10 @@ from glasslog.detection.overlap.case import Case, Index, Side
 from glasslog.records import Blinding, encode_proof
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_lab.datasets.index import RecordsIndex
-from glasslog_lab.datasets.measure import OnRecords, measure_dataset
+from glasslog_lab.datasets.measure import measure_dataset
 from glasslog_lab.datasets.options import ReadOptions
 from glasslog_lab.datasets.record import Record
+from glasslog_lab.datasets.spreading import OnRecords
 from glasslog_lab.overlap.texts import Place, SequenceReader, SequenceSet, list_record_texts, show_record
 
 if TYPE_CHECKING:

@@ -9,12 +9,12 @@ from __future__ import annotations
 
 import hmac
 import os
-from collections.abc import Sequence
+from collections.abc import Callable
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from glob import escape
 from pathlib import Path
-from typing import Self
+from typing import BinaryIO, Self
 
 from glasslog import codec
 from glasslog.detection.overlap.asking import sequence_digest
@@ -25,9 +25,8 @@ from glasslog_host.errors import OperatingError
 from glasslog_host.files import cannot_read, cannot_write
 from glasslog_lab.datasets.facts import Facts
 from glasslog_lab.datasets.keys import IndexPart, Keys, KeysWriter
-from glasslog_lab.datasets.record import Record
-from glasslog_lab.datasets.sorting import KeySorter
-from glasslog_lab.overlap.texts import SequenceReader
+from glasslog_lab.datasets.resuming import Found
+from glasslog_lab.overlap.texts import SequenceKeying
 
 MAGIC = b"glasslog-overlap-index/v1\n"
 _DOMAIN = "glasslog/overlap-index/v1"
@@ -67,40 +66,34 @@ class IndexMade:
 
 
 class IndexMaker:
-    """Takes a data set's records while they are read, and writes the index of their sequences."""
+    """Writes the index of the sequences that ``measure_dataset`` finds; ``check`` may refuse its records root first."""
 
-    def __init__(self, epoch: bytes, one_in: int, blinding: Blinding | None, tmp: Path | None) -> None:
+    def __init__(
+        self, path: Path, epoch: bytes, one_in: int, blinding: Blinding | None, check: Callable[[bytes], object]
+    ) -> None:
         """Raise OperatingError EXTRA-01 where numpy is not installed."""
-        self._epoch, self._one_in, self._blinding = epoch, one_in, blind_index(blinding, epoch)
-        self._reader = SequenceReader(epoch, one_in)
-        self._sorter = KeySorter(tmp)
-        self._total = 0
+        self._path, self._check = path, check
+        self.keying = SequenceKeying(epoch, one_in, blind_index(blinding, epoch))
+        self.keying.key_records([])
+        self.made: IndexMade | None = None
 
-    def add(self, records: Sequence[Record]) -> None:
-        """Take more records."""
-        found, _ = self._reader.read(records)
-        digests = [sequence_digest(number, self._epoch) for number in found.numbers.tolist()]
-        self._sorter.add(digests if self._blinding is None else [*map(self._blinding.blind, digests)])
-        self._total += len(digests)
-
-    def write(self, path: Path, records_root: bytes) -> IndexMade:
+    def take(self, records_root: bytes, keys: BinaryIO, found: Found, writer: KeysWriter) -> None:
         """Write the index of the data set with this root.
 
         Raises:
             OperatingError: FILE-08 it cannot be written; OVERLAP-07 there is no sequence to write.
         """
-        if not self._total:
-            raise self._explain_nothing()
+        self._check(records_root)
+        path, epoch, one_in, blinding = self._path, self.keying.epoch, self.keying.one_in, self.keying.blinding
+        if not keys.tell():
+            raise _explain_nothing(found.sequences, one_in)
+        writer = replace(writer, keys_root=None if blinding is None else blinding.keys_root())
         partial = path.with_name(path.name + ".partial")
         try:
             with partial.open("wb") as file:
                 file.write(MAGIC)
-                writer = KeysWriter(file, order=False)
-                writer.total = self._total
-                roots = writer.finish(
-                    None if self._blinding is None else self._blinding.keys_root(), self._sorter.entries()
-                )
-                footer = codec.encode([_DOMAIN, self._epoch, self._one_in, records_root])
+                roots = writer.write(file, keys, order=False)
+                footer = codec.encode([_DOMAIN, epoch, one_in, records_root])
                 file.write(footer + len(footer).to_bytes(4, "big"))
                 file.flush()
                 os.fsync(file.fileno())
@@ -108,26 +101,17 @@ class IndexMaker:
         except OSError as error:
             raise cannot_write(path, error) from error
         finally:
-            self.close()
             with suppress(OSError):
                 partial.unlink(missing_ok=True)
-        seen = self._reader
-        return IndexMade(
-            path, roots.records, roots.distinct, self._one_in, self._epoch, seen.sequences, seen.without_text
-        )
+        self.made = IndexMade(path, roots.records, roots.distinct, one_in, epoch, found.sequences, found.without_text)
 
-    def close(self) -> None:
-        """Forget everything."""
-        self._sorter.close()
 
-    def _explain_nothing(self) -> OperatingError:
-        if not self._reader.sequences:
-            fact = "there is no text of eight words in the data set, so nothing of it can be looked for"
-            return OperatingError(
-                "OVERLAP-07", fact, "leave --overlap out; text in an unusual encoding is saved as UTF-8"
-            )
-        fact = f"of {self._reader.sequences} sequences in the data set none is kept, where one in {self._one_in} is"
-        return OperatingError("OVERLAP-07", fact, f"add --one-in {max(1, self._reader.sequences // (2 * ENOUGH))}")
+def _explain_nothing(sequences: int, one_in: int) -> OperatingError:
+    if not sequences:
+        fact = "there is no text of eight words in the data set, so nothing of it can be looked for"
+        return OperatingError("OVERLAP-07", fact, "leave --overlap out; text in an unusual encoding is saved as UTF-8")
+    fact = f"of {sequences} sequences in the data set none is kept, where one in {one_in} is"
+    return OperatingError("OVERLAP-07", fact, f"add --one-in {max(1, sequences // (2 * ENOUGH))}")
 
 
 class OverlapIndex:

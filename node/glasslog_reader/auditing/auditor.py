@@ -20,13 +20,11 @@ import glasslog_reader
 from glasslog.audit import Ahead, Listener, Report, Source, audit
 from glasslog.claims import Claims
 from glasslog.policy import Policy
+from glasslog_host.processors import can_fork, count_processors, open_cluster
 from glasslog_reader.auditing.scouting import (
     WORTH_LEAVES,
     PackingReader,
     Scouts,
-    can_fork,
-    count_processors,
-    open_cluster,
     open_processes,
 )
 from glasslog_reader.auditing.shelf import SqliteShelf

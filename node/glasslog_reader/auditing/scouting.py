@@ -11,7 +11,6 @@ import multiprocessing
 import multiprocessing.connection
 import os
 import pickle
-import re
 import threading
 import zlib
 from collections import deque
@@ -20,20 +19,17 @@ from concurrent.futures import Executor, Future, ProcessPoolExecutor
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, field
 from functools import lru_cache
-from importlib import import_module
-from pathlib import Path
 from typing import Any
 
 from glasslog.audit import Errand, Source, Stretch, walk_stretch
 from glasslog.audit.listening import AuditedBlock, ClosedHeight
 from glasslog.claims.ledger import ClaimsReader
 from glasslog.claims.shelf import Batch
-from glasslog_host.errors import OperatingError
+from glasslog_host.processors import can_fork, count_processors
 from glasslog_reader.sources import open_source
 
 STRETCH_LEAVES = 1 << 16  # or one height, where that is longer
 _SHORTEST = 1 << 13  # to begin a stretch costs as much as to walk 1,500 leaves
-_SCHEDULER = re.compile(r"(?:tcp|tls|ws|wss)://[^\s/]+:[0-9]{1,5}")
 _AHEAD_LEAVES = 2 * STRETCH_LEAVES  # sent out for each who walks; what is found in them waits in memory for its turn
 _PATIENCE_SECONDS = 5.0  # then it is asked whether anybody is there at all
 WORTH_LEAVES = 1 << 17  # below this a log is audited before another process has been spawned
@@ -185,11 +181,6 @@ def _open(target: str) -> Source:
     return _held.enter_context(open_source(target, is_proven=True))  # by the audit, before it sent anybody
 
 
-def count_processors() -> int:
-    """Return how many processors this process may use."""
-    return len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count() or 1
-
-
 @contextmanager
 def open_processes(count: int) -> Generator[Executor | None]:
     """Give ``count`` processes of this machine, or None where it does not allow for them.
@@ -215,15 +206,6 @@ def open_processes(count: int) -> Generator[Executor | None]:
             pool.shutdown(wait=False, cancel_futures=True)
 
 
-def can_fork() -> bool:
-    """Say whether this process has neither another thread nor an LMDB environment open: no fork survives either."""
-    try:
-        is_mapped = b"/data.mdb" in Path("/proc/self/maps").read_bytes()
-    except OSError:
-        return False
-    return threading.active_count() == 1 and not is_mapped
-
-
 def _begin() -> None:
     """Prepare a process for walking stretch after stretch."""
     _end_with_parent()
@@ -241,31 +223,3 @@ def _end_with_parent() -> None:
         os._exit(1)
 
     threading.Thread(target=watch, daemon=True).start()
-
-
-@contextmanager
-def open_cluster(address: str) -> Generator[tuple[Executor, Callable[[], int]]]:
-    """Give the workers of a Dask cluster, and what says how many threads they have.
-
-    Raises:
-        OperatingError: EXTRA-01 dask.distributed is not installed, CLUSTER-02 nobody answers, or nobody works there.
-    """
-    try:
-        distributed: Any = import_module("distributed")  # half typed there
-    except ImportError as e:
-        fact = "a cluster needs dask.distributed, which is not installed"
-        raise OperatingError("EXTRA-01", fact, "pip install 'glasslog[cluster]'") from e
-    if not _SCHEDULER.fullmatch(address):  # the client would leave a traceback behind
-        raise OperatingError("CLUSTER-02", f"{address!r} is no scheduler's address")
-    try:
-        client = distributed.Client(address, timeout="10s", set_as_default=False)
-    except (OSError, TimeoutError, ValueError) as e:
-        raise OperatingError("CLUSTER-02", f"no Dask scheduler answers at {address}", "check --scheduler") from e
-    with client:
-
-        def count_threads() -> int:
-            return sum(client.nthreads().values())
-
-        if not count_threads():
-            raise OperatingError("CLUSTER-02", f"the cluster at {address} has no workers", "start some: dask worker")
-        yield client.get_executor(pure=False, retries=2), count_threads

@@ -15,7 +15,8 @@ from statistics import median
 from glasslog.merkle import hash_leaves
 from glasslog.tiles import split_entries
 from glasslog_host.errors import OperatingError
-from glasslog_reader.auditing.scouting import count_processors, open_processes
+from glasslog_host.processors import count_processors
+from glasslog_reader.auditing.scouting import open_processes
 from glasslog_reader.sources import open_source
 from glasslog_trials.bench.gauges import anonymous_rss, list_family
 

@@ -8,10 +8,12 @@
 pub mod blake2b;
 pub mod boundary;
 pub mod canonical;
+pub mod folding;
 pub mod normal;
 pub mod records;
 pub mod scan;
 pub mod sha256;
+pub mod sorting;
 pub mod unicode;
 pub mod utf8;
 pub mod words;
@@ -20,6 +22,10 @@ pub mod words;
 fn find(name: &str) -> Option<boundary::Function> {
     Some(match name {
         "blind" => records::blind,
+        "fold_entries" => folding::fold_entries,
+        "hash_tiles" => folding::hash_tiles,
+        "merge_entries" => sorting::merge_entries,
+        "sort_keys" => sorting::sort_keys,
         "hash_messages" => sha256::hash_messages,
         "name_instructions" => sha256::name_instructions,
         "normalise_texts" => normal::normalise_texts,

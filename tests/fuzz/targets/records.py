@@ -29,7 +29,8 @@ from glasslog.records import (
 from glasslog_host.errors import OperatingError
 from glasslog_lab.datasets.canonical_json import JsonError, canonicalize
 from glasslog_lab.datasets.croissant import read_croissant
-from glasslog_lab.datasets.index import DatasetFile, IndexWriter, MeasuredAs, RecordsIndex
+from glasslog_lab.datasets.index import DatasetFile, MeasuredAs, RecordsIndex, write_index
+from glasslog_lab.datasets.keys import KeysWriter
 from glasslog_lab.datasets.options import Notes, ReadOptions
 from glasslog_lab.datasets.sources import Expanded
 from glasslog_lab.datasets.tables import read_table
@@ -106,13 +107,10 @@ def run_index(data: bytes) -> None:
 
 @lru_cache(1)
 def _index() -> bytes:
-    with tempfile.TemporaryDirectory() as folder:
-        path = Path(folder, "index")
-        with IndexWriter(path, normal=False) as writer:
-            writer.add(_DIGESTS, ())
-            about = MeasuredAs(name="x", reading=2, record_form="file:bytes")
-            writer.finish(None, about, [DatasetFile("x", 1, bytes(32), 9)])
-        return path.read_bytes()
+    file, about = io.BytesIO(), MeasuredAs(name="x", reading=2, record_form="file:bytes")
+    keys, files = io.BytesIO(b"".join(_DIGESTS)), [DatasetFile("x", 1, bytes(32), 9)]
+    write_index(file, KeysWriter(keys_root=None), keys, None, about, files, order=True)
+    return file.getvalue()
 
 
 def _tar() -> bytes:

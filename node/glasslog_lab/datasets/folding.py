@@ -1,0 +1,57 @@
+"""The hashes of both trees over many keys at a time: what ``records.fold`` and ``merkle.root`` make one by one."""
+
+from __future__ import annotations
+
+from hashlib import sha256
+from itertools import chain, islice
+from operator import xor
+
+from glasslog import merkle
+from glasslog.records.tree import KEY_BITS, KEY_BYTES
+from glasslog_lab.datasets.kernel import has_kernel
+from glasslog_lab.datasets.sorting import ENTRY_BYTES, cut
+
+TILE = 4_096  # keys in order under one hash of the index
+SUBTREE = ">32sQ32s"  # a key below it, how many entries are, and its hash
+
+_ENTRY_BITS = 8 * ENTRY_BYTES
+# By the height of a node: how many bits of an entry there are from its depth on.
+_NODES = {_ENTRY_BITS - depth: sha256(bytes((1, depth))).copy for depth in range(KEY_BITS)}
+
+
+def hash_tiles(keys: bytes) -> bytes:
+    """Return the RFC 9162 root over each tile of keys, of which the last may be short (D7)."""
+    if has_kernel():
+        from glasslog_kernel import folding
+
+        return folding.hash_tiles(keys, TILE)
+    size = TILE * KEY_BYTES
+    tiles = (cut(keys[at : at + size], KEY_BYTES) for at in range(0, len(keys), size))
+    return b"".join([merkle.root(merkle.hash_leaves(tile)) for tile in tiles])
+
+
+def fold_entries(entries: bytes, bits: int) -> bytes:
+    """Return a ``SUBTREE`` for each beginning of ``bits`` bits that sorted entries of distinct keys have (D5)."""
+    if has_kernel():
+        from glasslog_kernel import folding
+
+        return folding.fold_entries(entries, bits)
+    listed = cut(entries, ENTRY_BYTES)
+    numbers = [*map(int.from_bytes, listed)]
+    between = chain(map(int.bit_length, map(xor, numbers, islice(numbers, 1, None))), [_ENTRY_BITS + 1])
+    highest, found, first = _ENTRY_BITS - bits, list[bytes](), 0
+    lefts, heights, lowest = list[bytes](), list[int](), _ENTRY_BITS + 1  # of the nodes that wait for their right side
+    for end, (leaf, height) in enumerate(zip(cut(merkle.hash_leaves(listed), 32), between, strict=False), 1):
+        node = leaf
+        while lowest < height:
+            state = _NODES[lowest]()
+            state.update(lefts.pop() + node)
+            node, lowest = state.digest(), heights.pop()
+        if height > highest:
+            found.append(listed[first][:KEY_BYTES] + (end - first).to_bytes(8, "big") + node)
+            first = end
+        else:
+            lefts.append(node)
+            heights.append(lowest)
+            lowest = height
+    return b"".join(found)

@@ -1,0 +1,335 @@
+"""What a pass over a data set has found so far, kept so that the same command goes on from there (D25).
+
+It lies in the folder INDEX.partial: a file of keys for each level, which only grows, and a journal. Each line of that
+is a checksum and a JSON object. It says how far the files of keys are good, and what else was found since the line
+before. Each checksum covers all lines up to it, and the options, the secret and the software too. So nothing has to be
+forced to the disk: what is torn does not fit, and work goes on from the last line that does.
+"""
+
+from __future__ import annotations
+
+import hmac
+import json
+import os
+import stat
+import time
+import zlib
+from collections.abc import Callable, Generator, Iterator
+from contextlib import ExitStack, contextmanager, suppress
+from dataclasses import dataclass, field, replace
+from hashlib import sha256
+from pathlib import Path
+from typing import Any, BinaryIO, TypeAlias
+
+from glasslog_host.errors import OperatingError, refuse
+from glasslog_host.files import HAS_MODES, NOFOLLOW, PLAIN, cannot_write, hold_lock
+from glasslog_host.texts import quote
+from glasslog_lab.datasets.index import DatasetFile
+from glasslog_lab.datasets.options import Notes, Planned
+from glasslog_lab.datasets.shapes import SeenShapes
+from glasslog_lab.datasets.software import describe_software
+from glasslog_lab.datasets.stretches import Job, Mark, Stretch, digest_file
+
+SAVE_SECONDS = 1.0  # between two lines of the journal
+_LEVELS = ("exact", "normal", "sequences")
+_NAMES = (*_LEVELS, "journal", "index", "lock")
+_SECRET = b"glasslog/partial-index/v1\0"
+_CHUNK_BYTES = 1 << 20
+
+_Line: TypeAlias = dict[str, Any]
+Digests: TypeAlias = Callable[[int], Iterator[bytes | None]]
+"""What reads so many of the first files, and yields the SHA-256 of each; None for one that cannot be read."""
+
+
+def find_folder(index: Path) -> Path:
+    """Return where the work for an index is kept until it is done."""
+    return index.with_name(index.name + ".partial")
+
+
+def list_leftovers(index: Path) -> list[Path]:
+    """Return all that a pass may have left beside an index."""
+    return [find_folder(index) / name for name in _NAMES]
+
+
+@dataclass(slots=True)
+class Found:
+    """All but the keys of what was found: in ``files``, and up to ``mark`` in the next."""
+
+    files: list[DatasetFile] = field(default_factory=list[DatasetFile])
+    md5: dict[str, bytes] = field(default_factory=dict[str, bytes])
+    mark: Mark | None = None
+    records: int = 0
+    in_files: int = 0  # of the records
+    sequences: int = 0
+    without_text: int = 0
+    shapes: SeenShapes = field(default_factory=SeenShapes)
+    notes: Notes = field(default_factory=Notes)
+
+
+class Work:
+    """The open folder of a pass. ``keys`` has the file of each level."""
+
+    def __init__(self, index: Path, job: Job, planned: Planned, stack: ExitStack) -> None:
+        self._index, self._job, self._planned, self._stack = index, job, planned, stack
+        self.keys = [self._open(name) for name in _LEVELS]
+        self._journal = self._open("journal")
+        self._sums = [0] * len(_LEVELS)
+        self._check = b""  # of the last line
+        self.found = Found()
+        self._saved = Found()  # of it: the shapes as they were saved, and the notes that are not yet
+        self._saved_files, self._saved_at = 0, time.monotonic()
+        self._whole: tuple[int, Mark | None] = (-1, None)  # the digest of a file that a library seeks in, by its place
+
+    def resume(self, digests: Digests | None) -> str | None:
+        """Take up what an earlier pass left, as far as it is good; nothing without ``digests``. Return what to say."""
+        with self.writing():
+            has_left = digests is not None and self._journal.seek(0, os.SEEK_END) > 0
+            lines = self._read_journal() if has_left else []
+            why = "it is of other options, another secret or other software, or is damaged" if not lines else None
+            if (whole := self._count_whole(lines)) < len(lines):
+                lines, why = lines[:whole], "the keys that it kept are damaged"
+            if digests is not None and (same := self._count_same(lines, digests)) is not None:
+                lines, why = lines[: same[0]], f"{quote(same[1])} is not as it was"
+            for line in lines:
+                self._take_line(line)
+            last = lines[-1] if lines else {"end": 0, "keys": [(0, 0)] * len(_LEVELS), "check": b""}
+            for file, size in zip(
+                (self._journal, *self.keys), (last["end"], *(one[0] for one in last["keys"])), strict=True
+            ):
+                file.seek(size)
+                file.truncate()
+        self._check, self._sums = last["check"], [one[1] for one in last["keys"]]
+        self._saved_files, self._saved_at = len(self.found.files), time.monotonic()
+        if not lines:
+            return f"beginning anew, not from an earlier run: {why}" if has_left else None
+        said = f"going on from an earlier run, which keyed {self.found.records} records"
+        return said if why is None else f"{said}; its later work is done again: {why}"
+
+    def take(self, stretch: Stretch) -> None:
+        """Take what comes next; raises OperatingError FILE-08."""
+        found = self.found
+        with self.writing():
+            for level, parts in enumerate(stretch.keys):
+                for part in parts:
+                    self.keys[level].write(part)
+                    self._sums[level] = zlib.crc32(part, self._sums[level])
+        for end in stretch.ends:
+            source, form = self._planned[len(found.files)]
+            before, found.in_files = found.in_files, found.records + end.records
+            count = None if form is None else found.in_files - before
+            found.files.append(DatasetFile(source.name, end.size, end.sha256, count))
+            if end.md5 is not None:
+                found.md5[source.name] = end.md5
+        found.mark = stretch.mark
+        found.records += stretch.records
+        found.sequences += stretch.sequences
+        found.without_text += stretch.without_text
+        found.shapes.merge(stretch.shapes)
+        found.notes.merge(stretch.notes)
+        self._saved.notes.merge(stretch.notes)
+        is_last = len(found.files) == len(self._planned)
+        if time.monotonic() - self._saved_at >= SAVE_SECONDS or (is_last and self._check):
+            self._save()
+
+    @contextmanager
+    def write_index(self) -> Generator[BinaryIO]:
+        """Give the file of the index, which has its name only once it is complete; raises OperatingError FILE-08."""
+        partial = find_folder(self._index) / "index"
+        with self.writing():
+            with open(os.open(partial, os.O_WRONLY | os.O_CREAT | os.O_TRUNC | NOFOLLOW | PLAIN, 0o666), "wb") as file:  # noqa: PTH123  a descriptor
+                yield file
+                file.flush()
+                os.fsync(file.fileno())
+            partial.replace(self._index)
+
+    @contextmanager
+    def writing(self) -> Generator[None]:
+        """Refuse as FILE-08 what the system says no to."""
+        try:
+            yield
+        except OSError as error:
+            raise cannot_write(find_folder(self._index), error) from error
+
+    def _open(self, name: str) -> BinaryIO:
+        descriptor = os.open(find_folder(self._index) / name, os.O_RDWR | os.O_CREAT | NOFOLLOW | PLAIN, 0o600)
+        file = open(descriptor, "r+b")  # noqa: PTH123, SIM115  a descriptor, which the stack closes
+        self._stack.callback(_close, file)
+        return file
+
+    def _save(self) -> None:
+        found, mark, at = self.found, self.found.mark, len(self.found.files)
+        if mark is not None and not mark.size:
+            if self._whole[0] != at:
+                self._whole = at, digest_file(self._planned[at][0])
+            if (whole := self._whole[1]) is None or whole.state != mark.state:
+                return  # it has changed, and will be refused
+            mark = whole._replace(pieces=mark.pieces)
+        new = zip(found.files[self._saved_files :], self._planned[self._saved_files : at], strict=True)
+        line: _Line = {
+            "files": [
+                (one.name, form, one.size, one.sha256.hex(), one.records, found.md5.get(one.name, b"").hex())
+                for one, (_, form) in new
+            ],
+            "mark": mark and (*self._name(at), mark.pieces, mark.size, mark.sha256.hex(), mark.state),
+            "counts": (found.records, found.in_files, found.sequences, found.without_text),
+            "keys": [(file.tell(), checksum) for file, checksum in zip(self.keys, self._sums, strict=True)],
+            "notes": self._saved.notes.take().as_plain(),
+        }
+        if found.shapes.as_plain() != self._saved.shapes.as_plain():
+            line["shapes"] = found.shapes.as_plain()
+            self._saved.shapes.merge(found.shapes)
+        text = json.dumps(line, separators=(",", ":")).encode() + b"\n"
+        self._check = _chain(self._check or self._identify(), text)
+        with self.writing():
+            for file in self.keys:
+                file.flush()
+            self._journal.write(self._check + b" " + text)
+            self._journal.flush()
+        self._saved_files, self._saved_at = at, time.monotonic()
+
+    def _name(self, at: int) -> list[object]:
+        """Return the name of a file of this pass and what it is read as; nothing behind the last."""
+        return [part for source, form in self._planned[at : at + 1] for part in (source.name, form)]
+
+    def _identify(self) -> bytes:
+        """Return a digest of all that keys depend on, but for the files."""
+        keying = self._job.keying
+        secret = None if keying.blinding is None else hmac.digest(keying.blinding.secret, _SECRET, "sha256")
+        sequences = None if keying.sequences is None else (keying.sequences.epoch, keying.sequences.one_in)
+        software = describe_software(with_arrow=True)
+        told = replace(self._job.options, tmp=None), sorted(self._job.wants_md5), sequences, secret, software
+        return sha256(ascii(told).encode()).digest()
+
+    def _read_journal(self) -> list[_Line]:
+        """Return the lines up to the first that is not as this pass would have written it."""
+        lines, check, end = list[_Line](), self._identify(), self._journal.seek(0)
+        for written in self._journal:
+            said, _, text = written.partition(b" ")
+            if said != (check := _chain(check, text)):
+                break
+            end += len(written)
+            lines.append(json.loads(text) | {"check": check, "end": end})
+        return lines
+
+    def _count_whole(self, lines: list[_Line]) -> int:
+        """Return up to which line the files of keys are as they were written."""
+        sums = [0] * len(_LEVELS)
+        for count, line in enumerate(lines):
+            for level, (file, (size, checksum)) in enumerate(zip(self.keys, line["keys"], strict=True)):
+                while data := file.read(min(_CHUNK_BYTES, size - file.tell())):
+                    sums[level] = zlib.crc32(data, sums[level])
+                if (file.tell(), sums[level]) != (size, checksum):
+                    return count
+        return len(lines)
+
+    def _count_same(self, lines: list[_Line], digests: Digests) -> tuple[int, str] | None:
+        """Read the files again. Where one is not as it was, return how many lines know nothing of it, and its name."""
+        files = [file for line in lines for file in line["files"]]
+        named = next((at for at, file in enumerate(files) if file[:2] != self._name(at)), len(files))
+        now = zip(digests(named), files, strict=False)
+        same = next((at for at, (digest, file) in enumerate(now) if digest != bytes.fromhex(file[3])), named)
+        if same < len(files):
+            name: str = files[same][0]
+        elif not lines or (mark := lines[-1]["mark"]) is None or self._is_marked(same, mark):
+            return None
+        else:
+            name = mark[0]
+        count = ended = 0
+        for line in lines:
+            ended += len(line["files"])
+            if ended + (line["mark"] is not None) > same:
+                break
+            count += 1
+        return count, name
+
+    def _is_marked(self, at: int, written: list[Any]) -> bool:
+        mark = _read_mark(written)
+        return written[:2] == self._name(at) and digest_file(self._planned[at][0], mark.size) == mark._replace(pieces=0)
+
+    def _take_line(self, line: _Line) -> None:
+        found = self.found
+        for name, _, size, digest, records, md5 in line["files"]:
+            found.files.append(DatasetFile(name, size, bytes.fromhex(digest), records))
+            if md5:
+                found.md5[name] = bytes.fromhex(md5)
+        found.mark = None if line["mark"] is None else _read_mark(line["mark"])
+        found.records, found.in_files, found.sequences, found.without_text = line["counts"]
+        found.notes.merge(Notes.from_plain(line["notes"]))
+        if "shapes" in line:
+            found.shapes = SeenShapes.from_plain(line["shapes"])
+
+
+def _read_mark(written: list[Any]) -> Mark:
+    pieces, size, digest, (length, modified) = written[2:]
+    return Mark(pieces, size, bytes.fromhex(digest), (length, modified))
+
+
+def _chain(before: bytes, text: bytes) -> bytes:
+    return sha256(before + text).hexdigest().encode()
+
+
+def _close(file: BinaryIO) -> None:
+    with suppress(OSError):  # a full disk says so here again
+        file.close()
+
+
+@contextmanager
+def open_work(index: Path, job: Job, planned: Planned, tell: Callable[[str], object]) -> Generator[Work]:
+    """Give the folder of a pass. It stays only where work was saved, and something else than the data failed.
+
+    Raises:
+        OperatingError: FILE-08 it cannot be written, or another pass has it.
+    """
+    folder = find_folder(index)
+    if index.exists() and not index.is_file():
+        refuse("FILE-08", f"cannot write {index}: it is no file, and an index would take its place")
+    with ExitStack() as stack:
+        try:
+            _hold(folder, stack)
+        except OSError as error:
+            raise cannot_write(folder, error) from error
+        is_kept = False
+        try:
+            with ExitStack() as files:
+                try:
+                    work = Work(index, job, planned, files)
+                except OSError as error:
+                    raise cannot_write(folder, error) from error
+                yield work
+        except BaseException as error:
+            is_refused = isinstance(error, OperatingError) and error.code.startswith(("DATA", "OVERLAP"))
+            with suppress(OSError):
+                is_kept = not is_refused and (folder / "journal").stat().st_size > 0
+            if is_kept:
+                tell(f"what is done is kept in {folder}: the same command goes on from there")
+            raise
+        finally:
+            _remove(folder, ("index",) if is_kept else _NAMES[:-1])
+            if not is_kept:
+                stack.close()  # Windows removes no open file
+                _remove(folder, _NAMES[-1:])
+                with suppress(OSError):
+                    folder.rmdir()
+
+
+def _hold(folder: Path, stack: ExitStack) -> None:
+    """Make the folder, or take one that is there. What others could have written is thrown away."""
+    if folder.is_symlink() or folder.is_file():  # an earlier release left a file of this name
+        folder.unlink()
+    folder.mkdir(mode=0o700, exist_ok=True)
+    try:
+        stack.enter_context(hold_lock(folder / "lock", wait=False))
+    except BlockingIOError:
+        refuse("FILE-08", f"cannot write {folder}: another command works there", "wait for it, or name another --index")
+    found = folder.stat()
+    if HAS_MODES and (found.st_uid != os.geteuid() or found.st_mode & (stat.S_IRWXG | stat.S_IRWXO)):
+        with suppress(PermissionError):  # a file system without modes
+            folder.chmod(0o700)
+        for name in _NAMES[:-1]:
+            (folder / name).unlink(missing_ok=True)
+
+
+def _remove(folder: Path, names: tuple[str, ...]) -> None:
+    for name in names:
+        with suppress(OSError):
+            (folder / name).unlink()

@@ -1,0 +1,49 @@
+"""What tells two installations apart that could make other keys of one file (D25, D26)."""
+
+from __future__ import annotations
+
+import sys
+import unicodedata
+from functools import cache
+from hashlib import sha256
+from importlib import import_module
+from pathlib import Path
+
+from glasslog_lab.datasets.kernel import has_kernel
+
+# Where records, their keys and their trees are made.
+_PACKAGES = ("glasslog.records", "glasslog.detection.overlap", "glasslog_lab.datasets", "glasslog_lab.overlap")
+KERNEL = "the kernel"
+
+
+def describe_software(*, with_arrow: bool) -> dict[str, str]:
+    """Return the version of each part by its name; the kernel's only where it is used."""
+    found = {
+        "glasslog": f"{_find_version('glasslog')} with the sources {_digest_files(*_PACKAGES)}",
+        "Python": f"{sys.version_info.major}.{sys.version_info.minor} with Unicode {unicodedata.unidata_version}",
+    }
+    if with_arrow:
+        found["pyarrow"] = _find_version("pyarrow")
+    if has_kernel():
+        found[KERNEL] = f"{_find_version('glasslog-kernel')} with the sources {_digest_files('glasslog_kernel')}"
+    return found
+
+
+@cache
+def _find_version(name: str) -> str:
+    from importlib.metadata import PackageNotFoundError, version  # slow to import, and short runs do without
+
+    try:
+        return version(name)
+    except PackageNotFoundError:
+        return "not installed"
+
+
+@cache
+def _digest_files(*packages: str) -> str:
+    """Return a digest of the modules in these packages: between releases, a version says little."""
+    state = sha256()
+    for package in packages:
+        for path in sorted(Path(import_module(package).__path__[0]).glob("*.py")):
+            state.update(sha256(path.read_bytes().replace(b"\r\n", b"\n")).digest())
+    return state.hexdigest()[:16]

@@ -1,0 +1,201 @@
+"""One pass over the files of a data set on many processors, with the result and the first fault of one (D24).
+
+Small files go to a worker in batches, and it reads them. A large one is read here, since its digest takes one pass from
+the first byte on, and the workers key its pieces.
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
+from contextlib import closing, contextmanager
+from dataclasses import dataclass
+from functools import partial
+from itertools import chain
+from typing import NamedTuple, TypeAlias
+
+from glasslog_host.processors import count_processors
+from glasslog_lab.datasets.kernel import has_kernel
+from glasslog_lab.datasets.options import Planned, RecordFormat
+from glasslog_lab.datasets.pieces import Keyed, Piece, ReadPiece, key_records
+from glasslog_lab.datasets.record import Record
+from glasslog_lab.datasets.sources import FoundFile, OnRead, split_compression
+from glasslog_lab.datasets.stretches import Job, Mark, Stretch, cut_file, digest_files, key_piece, read_batch
+from glasslog_lab.datasets.workers import Machine, Started, Workers, in_order, open_machine
+
+OnRecords: TypeAlias = Callable[[Sequence[Record]], None]
+
+# Work is counted in bytes of plain text.
+WORTH_BYTES = 4 << 20  # less is done before others have begun
+BATCH_BYTES = 2 << 20
+_FILE_BYTES = 4 << 10  # what it costs to open one
+_PACKED_TIMES = 4
+_WHOLE_BYTES_MAX = 2 << 30  # of a file that one worker reads: a kill loses all work on it
+_FED = 4  # about so many processors can key what one unpacks
+_TEXT = {"json", "lines", "csv", "tsv"}
+
+
+class Batch(NamedTuple):
+    """Files that follow one another: for one worker to read ``whole``, or else to be cut into pieces."""
+
+    files: Planned
+    whole: bool
+    work: int
+
+
+def is_plain_text(source: FoundFile, form: RecordFormat | None) -> bool:
+    """Whether a file's records stand in it as text, so that it is cut at next to no cost."""
+    return form in _TEXT and not split_compression(source.name)[1] and not source.name.lower().endswith(".zip")
+
+
+def find_sizes(planned: Planned) -> list[int]:
+    """Return about how large each file is; what cannot be read is told by whoever reads it."""
+    sizes = list[int]()
+    for source, _ in planned:
+        try:
+            sizes.append(os.lstat(source.place).st_size)
+        except OSError:
+            sizes.append(0)
+    return sizes
+
+
+def make_batches(planned: Planned, sizes: Sequence[int], width: int, batch_bytes: int) -> list[Batch]:
+    """Return the files in batches for ``width`` workers. Large ones that cost much to cut stay whole, if many."""
+    share = min(_WHOLE_BYTES_MAX, 3 * sum(sizes) // (2 * min(width, _FED))) if width > 1 else 0
+    batches, first, held = list[Batch](), 0, 0
+    for at, ((source, form), size) in enumerate(zip(planned, sizes, strict=True)):
+        is_packed = form not in {None, "files"} and not is_plain_text(source, form)
+        work = _FILE_BYTES + (size * _PACKED_TIMES if is_packed else size)
+        if held and held + work > batch_bytes:
+            batches.append(Batch(planned[first:at], whole=True, work=held))
+            first, held = at, 0
+        if work > batch_bytes:
+            batches.append(Batch([(source, form)], size <= share and not is_plain_text(source, form), work))
+            first = at + 1
+        else:
+            held += work
+    return [*batches, Batch(planned[first:], whole=True, work=held)] if held else batches
+
+
+@dataclass(slots=True)
+class Pass:
+    """Reads files with the processors of this machine. Who wants ``on_records`` has them all made in this thread."""
+
+    job: Job
+    planned: Planned
+    sizes: Sequence[int]
+    batches: Sequence[Batch]
+    machine: Machine
+    on_records: OnRecords | None = None
+
+    @property
+    def ahead(self) -> int:
+        """How many tasks are under way at most."""
+        return self.machine.threads.ahead
+
+    @property
+    def sorters(self) -> Workers:
+        """Who sorts and folds keys."""
+        return self.machine.keying
+
+    def read(self, done: int, behind: Mark | None, on_read: OnRead) -> Generator[Stretch]:
+        """Yield the stretches of all files but the first ``done`` in their order, from ``behind`` on.
+
+        Raises:
+            OperatingError: DATA-nn, FILE-01, EXTRA-01.
+        """
+        return self._read(_slice(self.batches, done, len(self.planned)), behind, on_read)
+
+    def digest(self, count: int, on_read: OnRead) -> Iterator[bytes | None]:
+        """Yield the SHA-256 of the first ``count`` files, None for one that cannot be read."""
+        threads = self.machine.threads
+        tasks = (threads.start(digest_files, batch.files) for batch in _slice(self.batches, 0, count))
+        for size, digest in zip(self.sizes, chain.from_iterable(in_order(tasks, threads.ahead)), strict=False):
+            on_read(size)
+            yield digest
+
+    def start_batch(self, files: Planned) -> Started[Stretch]:
+        """Have whole files read."""
+        return self.machine.processes.start(read_batch, self.job, files)
+
+    def start_pieces(
+        self, source: FoundFile, form: RecordFormat | None, pieces: Iterable[tuple[Piece | None, Stretch]]
+    ) -> Iterator[Started[Stretch]]:
+        """Have the pieces of a file keyed."""
+        del form
+        return (self._start_piece(source, piece, stretch) for piece, stretch in pieces)
+
+    def _start_piece(self, source: FoundFile, piece: Piece | None, stretch: Stretch) -> Started[Stretch]:
+        if piece is None:
+            return lambda: stretch
+        if self.on_records is not None:
+            return partial(_complete, stretch, partial(self._show, source.name, piece, self.on_records))
+        if isinstance(piece, ReadPiece):  # to send its records costs more than to key them, and they may be large
+            keyed = piece.keys(self.job.keying)
+            return partial(_complete, stretch, lambda: keyed)
+        return partial(_complete, stretch, self.machine.keying.start(key_piece, self.job, piece))
+
+    def _show(self, name: str, piece: Piece, on_records: OnRecords) -> Keyed:
+        records = piece.records()
+        keyed = key_records(name, records, self.job.keying)
+        on_records(records)
+        return keyed
+
+    def _read(self, batches: Iterable[Batch], behind: Mark | None, on_read: OnRead) -> Generator[Stretch]:
+        with closing(self._start_all(batches, behind, on_read)) as tasks:
+            for stretch, left in in_order(tasks, self.ahead):
+                yield stretch
+                if left:
+                    yield from self._read([Batch(left, whole=False, work=0)], stretch.mark, on_read)
+
+    def _start_all(
+        self, batches: Iterable[Batch], behind: Mark | None, on_read: OnRead
+    ) -> Generator[Started[tuple[Stretch, Planned]]]:
+        """Yield tasks that each return a stretch, and the files of its batch that are left to be cut."""
+        for files, whole, _ in batches:
+            if whole and behind is None and self.on_records is None:
+                yield partial(_take_batch, files, self.start_batch(files), on_read)
+                continue
+            for source, form in files:
+                with closing(cut_file(self.job, source, form, behind, on_read)) as pieces:
+                    yield from (partial(_leave_none, task) for task in self.start_pieces(source, form, pieces))
+                behind = None
+
+
+@contextmanager
+def open_pass(job: Job, planned: Planned, jobs: int | None, on_records: OnRecords | None) -> Generator[Pass]:
+    """Give a pass with as many of ``jobs`` processors as the files are worth. With the kernel, threads key pieces."""
+    sizes, width, is_native = find_sizes(planned), jobs or count_processors(), has_kernel()
+    batches = make_batches(planned, sizes, width, BATCH_BYTES)
+    if sum(batch.work for batch in batches) < WORTH_BYTES:
+        width = 1
+    work = sum(batch.work for batch in batches if batch.whole or not is_native)
+    processes = 0 if work < WORTH_BYTES else min(width, 2 * work // WORTH_BYTES)
+    with open_machine(width, processes, job, is_native=is_native) as machine:
+        yield Pass(job, planned, sizes, batches, machine, on_records)
+
+
+def _slice(batches: Iterable[Batch], first: int, end: int) -> Iterator[Batch]:
+    """Yield the batches of the files from ``first`` up to ``end``."""
+    at = 0
+    for batch in batches:
+        if files := batch.files[max(0, first - at) : max(0, end - at)]:
+            yield batch._replace(files=files)
+        at += len(batch.files)
+
+
+def _take_batch(files: Planned, task: Started[Stretch], on_read: OnRead) -> tuple[Stretch, Planned]:
+    stretch = task()
+    if stretch.fault is not None:
+        raise stretch.fault
+    on_read(sum(end.size for end in stretch.ends))
+    return stretch, files[len(stretch.ends) :]
+
+
+def _complete(stretch: Stretch, task: Started[Keyed]) -> Stretch:
+    stretch.add(task())
+    return stretch
+
+
+def _leave_none(task: Started[Stretch]) -> tuple[Stretch, Planned]:
+    return task(), []

@@ -1,0 +1,150 @@
+"""What is found in a stretch of a data set, and the tasks that find it: whole files, or a piece of one (D24)."""
+
+from __future__ import annotations
+
+from collections.abc import Generator, Iterable
+from dataclasses import dataclass, field
+from typing import NamedTuple
+
+from glasslog_host.errors import OperatingError, refuse
+from glasslog_host.texts import quote
+from glasslog_lab.datasets.options import Notes, Planned, ReadOptions, RecordFormat
+from glasslog_lab.datasets.pieces import Keyed, Keying, Piece
+from glasslog_lab.datasets.reading import read_pieces
+from glasslog_lab.datasets.shapes import SeenShapes
+from glasslog_lab.datasets.sources import FoundFile, OnRead, open_source, read_source
+
+BATCH_KEYS_BYTES_MAX = 128 << 20  # that one task holds: a small file may expand to very many records
+
+
+@dataclass(frozen=True, slots=True)
+class Job:
+    """What all tasks of one pass have in common."""
+
+    options: ReadOptions
+    keying: Keying
+    wants_md5: frozenset[str] = frozenset()
+
+
+class FileEnd(NamedTuple):
+    """A file that was read to its end, behind the first ``records`` records of a stretch."""
+
+    records: int
+    size: int
+    sha256: bytes
+    md5: bytes | None = None
+
+
+class Mark(NamedTuple):
+    """A place in a file: behind ``pieces`` pieces, which were cut from its first ``size`` bytes.
+
+    That is none of them where a library seeks in the file. ``state`` is the file's, as ``Reading.state`` gives it.
+    """
+
+    pieces: int
+    size: int
+    sha256: bytes
+    state: tuple[int, int]
+
+
+@dataclass(slots=True)
+class Stretch:
+    """What was found in some records that follow one another. It ends at ``mark``, or else with a file.
+
+    Its keys are those of records, of normal forms and of word sequences, each in their order.
+    """
+
+    keys: tuple[list[bytes], list[bytes], list[bytes]] = field(default_factory=lambda: ([], [], []))
+    records: int = 0
+    sequences: int = 0
+    without_text: int = 0
+    shapes: SeenShapes = field(default_factory=SeenShapes)
+    notes: Notes = field(default_factory=Notes)
+    ends: list[FileEnd] = field(default_factory=list[FileEnd])
+    mark: Mark | None = None
+    fault: OperatingError | None = None  # in the file behind the last that ended
+
+    def add(self, keyed: Keyed) -> int:
+        """Take the next piece, and return how many bytes its keys are."""
+        self.keys[0].append(keyed.exact)
+        self.keys[1].append(keyed.normal)
+        self.records += len(keyed.exact) // 32
+        self.shapes.merge(keyed.shapes)
+        if keyed.sequences is None:
+            return len(keyed.exact) + len(keyed.normal)
+        self.keys[2].append(keyed.sequences.keys)
+        self.sequences += keyed.sequences.seen
+        self.without_text += keyed.sequences.without_text
+        return len(keyed.exact) + len(keyed.normal) + len(keyed.sequences.keys)
+
+
+def read_batch(job: Job, files: Planned) -> Stretch:
+    """Read whole files. It stops early at a fault, and at a mark once it holds too many keys."""
+    found, held = Stretch(), 0
+    options, keying, notes = job.options, job.keying, found.notes
+    try:
+        for source, form in files:
+            with read_source(source, with_md5=source.name in job.wants_md5) as reading:
+                if form is not None:
+                    for pieces, piece in enumerate(read_pieces(source, form, reading, options, notes), 1):
+                        held += found.add(piece.keys(keying))
+                        if held > BATCH_KEYS_BYTES_MAX:
+                            found.mark = Mark(pieces, 0, b"", reading.state)
+                            break
+            digests = reading.digests()
+            if found.mark is not None:
+                found.mark = found.mark._replace(size=reading.size, sha256=digests["sha256"])
+                break
+            found.ends.append(FileEnd(found.records, reading.size, digests["sha256"], digests.get("md5")))
+    except OperatingError as error:
+        found.fault = error
+    if len(files) > 1:
+        found.keys = ([b"".join(found.keys[0])], [b"".join(found.keys[1])], [b"".join(found.keys[2])])
+    return found
+
+
+def cut_file(
+    job: Job, source: FoundFile, form: RecordFormat | None, behind: Mark | None, on_read: OnRead
+) -> Generator[tuple[Piece | None, Stretch]]:
+    """Yield a file's pieces, each with a stretch that lacks only its keys, and at last the stretch that ends the file.
+
+    Pieces up to ``behind`` are passed over. Their bytes are read all the same, for the digest of the file.
+
+    Raises:
+        OperatingError: as ``read_source`` and ``read_pieces``; DATA-12 it is not the file that was marked.
+    """
+    notes, is_same = Notes(), behind is None
+    with read_source(source, on_read, with_md5=source.name in job.wants_md5) as reading:
+        state = reading.state
+        pieces: Iterable[Piece] = () if form is None else read_pieces(source, form, reading, job.options, notes)
+        for count, piece in enumerate(pieces, 1):
+            mark = Mark(count, reading.size, reading.digests()["sha256"], state)
+            if behind is None or count > behind.pieces:
+                yield piece, Stretch(notes=notes.take(), mark=mark)
+            elif count == behind.pieces:
+                is_same = mark[:3] == behind[:3]
+    digests = reading.digests()
+    if not is_same and behind is not None and digests["sha256"] != behind.sha256:
+        refuse("DATA-12", f"{quote(source.name)} changed while it was read")
+    yield None, Stretch(notes=notes, ends=[FileEnd(0, reading.size, digests["sha256"], digests.get("md5"))])
+
+
+def key_piece(job: Job, piece: Piece) -> Keyed:
+    """Return the keys of a piece."""
+    return piece.keys(job.keying)
+
+
+def digest_file(source: FoundFile, most: int | None = None) -> Mark | None:
+    """Return a mark before any piece that has the digest of a file, or of its first bytes; None: it cannot be read."""
+    try:
+        with open_source(source) as reading:
+            while reading.size != most and reading.read(1 << 20 if most is None else min(1 << 20, most - reading.size)):
+                pass
+            return Mark(0, reading.size, reading.digests()["sha256"], reading.state)
+    except OperatingError:
+        return None
+
+
+def digest_files(files: Planned) -> list[bytes | None]:
+    """Return the SHA-256 of each file, None for one that cannot be read."""
+    return [None if (found := digest_file(source)) is None else found.sha256 for source, _ in files]
