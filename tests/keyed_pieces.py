@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
+from dataclasses import replace
 
 from hypothesis import strategies as st
 
@@ -16,7 +17,7 @@ _BLINDING = Blinding(bytes(range(32)))
 _WORDS = (
     "the", "Quick", "FOX", " ", " ", " ", "\n", "\t", "\xa0", "\u3000", "\ufeff", "\x1f", "\x85", '"', "\\", "\x7f",
     ",", "-0", "1.50", "1e21", "007", "1e999", "TRUE", "gr\xf6\xdfer", "e\u0301", "\u212b", "\u1100\u1161",
-    "\u6771\u4eac", "\ufb01", "\U0001f600", "one two three four five six seven eight ",
+    "\u6771\u4eac", "\ufb01", "\U0001f600", "\U000e0041", "one two three four five six seven eight ",
 )  # fmt: skip
 
 TEXTS = st.one_of(
@@ -37,4 +38,7 @@ def key_all(pieces: Iterable[Piece], keying: Keying) -> object:
         keyed = join_keyed([piece.keys(keying) for piece in pieces])
     except OperatingError as error:
         return str(error)
-    return f"{len(keyed.exact) // 32} records", keyed.exact, keyed.normal, keyed.shapes.result(), keyed.sequences
+    if (sequences := keyed.sequences) is not None:  # an index sorts them
+        keys = sorted(sequences.keys[at : at + 32] for at in range(0, len(sequences.keys), 32))
+        sequences = replace(sequences, keys=b"".join(keys))
+    return f"{len(keyed.exact) // 32} records", keyed.exact, keyed.normal, keyed.shapes.as_plain(), sequences

@@ -14,12 +14,14 @@ from hypothesis import strategies as st
 
 from example_counts import few
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_lab.datasets import tables
+from glasslog_lab.datasets import columns, tables
 from glasslog_lab.datasets.options import Notes, ReadOptions, Table
 from glasslog_lab.datasets.pieces import Keying, Piece
+from glasslog_lab.datasets.record import read_value
+from glasslog_lab.datasets.regular_rows import Regular
 from glasslog_lab.datasets.sources import Expanded
 from glasslog_lab.datasets.table_pieces import RegularRows
-from kernels import without_kernel
+from kernels import needs_kernel, without_kernel
 from keyed_pieces import KEYINGS, PLAIN, TEXTS, key_all
 
 LOOKED_AT = 48  # bytes of a table that tell how it is written: few, so that odd rows stand behind them
@@ -163,3 +165,47 @@ def test_a_row_whose_record_is_too_long_is_refused_by_its_line() -> None:
     stream = Expanded(iter([b"id,text\n1,a\n2," + b"\x02" * 3_000_000 + b"\n"]))
     with pytest.raises(OperatingError, match=r"DATA-16 .* line 3 is in a row whose record is of 18000020 bytes"):
         list(tables.read_table("t.csv", stream, ",", ReadOptions(), Notes()))
+
+
+@needs_kernel
+@seed(1)
+@settings(max_examples=few(200))
+@given(
+    st.lists(st.sampled_from([*DAMAGE, b"a", b"a,b\n", b'"a",', b'""', b"\xc3\xa9" * 9, b'  "'])).map(b"".join),
+    st.builds(
+        Regular,
+        separator=st.sampled_from(",,; "),
+        mark=st.sampled_from(['"', '"', "'", ""]),
+        line_end=st.sampled_from("\n\n\r"),
+        filled=st.sampled_from([b"\1", b"\1\1", b"\1\1", b"\1\0", b"\0\1\1"]),
+        flat=st.booleans(),
+        unspaced=st.booleans(),
+    ),
+)
+def test_the_kernel_cuts_where_python_does(data: bytes, regular: Regular) -> None:
+    with without_kernel():
+        expected = [regular.find_run(data, start, len(data)) for start in range(len(data))]
+    assert [regular.find_run(data, start, len(data)) for start in range(len(data))] == expected
+
+
+@needs_kernel
+def test_usual_rows_are_the_kernel_s() -> None:
+    numbers = [
+        "1,5",
+        "-1.234,50",
+        "1 234,5",
+        "12.34,5",
+        "1234.567,8",
+        ",5",
+        "-,5",
+        "1,",
+        "1,2,3",
+        "1\xa0234,5",
+        "\u0661,5",
+    ]
+    rows = "".join(f'{at};"say ""{at}""";{numbers[at % 11]}\r\n' for at in range(110))
+    data, options = f";text;price\r\n{rows}".encode(), ReadOptions(table=Table(decimal=","))
+    expected = measure(data, options, PLAIN, 0)
+    with patch.object(columns, "read_value", side_effect=read_value) as made:
+        assert measure(data, options, PLAIN, 1 << 20) == expected
+    assert 20 < made.call_count < 30  # those with other digits or spaces than ASCII's, and the first

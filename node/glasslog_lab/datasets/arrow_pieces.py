@@ -3,19 +3,23 @@
 from __future__ import annotations
 
 import importlib
+from bisect import bisect_right
 from collections.abc import Callable, Generator, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass
+from itertools import accumulate
 
 from glasslog_host.errors import OperatingError, lacks_package
 from glasslog_host.texts import quote
 from glasslog_lab.datasets.arrow_rows import ArrowObject, Rows
+from glasslog_lab.datasets.native_rows import complete_rows, want_rows
 from glasslog_lab.datasets.options import ReadOptions
 from glasslog_lab.datasets.pieces import Keyed, Keying, join_keyed, key_records
 from glasslog_lab.datasets.record import Record
 from glasslog_lab.datasets.signatures import tell_content, tell_page
 
 _FAILURES = (OSError, ValueError, TypeError, ArithmeticError, RecursionError, MemoryError)  # beside the library's own
+_LEFT_ONE_IN = 8  # with more rows left by the kernel, all are read sooner together than those one by one
 
 
 def import_arrow(name: str, module: str) -> tuple[ArrowObject, ArrowObject]:
@@ -67,7 +71,31 @@ class Batches:
 
     def keys(self, keying: Keying) -> Keyed:
         """Return their keys."""
+        with suppress(OperatingError):  # of a row that was read alone: the fault to tell may be another
+            if (keyed := self._key_natively(keying)) is not None:
+                return keyed
         return join_keyed([key_records(self.file.name, self._read(batch), keying) for batch in self.batches])
+
+    def _key_natively(self, keying: Keying) -> Keyed | None:
+        rows, field = self.rows, self.file.options.field
+        wanted = want_rows(keying, rows.list_members(), rows.list_members(meant=True), field)
+        if wanted is None or not rows.is_plain(self.batches[0]):
+            return None
+        from glasslog_kernel.arrow import key_batches
+
+        starts = [0, *accumulate(batch.num_rows for batch in self.batches)]
+        made = key_batches(self.batches, wanted)
+        if made is None or len(made.left) * _LEFT_ONE_IN > starts[-1]:
+            return None
+
+        def read(number: int) -> Record:
+            place = bisect_right(starts, number) - 1
+            return self._read(self.batches[place].slice(number - starts[place], 1))[0]
+
+        # What a time by itself means has the shape of the first in its batch, also where it is outside of the calendar.
+        if field is not None and any(read(number).kind == "typed" for number in made.left):
+            return None
+        return complete_rows(self.file.name, made, keying, read)
 
     def _read(self, batch: ArrowObject) -> list[Record]:
         with self.file.refusing(self.rows.arrow):

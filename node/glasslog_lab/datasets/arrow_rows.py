@@ -26,6 +26,7 @@ from glasslog_lab.datasets.canonical_json import (
     plain_integer,
     write,
 )
+from glasslog_lab.datasets.native_rows import Members
 from glasslog_lab.datasets.options import ReadOptions
 from glasslog_lab.datasets.record import Record, read_bytes, read_field, read_value
 
@@ -70,7 +71,7 @@ class Rows:
         if field is not None and field not in names and field not in self._above:
             refuse("DATA-27", f"{quote(name)} has no column {quote(field)}")
         self.names = [one for one in names if field in {None, one}]
-        kinds = [schema.field(at).type for at, one in enumerate(names) if field in {None, one}]
+        self._kinds = kinds = [schema.field(at).type for at, one in enumerate(names) if field in {None, one}]
         for kind in kinds:
             self._check_nesting(kind, 0)
         self._joined = [self._join_type(kind) for kind in kinds]
@@ -80,6 +81,15 @@ class Rows:
         self._media = [at for at, kind in enumerate(kinds) if self._holds_media(kind)]
         self._counts = field is None and any(_COUNTS.fullmatch(one) for one in names)
         self._members = {form: self._list_members(form) for form in _Form}
+
+    def list_members(self, *, meant: bool = False) -> Members:
+        """Return the members of a record or of its meaning, in order: each the place of a column, or its value."""
+        places = [(self.names[at], at) for at, _, _ in self._members[_Form.SAID if meant else _Form.PLAIN]]
+        return cast("Members", order_members([*places, *self._above.items()]))
+
+    def is_plain(self, batch: ArrowObject) -> bool:
+        """Whether a batch has just the columns that the schema names, and no name could be taken for a type."""
+        return batch.schema.types == self._kinds and not any(name[:1] == "$" for name in (*self.names, *self._above))
 
     def lacks_media(self, batch: ArrowObject) -> bool:
         """Whether some row names a picture or a sound by its path, and does not hold it."""

@@ -7,8 +7,10 @@ from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
 from enum import Enum, auto
 from itertools import chain
+from typing import cast
 
 from glasslog_lab.datasets.canonical_json import Json, order_members
+from glasslog_lab.datasets.native_rows import Members
 from glasslog_lab.datasets.options import Above
 from glasslog_lab.datasets.record import RECORD_BYTES_MAX, Record, read_field, read_value
 
@@ -58,12 +60,12 @@ class RowMaking:
     field: str | None
     above: Above
 
-    def list_members(self, *, meant: bool = False) -> dict[str, Json]:
+    def list_members(self, *, meant: bool = False) -> Members:
         """Return the members of a record or of its meaning, in order: each the place of a column, or its value."""
         names = self.columns.names
         named = [(name, place) for place, name in enumerate(names) if name is not None]
         extra = [(name, value) for name, value in self.above if name not in names]
-        return order_members([*(named[1:] if meant and self.columns.counts else named), *extra])
+        return cast("Members", order_members([*(named[1:] if meant and self.columns.counts else named), *extra]))
 
     def choose_maker(self) -> Callable[[list[str]], Record]:
         """Return what makes a record of a row; that raises as ``read_value``."""

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
+from itertools import pairwise
 from typing import Protocol
 
 from glasslog.records import Blinding
@@ -94,3 +95,14 @@ def join_keyed(parts: Sequence[Keyed]) -> Keyed:
     )
     exact, normal = b"".join(part.exact for part in parts), b"".join(part.normal for part in parts)
     return Keyed(exact, normal, shapes, sequences if found else None)
+
+
+def insert_keyed(keyed: Keyed, places: Sequence[int], more: Keyed) -> Keyed:
+    """Return keys with each of ``more`` behind as many of them as its place says. Its sequences come last."""
+
+    def insert(keys: bytes, others: bytes) -> bytes:
+        between = (keys[32 * start : 32 * end] for start, end in pairwise([0, *places, len(keys) // 32]))
+        return b"".join(some + others[32 * at : 32 * at + 32] for at, some in enumerate(between)) if others else keys
+
+    rest = join_keyed([replace(one, exact=b"", normal=b"") for one in (keyed, more)])
+    return replace(rest, exact=insert(keyed.exact, more.exact), normal=insert(keyed.normal, more.normal))

@@ -12,6 +12,7 @@ from functools import lru_cache
 from itertools import groupby
 from typing import NamedTuple
 
+from glasslog_lab.datasets.kernel import has_kernel
 from glasslog_lab.datasets.layouts import spell_spaced_mark
 
 _AT_ONCE = 64  # rows in one match, whose memory grows with them
@@ -43,10 +44,20 @@ class Regular:
 
     def find_run(self, data: bytes, start: int, limit: int) -> RowRun:
         """Return the run that begins at ``start``, where a row does, and ends at ``limit`` at the latest."""
+        if has_kernel():
+            from glasslog_kernel.tables import find_run
+
+            size, lines, last = find_run(memoryview(data)[start:limit], self.as_bytes())
+            return RowRun(start + size, lines, None if last is None else start + last)
         end, last = self._match(data, start, limit)
         if (odd := self._find_odd(data, start, end)) < end:
             end, last = self._match(data, start, odd)
         return RowRun(end, data.count(self.line_end.encode(), start, end), last)
+
+    def as_bytes(self) -> tuple[bytes, bytes, bytes, bytes, bool, bool]:
+        """Return it as the kernel takes it."""
+        marks = self.separator.encode(), self.mark.encode(), self.line_end.encode()
+        return *marks, self.filled, self.flat, self.unspaced
 
     def _match(self, data: bytes, at: int, limit: int) -> tuple[int, int | None]:
         match, last = _compile_rows(self).match, None

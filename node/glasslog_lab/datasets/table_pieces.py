@@ -9,6 +9,7 @@ from dataclasses import dataclass
 
 from glasslog_lab.datasets.columns import RowMaking
 from glasslog_lab.datasets.layouts import Quoting
+from glasslog_lab.datasets.native_rows import complete_rows, want_rows
 from glasslog_lab.datasets.pieces import Keyed, Keying, key_records
 from glasslog_lab.datasets.record import RECORD_BYTES_MAX, Record
 from glasslog_lab.datasets.regular_rows import Regular
@@ -51,10 +52,20 @@ class RegularRows:
 
     def keys(self, keying: Keying) -> Keyed:
         """Return their keys."""
-        return key_records(self.name, self.records(), keying)
+        making = self.making
+        wanted = want_rows(keying, making.list_members(), making.list_members(meant=True), making.field)
+        if wanted is None:
+            return key_records(self.name, self.records(), keying)
+        from glasslog_kernel.tables import key_table
+
+        made = key_table(self.data, self.regular.as_bytes(), wanted, decimal_comma=making.columns.decimal_comma)
+        make = making.choose_maker()
+        return complete_rows(self.name, made, keying, lambda start: make(next(self.read_rows(start))))
 
     def read_rows(self, start: int = 0) -> Iterator[list[str]]:
         """Yield the rows from the one that begins at ``start``."""
         allow_long_fields()
-        lines = io.TextIOWrapper(io.BytesIO(self.data[start:]), "utf-8", newline=self.regular.line_end)
+        stream = io.BytesIO(self.data)
+        stream.seek(start)
+        lines = io.TextIOWrapper(stream, "utf-8", newline=self.regular.line_end)
         return filter(None, Quoting(self.regular.mark).read(lines, self.regular.separator))

@@ -7,11 +7,11 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from glasslog.detection.overlap.asking import Part, ShownRecord, sequence_digest
-from glasslog.detection.overlap.sequences import find_texts, list_texts
+from glasslog.detection.overlap.sequences import find_texts, largest_kept, list_texts
 from glasslog.records import Blinding
 from glasslog_lab.datasets.canonical_json import write
 from glasslog_lab.datasets.record import Record
-from glasslog_lab.overlap.hashing import Hasher, Kept
+from glasslog_lab.overlap.hashing import Hasher, Kept, find_packed
 
 if TYPE_CHECKING:
     import numpy as np
@@ -113,10 +113,17 @@ class SequenceKeying:
     def key_records(self, records: Sequence[Record]) -> SequenceKeys:
         """Return the keys of the sequences in records that were read with ``ReadOptions.texts``."""
         reader = SequenceReader(self.epoch, self.one_in)
-        keys = [sequence_digest(number, self.epoch) for number in reader.read(records)[0].numbers.tolist()]
-        if self.blinding is not None:
-            keys = [*map(self.blinding.blind, keys)]
-        return SequenceKeys(b"".join(keys), reader.sequences, reader.without_text)
+        numbers = reader.read(records)[0].numbers.tolist()
+        return SequenceKeys(self._key(numbers), reader.sequences, reader.without_text)
+
+    def key_packed(self, texts: bytes, without_text: int) -> SequenceKeys:
+        """Return the keys of the sequences in the texts that the kernel has found in records."""
+        found = find_packed(texts, self.epoch, largest_kept(self.one_in))
+        return SequenceKeys(self._key(memoryview(found.numbers).cast("Q").tolist()), found.seen, without_text)
+
+    def _key(self, numbers: Sequence[int]) -> bytes:
+        digests = (sequence_digest(number, self.epoch) for number in numbers)
+        return b"".join(digests if self.blinding is None else map(self.blinding.blind, digests))
 
 
 class SequenceSet:

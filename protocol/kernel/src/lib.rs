@@ -5,17 +5,22 @@
 //!
 //! A new function is a `boundary::Function`, a line in `find`, and a typed wrapper in `glasslog_kernel/`.
 
+pub mod arrow;
 pub mod blake2b;
 pub mod boundary;
 pub mod canonical;
 pub mod folding;
 pub mod normal;
 pub mod records;
+pub mod rows;
 pub mod scan;
 pub mod sha256;
 pub mod sorting;
+pub mod tables;
+pub mod times;
 pub mod unicode;
 pub mod utf8;
+pub mod values;
 pub mod words;
 
 /// Returns the function that Python calls by this name.
@@ -29,6 +34,9 @@ fn find(name: &str) -> Option<boundary::Function> {
         "hash_messages" => sha256::hash_messages,
         "name_instructions" => sha256::name_instructions,
         "normalise_texts" => normal::normalise_texts,
+        "find_run" => tables::find_run,
+        "key_table" => tables::key_table,
+        "key_batches" => arrow::key_batches,
         "find_sequences" => words::find_sequences,
         "list_unfolded" => words::list_unfolded,
         _ => return None,

@@ -13,6 +13,7 @@ const WORDS: usize = 8; // in a sequence
 const FACTOR: u64 = 0x9e37_79b9_7f4a_7c15;
 const PLACES_BITS: u32 = 16; // of the places for words whose numbers are known
 const KNOWN_BYTES: usize = 24; // longer words are hashed each time
+const TEXTS_BYTES_MAX: usize = 64 << 20;
 const SPAN: usize = 4 * WIDTH; // bytes of ASCII whose words are found together
 
 // What a character is. Any other value is the length of a word in its script, which has no spaces.
@@ -20,6 +21,40 @@ const UNKNOWN: u8 = 0;
 const SPACE: u8 = 1;
 const NOTHING: u8 = 2;
 const LETTER: u8 = 3;
+
+/// The texts of records, as the list that the functions here take.
+#[derive(Default)]
+pub struct Texts {
+    list: Vec<u8>,
+    kept: usize, // bytes of it that are of whole records
+    without_text: usize,
+}
+
+impl Texts {
+    /// Begins a record, and forgets the last unless it was kept.
+    pub fn begin(&mut self) {
+        self.list.truncate(self.kept);
+    }
+
+    /// None: there is too much, as where each row names one long text of a dictionary.
+    pub fn add(&mut self, text: &[u8]) -> Option<()> {
+        (self.list.len() + text.len() <= TEXTS_BYTES_MAX).then_some(())?;
+        self.list.extend_from_slice(&(text.len() as u64).to_le_bytes());
+        self.list.extend_from_slice(text);
+        Some(())
+    }
+
+    pub fn keep(&mut self) {
+        self.without_text += usize::from(self.list.len() == self.kept);
+        self.kept = self.list.len();
+    }
+
+    /// Answers with the list, and how many records have no text.
+    pub fn finish(mut self) -> Parts {
+        self.begin();
+        vec![self.list, pack_numbers([self.without_text])]
+    }
+}
 
 /// Takes a list of texts; answers with those parts of them that have to be folded, each on a line.
 pub fn list_unfolded(arguments: &mut Arguments) -> Result<Parts, Misuse> {

@@ -1,0 +1,61 @@
+"""From rows of values to their keys, whatever file they come from (specs/datasets.md, D3 and D15)."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import NamedTuple, TypeAlias
+
+from glasslog_kernel.boundary import Bytes, pack, unpack_numbers
+from glasslog_kernel.normal import describe_unicode
+
+Source: TypeAlias = int | str | None  # the place of a column, or the value that all rows have
+Form: TypeAlias = Mapping[str, Source] | Source  # an object whose members stand in canonical order, or one value
+
+
+class Wanted(NamedTuple):
+    """What is wanted of rows, and what a record and its normal form are made of. An empty ``secret`` blinds nothing."""
+
+    secret: bytes
+    normal: bool
+    texts: bool
+    record: Form
+    meaning: Form
+
+    def list_arguments(self) -> list[Bytes | int]:
+        """Return it as ``Rows::read`` takes it."""
+        unicode = describe_unicode() if self.normal else b""
+        return [self.secret, unicode, self.texts, *_pack_form(self.record), *_pack_form(self.meaning)]
+
+
+class KeyedRows(NamedTuple):
+    """What is made of the rows that are not ``left`` to Python; that says for each how many keys stand before it.
+
+    ``examples`` are a row of each shape. ``texts`` are packed, where they are wanted.
+    """
+
+    exact: bytes
+    normal: bytes
+    examples: list[int]
+    left: dict[int, int]
+    texts: bytes
+    without_text: int
+
+
+def read_answer(parts: list[bytes]) -> KeyedRows:
+    """Return what ``Rows::finish`` answers."""
+    exact, normal, examples, left, texts, without_text = parts
+    pairs = unpack_numbers(left)
+    places = dict(zip(pairs[::2], pairs[1::2], strict=True))
+    return KeyedRows(exact, normal, unpack_numbers(examples), places, texts, unpack_numbers(without_text)[0])
+
+
+def _pack_form(form: Form) -> tuple[bytes, bytes]:
+    if isinstance(form, Mapping):
+        return pack(name.encode() for name in form), pack(map(_pack_source, form.values()))
+    return b"", pack([_pack_source(form)])
+
+
+def _pack_source(source: Source) -> bytes:
+    if isinstance(source, int):
+        return b"c" + source.to_bytes(4, "little")
+    return b"" if source is None else b"t" + source.encode()
