@@ -6,20 +6,22 @@ import codecs
 import re
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
-from typing import NoReturn
+from typing import TYPE_CHECKING, NoReturn
 
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.texts import quote
-from glasslog_lab.datasets.canonical_json import Json, JsonError, order_members, parse, parse_next
+from glasslog_lab.datasets.canonical_json import Json, JsonError, order_members, parse, parse_next, write
 from glasslog_lab.datasets.decoding import TEXT_HEAD_BYTES, read_utf8, refuse_encoding
 from glasslog_lab.datasets.options import Above, Notes, ReadOptions
 from glasslog_lab.datasets.pieces import Piece, ReadPiece
 from glasslog_lab.datasets.record import RECORD_BYTES_MAX, Record, in_lists, read_field, read_value
-from glasslog_lab.datasets.rows import Lines, cut_lines
+from glasslog_lab.datasets.rows import cut_lines
 from glasslog_lab.datasets.sources import Expanded, FoundFile, Opener, expand, find_suffix, split_compression
 
+if TYPE_CHECKING:
+    from glasslog_kernel.lines import KeyedLines, Wanted
+
 _SPACE = re.compile(r"[ \t\r\n]*")
-_LAST_COMMA = re.compile(rb",[ \t\r\v\f]*\n")
 _BY_LINE = {".jsonl", ".ndjson"}
 _BEGINNINGS = frozenset(bytes([one]) for one in b'{["-0123456789tfnNI')
 
@@ -48,15 +50,7 @@ def read_json(name: str, stream: Expanded, options: ReadOptions, notes: Notes) -
         taken_before = _is_json(first) and not converted and options.field is None
         records = _Values(name, stream, notes, taken_before=taken_before).read(reader.make)
         return (ReadPiece(name, some) for some in in_lists(records))
-    return _note_commas(cut_lines(name, stream, reader), notes)
-
-
-def _note_commas(pieces: Iterator[Lines], notes: Notes) -> Iterator[Lines]:
-    """A line that ends with a comma is no JSON: either the comma is left out, or the file is refused."""
-    for piece in pieces:
-        if _LAST_COMMA.search(piece.data):
-            notes.add("commas after its records are left out", piece.name)
-        yield piece
+    return cut_lines(name, stream, reader, notes)
 
 
 @dataclass(frozen=True, slots=True)
@@ -82,6 +76,15 @@ class _JsonReader:
                 begins = text[:20].decode(errors="replace")
                 raise JsonError("DATA-14", f"is not JSON: it begins with {quote(begins)}") from None
             raise
+
+    def key_natively(self, data: bytes, wanted: Wanted) -> KeyedLines | None:
+        from glasslog_kernel.lines import key_json_lines
+
+        try:
+            above = write(order_members(dict(self.above).items()))
+        except JsonError:
+            return None  # each row has it, and is refused for it
+        return key_json_lines(data, wanted, field=self.field, above=above, commas=not self.strict)
 
     def make(self, value: Json) -> Record:
         """Return the record that a value is."""

@@ -2,21 +2,28 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+import re
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
-from itertools import chain
-from typing import NoReturn, Protocol
+from itertools import chain, pairwise
+from typing import TYPE_CHECKING, NoReturn, Protocol
 
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.texts import quote
-from glasslog_lab.datasets.canonical_json import JsonError
+from glasslog_lab.datasets.canonical_json import JsonError, parse
 from glasslog_lab.datasets.decoding import TEXT_HEAD_BYTES, read_utf8, refuse_encoding
+from glasslog_lab.datasets.kernel import has_kernel
 from glasslog_lab.datasets.options import Notes, ReadOptions
 from glasslog_lab.datasets.pieces import Keyed, Keying, key_records
 from glasslog_lab.datasets.record import RECORD_BYTES_MAX, Record, read_bytes
+from glasslog_lab.datasets.shapes import SHAPES_MAX, SeenShapes
 from glasslog_lab.datasets.sources import Expanded
 
+if TYPE_CHECKING:
+    from glasslog_kernel.lines import KeyedLines, Wanted
+
 _BLANK = b" \t\r"
+_LAST_COMMA = re.compile(rb",[ \t\r\v\f]*\n")
 
 
 class LineReader(Protocol):
@@ -29,6 +36,10 @@ class LineReader(Protocol):
 
     def read(self, line: bytes) -> Record:
         """Return the record that a line is, without its end; raises JsonError."""
+        ...
+
+    def key_natively(self, data: bytes, wanted: Wanted) -> KeyedLines | None:
+        """Return what the kernel makes of lines; None where they are not for it."""
         ...
 
 
@@ -51,8 +62,15 @@ class Lines:
         return [self._read(number, line) for number, line in lines if line.strip(_BLANK)]
 
     def keys(self, keying: Keying) -> Keyed:
-        """Return their keys."""
-        return key_records(self.name, self.records(), keying)
+        """Return their keys: by the kernel where it is, but for the lines that it leaves."""
+        made = self.reader.key_natively(self.data, _want(keying)) if has_kernel() and keying.sequences is None else None
+        if made is None:
+            return key_records(self.name, self.records(), keying)
+        left = {one.lines: self._read(self.first + one.lines, self.data[one.start : one.end]) for one in made.left}
+        keyed, places = key_records(self.name, [*left.values()], keying), [one.keys for one in made.left]
+        shapes = SeenShapes()
+        shapes.add(left.get(line) or _read_outline(made.outlines[line]) for line in sorted([*left, *made.outlines]))
+        return Keyed(_insert(made.exact, places, keyed.exact), _insert(made.normal, places, keyed.normal), shapes)
 
     def _read(self, number: int, line: bytes) -> Record:
         data = line.removesuffix(b"\r")
@@ -66,6 +84,26 @@ class Lines:
             raise OperatingError(error.code, f"{quote(self.name)} line {number} {error.fact}") from None
 
 
+def _want(keying: Keying) -> Wanted:
+    from glasslog_kernel.lines import Wanted
+
+    secret = b"" if keying.blinding is None else keying.blinding.secret
+    return Wanted(secret, keying.normal, keying.normal_fields, keying.sequences is not None, SHAPES_MAX + 1)
+
+
+def _read_outline(outline: bytes) -> Record:
+    """Return a record of the shape that the kernel has outlined."""
+    return Record(b"", "json", parse(outline)) if outline else Record(b"", "bytes", "")
+
+
+def _insert(keys: bytes, places: Sequence[int], more: bytes) -> bytes:
+    """Return keys with each of ``more`` behind as many of them as its place says."""
+    if not more:
+        return keys
+    between = (keys[32 * start : 32 * end] for start, end in pairwise([0, *places, len(keys) // 32]))
+    return b"".join(some + more[32 * at : 32 * at + 32] for at, some in enumerate(between))
+
+
 @dataclass(frozen=True, slots=True)
 class _TextReader:
     texts: bool
@@ -76,6 +114,11 @@ class _TextReader:
             fact = "ends otherwise than those before it; --reading 1 takes the line ends of Unix alone"
             raise JsonError("DATA-13", fact)
         return read_bytes([line], texts=self.texts)
+
+    def key_natively(self, data: bytes, wanted: Wanted) -> KeyedLines | None:
+        from glasslog_kernel.lines import key_text_lines
+
+        return key_text_lines(data, wanted) if self.end == b"\n" else None
 
 
 def read_text_lines(name: str, stream: Expanded, options: ReadOptions, notes: Notes) -> Iterator[Lines]:
@@ -92,8 +135,10 @@ def read_text_lines(name: str, stream: Expanded, options: ReadOptions, notes: No
     return cut_lines(name, stream, _TextReader(options.texts))
 
 
-def cut_lines(name: str, stream: Expanded, reader: LineReader) -> Iterator[Lines]:
-    """Yield for each chunk of a file the lines that end in it.
+def cut_lines(name: str, stream: Expanded, reader: LineReader, commas: Notes | None = None) -> Iterator[Lines]:
+    """Yield for each chunk of a file the lines that end in it; ``commas`` is told where one ends with a comma.
+
+    Such a line is no JSON, so either its comma is left out, or the file is refused.
 
     Raises:
         OperatingError: DATA-16 a line does not end within 16 MiB.
@@ -103,11 +148,24 @@ def cut_lines(name: str, stream: Expanded, reader: LineReader) -> Iterator[Lines
         data = chunk or (reader.end if rest else b"")  # the last line may lack its own
         if size := data.rfind(reader.end) + 1:
             piece = Lines(name, number, b"".join((rest, memoryview(data)[:size])), reader)
-            number, rest = number + data.count(reader.end), b""
+            count, has_comma = _count_lines(piece.data, reader.end)
+            if has_comma and commas is not None:
+                commas.add("commas after its records are left out", name)
+            number, rest = number + count, b""
             yield piece
         rest += data[size:]
         if len(rest) > RECORD_BYTES_MAX:
             _refuse_size(name, number)
+
+
+def _count_lines(data: bytes, end: bytes) -> tuple[int, bool]:
+    """Return how many lines there are, and whether one ends with a comma."""
+    if end == b"\n" and has_kernel():
+        from glasslog_kernel.lines import count_lines
+
+        count, with_commas = count_lines(data)
+        return count, with_commas > 0
+    return data.count(end), _LAST_COMMA.search(data) is not None
 
 
 def _refuse_size(name: str, number: int) -> NoReturn:

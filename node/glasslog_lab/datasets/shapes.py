@@ -13,7 +13,7 @@ from typing import TypeAlias
 
 from glasslog_lab.datasets.record import Meaning, Record
 
-_SHAPES_MAX = 256
+SHAPES_MAX = 256
 _NAMES_CHARACTERS_MAX = 10_000
 _WORDS: Mapping[type, str] = {
     str: "text", int: "a number", float: "a number", bool: "a flag", dict: "an object", list: "a list",
@@ -58,14 +58,14 @@ class SeenShapes:
                 continue
             self._known.add(key)
             self._shapes |= {_shape(record), _normal(_members(record.meaning))}
-            if len(self._shapes) > _SHAPES_MAX:
+            if len(self._shapes) > SHAPES_MAX:
                 self._shapes = None
                 return
 
     def merge(self, other: SeenShapes) -> None:
         """Take note of what another has seen."""
         both = None if self._shapes is None or other._shapes is None else self._shapes | other._shapes
-        self._shapes = both if both is None or len(both) <= _SHAPES_MAX else None
+        self._shapes = both if both is None or len(both) <= SHAPES_MAX else None
 
     def as_plain(self) -> list[RecordShape] | None:
         """Return what was seen, as JSON can hold it."""

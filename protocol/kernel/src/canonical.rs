@@ -224,13 +224,10 @@ impl<'a> Number<'a> {
     /// Writes it canonically. None, and nothing written: an integer past 64 bits, or no double comes near it.
     #[inline]
     pub fn write(self, out: &mut Vec<u8>) -> Option<()> {
-        if self.is_integer() {
-            if self.text.len() > 18 && !(i64::MIN.into()..=u64::MAX.into()).contains(&self.parse::<i128>()?) {
-                return None;
-            }
-            out.extend_from_slice(if self.text == b"-0" { b"0" } else { self.text });
-        } else if let Some(text) = self.shorten() {
-            out.extend_from_slice(text);
+        if let Some(size) = self.measure_canonical() {
+            out.extend_from_slice(&self.text[..size]);
+        } else if self.is_integer() {
+            write_integer(out, self.parse().filter(|number| (i64::MIN.into()..=u64::MAX.into()).contains(number))?);
         } else {
             let number = self.to_double();
             let is_zero = || self.text[..self.fraction_end].iter().all(|byte| b"-0.".contains(byte));
@@ -242,14 +239,16 @@ impl<'a> Number<'a> {
         Some(())
     }
 
-    /// Returns a fraction of few digits without the zeros at its end, which is how its double is written.
-    pub fn shorten(self) -> Option<&'a [u8]> {
-        let size = self.text.len();
-        if self.fraction_end != size || size > EXACT_DIGITS + 1 || self.text[self.whole_end..].starts_with(b".000000") {
-            return None;
+    /// Returns how many of its first bytes are its canonical text, where that shows without arithmetic.
+    #[inline]
+    pub fn measure_canonical(self) -> Option<usize> {
+        let mut size = self.text.len();
+        if !self.is_integer() {
+            let is_tiny = self.text[self.whole_end..].starts_with(b".000000");
+            (self.fraction_end == size && size <= EXACT_DIGITS + 1 && !is_tiny).then_some(())?;
+            let last = self.text.iter().rposition(|&byte| byte != b'0')?;
+            size = last + usize::from(last > self.whole_end);
         }
-        let last = self.text.iter().rposition(|&byte| byte != b'0')?;
-        let text = &self.text[..last + usize::from(last > self.whole_end)];
-        Some(if text == b"-0" { b"0" } else { text })
+        (size <= 18 && &self.text[..size] != b"-0").then_some(size)
     }
 }

@@ -10,6 +10,8 @@ pub mod blake2b;
 pub mod boundary;
 pub mod canonical;
 pub mod folding;
+pub mod json;
+pub mod lines;
 pub mod normal;
 pub mod records;
 pub mod rows;
@@ -31,7 +33,10 @@ fn find(name: &str) -> Option<boundary::Function> {
         "hash_tiles" => folding::hash_tiles,
         "merge_entries" => sorting::merge_entries,
         "sort_keys" => sorting::sort_keys,
+        "count_lines" => lines::count_lines,
         "hash_messages" => sha256::hash_messages,
+        "key_json_lines" => lines::key_json_lines,
+        "key_text_lines" => lines::key_text_lines,
         "name_instructions" => sha256::name_instructions,
         "normalise_texts" => normal::normalise_texts,
         "find_run" => tables::find_run,

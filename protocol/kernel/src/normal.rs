@@ -208,7 +208,7 @@ fn respell(out: &mut Vec<u8>, start: usize) {
     if number.is_integer() && text.len() <= INTEGER_BYTES_MAX && text != b"-0" {
         return;
     }
-    if let Some(size) = number.shorten().map(<[u8]>::len).filter(|&size| size > 2) {
+    if let Some(size) = number.measure_canonical() {
         return out.truncate(start + size);
     }
     let double = number.to_double();
