@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from itertools import pairwise
 from typing import Protocol
 
@@ -89,20 +89,26 @@ def join_keyed(parts: Sequence[Keyed]) -> Keyed:
     shapes = SeenShapes()
     for part in parts:
         shapes.merge(part.shapes)
-    found = [part.sequences for part in parts if part.sequences is not None]
-    sequences = SequenceKeys(
-        b"".join(one.keys for one in found), sum(one.seen for one in found), sum(one.without_text for one in found)
-    )
     exact, normal = b"".join(part.exact for part in parts), b"".join(part.normal for part in parts)
-    return Keyed(exact, normal, shapes, sequences if found else None)
+    return Keyed(exact, normal, shapes, _join_sequences(parts))
 
 
 def insert_keyed(keyed: Keyed, places: Sequence[int], more: Keyed) -> Keyed:
-    """Return keys with each of ``more`` behind as many of them as its place says. Its sequences come last."""
+    """Return keys with each of ``more`` behind as many of them as its place says.
+
+    Its sequences come last, and its shapes are among those of ``keyed`` already.
+    """
 
     def insert(keys: bytes, others: bytes) -> bytes:
         between = (keys[32 * start : 32 * end] for start, end in pairwise([0, *places, len(keys) // 32]))
         return b"".join(some + others[32 * at : 32 * at + 32] for at, some in enumerate(between)) if others else keys
 
-    rest = join_keyed([replace(one, exact=b"", normal=b"") for one in (keyed, more)])
-    return replace(rest, exact=insert(keyed.exact, more.exact), normal=insert(keyed.normal, more.normal))
+    sequences = _join_sequences([keyed, more])
+    return Keyed(insert(keyed.exact, more.exact), insert(keyed.normal, more.normal), keyed.shapes, sequences)
+
+
+def _join_sequences(parts: Sequence[Keyed]) -> SequenceKeys | None:
+    if not (found := [part.sequences for part in parts if part.sequences is not None]):
+        return None
+    keys = b"".join(one.keys for one in found)
+    return SequenceKeys(keys, sum(one.seen for one in found), sum(one.without_text for one in found))

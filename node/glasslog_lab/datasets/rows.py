@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from dataclasses import dataclass
-from itertools import chain, pairwise
+from itertools import chain
 from typing import TYPE_CHECKING, NoReturn, Protocol
 
 from glasslog_host.errors import OperatingError, refuse
@@ -14,7 +14,7 @@ from glasslog_lab.datasets.canonical_json import JsonError, parse
 from glasslog_lab.datasets.decoding import TEXT_HEAD_BYTES, read_utf8, refuse_encoding
 from glasslog_lab.datasets.kernel import has_kernel
 from glasslog_lab.datasets.options import Notes, ReadOptions
-from glasslog_lab.datasets.pieces import Keyed, Keying, key_records
+from glasslog_lab.datasets.pieces import Keyed, Keying, insert_keyed, key_records
 from glasslog_lab.datasets.record import RECORD_BYTES_MAX, Record, read_bytes
 from glasslog_lab.datasets.shapes import SHAPES_MAX, SeenShapes
 from glasslog_lab.datasets.sources import Expanded
@@ -63,14 +63,15 @@ class Lines:
 
     def keys(self, keying: Keying) -> Keyed:
         """Return their keys: by the kernel where it is, but for the lines that it leaves."""
-        made = self.reader.key_natively(self.data, _want(keying)) if has_kernel() and keying.sequences is None else None
+        made = self.reader.key_natively(self.data, _want(keying)) if has_kernel() else None
         if made is None:
             return key_records(self.name, self.records(), keying)
         left = {one.lines: self._read(self.first + one.lines, self.data[one.start : one.end]) for one in made.left}
         keyed, places = key_records(self.name, [*left.values()], keying), [one.keys for one in made.left]
         shapes = SeenShapes()
         shapes.add(left.get(line) or _read_outline(made.outlines[line]) for line in sorted([*left, *made.outlines]))
-        return Keyed(_insert(made.exact, places, keyed.exact), _insert(made.normal, places, keyed.normal), shapes)
+        sequences = None if keying.sequences is None else keying.sequences.key_packed(made.texts, made.without_text)
+        return insert_keyed(Keyed(made.exact, made.normal, shapes, sequences), places, keyed)
 
     def _read(self, number: int, line: bytes) -> Record:
         data = line.removesuffix(b"\r")
@@ -94,14 +95,6 @@ def _want(keying: Keying) -> Wanted:
 def _read_outline(outline: bytes) -> Record:
     """Return a record of the shape that the kernel has outlined."""
     return Record(b"", "json", parse(outline)) if outline else Record(b"", "bytes", "")
-
-
-def _insert(keys: bytes, places: Sequence[int], more: bytes) -> bytes:
-    """Return keys with each of ``more`` behind as many of them as its place says."""
-    if not more:
-        return keys
-    between = (keys[32 * start : 32 * end] for start, end in pairwise([0, *places, len(keys) // 32]))
-    return b"".join(some + more[32 * at : 32 * at + 32] for at, some in enumerate(between))
 
 
 @dataclass(frozen=True, slots=True)
