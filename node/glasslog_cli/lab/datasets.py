@@ -75,6 +75,9 @@ Overlap = Annotated[
     ),
 ]
 Jobs = Annotated[int | None, typer.Option(min=1, max=1_024, help="How many processors work. [default: all]")]
+Scheduler = Annotated[
+    str | None, typer.Option(metavar="tcp://HOST:PORT", help="A Dask cluster whose workers see the same files.")
+]
 OneIn = Annotated[int, typer.Option(min=1, max=1 << 32, help="With --overlap: keep one in so many sequences.")]
 
 
@@ -113,6 +116,7 @@ def attest_dataset(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an a
     tmp: Temporary = None,
     expansion: Expansion = EXPANSION_MAX,
     jobs: Jobs = None,
+    scheduler: Scheduler = None,
     overlap: Overlap = False,
     one_in: OneIn = ONE_IN,
     case: CaseBeside = None,
@@ -142,7 +146,7 @@ def attest_dataset(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an a
     made: IndexMade | None = None
     if from_index is None:
         apart = (facts, to.output, *list_files(case))
-        means = Means(jobs=jobs)
+        means = Means(jobs=jobs, scheduler=scheduler)
         measured, blinding, made = _measure(
             path, kept, None if plain else key, options, croissant, apart, wanted, means
         )

@@ -136,7 +136,7 @@ class KeysWriter:
                 self.on_sorted(len(some) // _KEY)
 
         with closing(Runs(self.tmp)) as runs:
-            for run, hashes in in_order(start_runs(), workers.ahead):
+            for run, hashes in in_order(start_runs(), workers):
                 runs.add(run)
                 tiles += hashes
             table, tree, distinct = _fold_tops(self._write_entries(file, runs, bits, total), bits)
@@ -149,7 +149,7 @@ class KeysWriter:
         """Write the entries of all shards, and yield their subtrees, none of which is above a top."""
         workers = self.workers
         tasks = (workers.start(_fold_shard, one.entries, max(bits, one.bits)) for one in runs.shards(workers))
-        for entries, subtrees in in_order(tasks, workers.ahead):
+        for entries, subtrees in in_order(tasks, workers):
             file.write(entries)
             left -= len(entries) // ENTRY_BYTES
             self.on_sorted(len(entries) // ENTRY_BYTES)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import secrets
 from collections.abc import Callable, Mapping, Sequence
-from contextlib import closing
+from contextlib import AbstractContextManager, closing
 from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
@@ -18,7 +18,7 @@ from glasslog_host.texts import in_utf8, quote
 from glasslog_lab.datasets.croissant import Croissant, DeclaredFile, DigestCheck, open_croissant
 from glasslog_lab.datasets.index import DatasetFile, MeasuredAs, RecordsIndex, write_index
 from glasslog_lab.datasets.keys import KeysWriter, RecordRoots
-from glasslog_lab.datasets.options import Notes, ReadOptions
+from glasslog_lab.datasets.options import Notes, Planned, ReadOptions
 from glasslog_lab.datasets.pieces import Keying
 from glasslog_lab.datasets.planning import name_forms, plan, select
 from glasslog_lab.datasets.resuming import Found, Work, list_leftovers, open_work
@@ -65,11 +65,12 @@ class DatasetMeasured:
 class Means:
     """Who measures, and who is told how far they are. None of it changes what is measured (D24).
 
-    ``jobs`` is how many processors of this machine work, None for all that this process may use.
-    ``tell`` gets a sentence where work is taken up again, or kept for that.
+    ``jobs`` is how many processors of this machine work, None for all that this process may use. ``scheduler`` is the
+    address of a Dask cluster (D26). ``tell`` gets a sentence where work is taken up again, or kept for that.
     """
 
     jobs: int | None = None
+    scheduler: str | None = None
     on_steps: Steps = tell_nobody
     tell: Callable[[str], object] = lambda _line: None
 
@@ -107,7 +108,7 @@ def measure_dataset(  # noqa: PLR0913  all but two are named, and may be left ou
     given all records, some at a time: they are then all read in this thread, from the first on.
 
     Raises:
-        OperatingError: DATA-nn, and nothing is left where the index would have been.
+        OperatingError: DATA-nn, and nothing is left where the index would have been; CLUSTER-nn.
     """
     options, means, notes = options or ReadOptions(), means or Means(), Notes()
     described = None if croissant is None else open_croissant(croissant)
@@ -119,7 +120,7 @@ def measure_dataset(  # noqa: PLR0913  all but two are named, and may be left ou
         refuse("DATA-35", f"{path} holds no file")
     planned = plan(sources, options, described, notes)
     job = _make_job(options, blinding, described, sequences)
-    with open_pass(job, planned, means.jobs, on_records) as reader, open_work(index, job, planned, means.tell) as work:
+    with _open_pass(job, planned, means, on_records) as reader, open_work(index, job, planned, means.tell) as work:
         found = _read(reader, work, means, on_read)
         if not found.records and not options.empty and options.reading != 1:
             refuse("DATA-35", f"{path} holds no records")
@@ -155,6 +156,14 @@ def _make_job(
     keying = Keying(blinding=blinding, normal=options.normal, normal_fields=options.normal_fields, sequences=wanted)
     options = options if sequences is None else replace(options, texts=True)
     return Job(options, keying, frozenset() if described is None else described.wants_md5)
+
+
+def _open_pass(job: Job, planned: Planned, means: Means, on_records: OnRecords | None) -> AbstractContextManager[Pass]:
+    if means.scheduler is None or on_records is not None:
+        return open_pass(job, planned, means.jobs, on_records)
+    from glasslog_lab.datasets.cluster import open_cluster_pass
+
+    return open_cluster_pass(job, planned, means.jobs, means.scheduler, means.tell)
 
 
 def _read(reader: Pass, work: Work, means: Means, on_read: OnRead) -> Found:

@@ -92,7 +92,7 @@ class Work:
                 lines, why = lines[: same[0]], f"{quote(same[1])} is not as it was"
             for line in lines:
                 self._take_line(line)
-            last = lines[-1] if lines else {"end": 0, "keys": [(0, 0)] * len(_LEVELS), "check": b""}
+            last: _Line = lines[-1] if lines else {"end": 0, "keys": [(0, 0)] * len(_LEVELS), "check": b""}
             for file, size in zip(
                 (self._journal, *self.keys), (last["end"], *(one[0] for one in last["keys"])), strict=True
             ):

@@ -129,7 +129,7 @@ class Runs:
     def _cut_further(self, parts: Iterable[bytes], workers: Workers) -> Iterator[Shard]:
         deeper = Runs(self._tmp, self._depth + 1)
         try:
-            for run in in_order((workers.start(merge_entries, some) for some in _gather(parts)), workers.ahead):
+            for run in in_order((workers.start(merge_entries, some) for some in _gather(parts)), workers):
                 deeper.add(run)
             yield from deeper.shards(workers)
         finally:

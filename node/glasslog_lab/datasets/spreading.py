@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
-from contextlib import closing, contextmanager
+from contextlib import AbstractContextManager, closing, contextmanager
 from dataclasses import dataclass
 from functools import partial
 from itertools import chain
@@ -30,7 +30,7 @@ WORTH_BYTES = 4 << 20  # less is done before others have begun
 BATCH_BYTES = 2 << 20
 _FILE_BYTES = 4 << 10  # what it costs to open one
 _PACKED_TIMES = 4
-_WHOLE_BYTES_MAX = 2 << 30  # of a file that one worker reads: a kill loses all work on it
+WHOLE_BYTES_MAX = 2 << 30  # of a file that one worker reads: a kill loses all work on it
 _FED = 4  # about so many processors can key what one unpacks
 _TEXT = {"json", "lines", "csv", "tsv"}
 
@@ -59,9 +59,8 @@ def find_sizes(planned: Planned) -> list[int]:
     return sizes
 
 
-def make_batches(planned: Planned, sizes: Sequence[int], width: int, batch_bytes: int) -> list[Batch]:
-    """Return the files in batches for ``width`` workers. Large ones that cost much to cut stay whole, if many."""
-    share = min(_WHOLE_BYTES_MAX, 3 * sum(sizes) // (2 * min(width, _FED))) if width > 1 else 0
+def make_batches(planned: Planned, sizes: Sequence[int], batch_bytes: int, whole_bytes: int) -> list[Batch]:
+    """Return the files in batches. A larger one is cut, unless that costs much and it has at most ``whole_bytes``."""
     batches, first, held = list[Batch](), 0, 0
     for at, ((source, form), size) in enumerate(zip(planned, sizes, strict=True)):
         is_packed = form not in {None, "files"} and not is_plain_text(source, form)
@@ -70,14 +69,14 @@ def make_batches(planned: Planned, sizes: Sequence[int], width: int, batch_bytes
             batches.append(Batch(planned[first:at], whole=True, work=held))
             first, held = at, 0
         if work > batch_bytes:
-            batches.append(Batch([(source, form)], size <= share and not is_plain_text(source, form), work))
+            batches.append(Batch([(source, form)], size <= whole_bytes and not is_plain_text(source, form), work))
             first = at + 1
         else:
             held += work
     return [*batches, Batch(planned[first:], whole=True, work=held)] if held else batches
 
 
-@dataclass(slots=True)
+@dataclass
 class Pass:
     """Reads files with the processors of this machine. Who wants ``on_records`` has them all made in this thread."""
 
@@ -110,7 +109,7 @@ class Pass:
         """Yield the SHA-256 of the first ``count`` files, None for one that cannot be read."""
         threads = self.machine.threads
         tasks = (threads.start(digest_files, batch.files) for batch in _slice(self.batches, 0, count))
-        for size, digest in zip(self.sizes, chain.from_iterable(in_order(tasks, threads.ahead)), strict=False):
+        for size, digest in zip(self.sizes, chain.from_iterable(in_order(tasks, threads)), strict=False):
             on_read(size)
             yield digest
 
@@ -143,7 +142,7 @@ class Pass:
 
     def _read(self, batches: Iterable[Batch], behind: Mark | None, on_read: OnRead) -> Generator[Stretch]:
         with closing(self._start_all(batches, behind, on_read)) as tasks:
-            for stretch, left in in_order(tasks, self.ahead):
+            for stretch, left in in_order(tasks, self):
                 yield stretch
                 if left:
                     yield from self._read([Batch(left, whole=False, work=0)], stretch.mark, on_read)
@@ -162,16 +161,22 @@ class Pass:
                 behind = None
 
 
-@contextmanager
-def open_pass(job: Job, planned: Planned, jobs: int | None, on_records: OnRecords | None) -> Generator[Pass]:
-    """Give a pass with as many of ``jobs`` processors as the files are worth. With the kernel, threads key pieces."""
-    sizes, width, is_native = find_sizes(planned), jobs or count_processors(), has_kernel()
-    batches = make_batches(planned, sizes, width, BATCH_BYTES)
-    if sum(batch.work for batch in batches) < WORTH_BYTES:
-        width = 1
+def open_machine_for(job: Job, batches: Sequence[Batch], jobs: int | None) -> AbstractContextManager[Machine]:
+    """Give as many of ``jobs`` processors as these batches are worth. With the kernel, threads key pieces."""
+    width = 1 if sum(batch.work for batch in batches) < WORTH_BYTES else jobs or count_processors()
+    is_native = has_kernel()
     work = sum(batch.work for batch in batches if batch.whole or not is_native)
     processes = 0 if work < WORTH_BYTES else min(width, 2 * work // WORTH_BYTES)
-    with open_machine(width, processes, job, is_native=is_native) as machine:
+    return open_machine(width, processes, job, is_native=is_native)
+
+
+@contextmanager
+def open_pass(job: Job, planned: Planned, jobs: int | None, on_records: OnRecords | None) -> Generator[Pass]:
+    """Give a pass with ``jobs`` processors. Files stay whole where there are enough for all to work."""
+    sizes, width = find_sizes(planned), 1 if on_records is not None else jobs or count_processors()
+    share = min(WHOLE_BYTES_MAX, 3 * sum(sizes) // (2 * min(width, _FED))) if width > 1 else 0
+    batches = make_batches(planned, sizes, BATCH_BYTES, share)
+    with open_machine_for(job, batches, width) as machine:
         yield Pass(job, planned, sizes, batches, machine, on_records)
 
 

@@ -33,21 +33,25 @@ Started: TypeAlias = Callable[[], _T]
 """A task under way. Calling it waits for what it returns, or raises what it raised."""
 
 
-class Workers(Protocol):
-    """Somebody who takes tasks."""
+class Paced(Protocol):
+    """Somebody for whom tasks are started."""
 
     @property
     def ahead(self) -> int:
         """How many tasks have to be under way so that nobody waits."""
         ...
 
+
+class Workers(Paced, Protocol):
+    """Somebody who takes tasks."""
+
     def start(self, function: Callable[[*_Arguments], _T], *arguments: *_Arguments) -> Started[_T]:
         """Begin a task, which may be done twice."""
         ...
 
 
-def in_order(tasks: Iterable[Started[_T]], ahead: int) -> Iterator[_T]:
-    """Yield what tasks return, in their order, while ``ahead`` more are under way.
+def in_order(tasks: Iterable[Started[_T]], workers: Paced) -> Iterator[_T]:
+    """Yield what tasks return, in their order, while enough more are under way.
 
     A fault in making the next task waits for its turn too: the first fault is the same however many work.
     """
@@ -60,7 +64,7 @@ def in_order(tasks: Iterable[Started[_T]], ahead: int) -> Iterator[_T]:
             break
         except Exception as error:  # noqa: BLE001  raised below
             fault = error
-        if len(under_way) > ahead:
+        while len(under_way) > workers.ahead:
             yield under_way.popleft()()
     while under_way:
         yield under_way.popleft()()
@@ -123,7 +127,8 @@ class _Processes:
     def __init__(self, count: int, shared: object) -> None:
         self._shared = shared
         self._all = list[_Process]()
-        self._idle = SimpleQueue[tuple[_Process, bool]]()  # and whether it has yet to be sent what is shared
+        # Each with whether it has yet to be sent what is shared; None once all are lost.
+        self._idle = SimpleQueue[tuple[_Process, bool] | None]()
         is_forked = can_fork()
         with suppress(OSError):  # the system gives no process more
             for _ in range(count):
@@ -131,6 +136,8 @@ class _Processes:
                 self._idle.put((self._all[-1], not is_forked))
         self._left = len(self._all)
         self._lock = threading.Lock()
+        if not self._left:
+            self._idle.put(None)
         self._threads = _Threads(max(1, self._left))
         self.ahead = self._threads.ahead
 
@@ -148,22 +155,23 @@ class _Processes:
 
     def _ask(self, function: object, arguments: list[object]) -> tuple[object] | None:
         """Return what a process returns or raises; None where it is lost, or no process is left."""
-        with self._lock:
-            if not self._left:
-                return None
-            self._left -= 1
-        process, is_new = self._idle.get()
+        if (idle := self._idle.get()) is None:
+            self._idle.put(None)
+            return None
+        process, is_new = idle
         try:
             if is_new:
                 pickle.dump(self._shared, process.tasks, pickle.HIGHEST_PROTOCOL)
             pickle.dump((function, arguments), process.tasks, pickle.HIGHEST_PROTOCOL)
             process.tasks.flush()
             answer = (pickle.load(process.answers),)  # noqa: S301  from a process of our own
-        except (OSError, EOFError, RecursionError, pickle.UnpicklingError):
+        except Exception:  # noqa: BLE001  half a message may be in a pipe, whatever it was
+            with self._lock:
+                self._left -= 1
+                if not self._left:
+                    self._idle.put(None)
             return None
         self._idle.put((process, False))
-        with self._lock:
-            self._left += 1
         return answer
 
     def close(self) -> None:
