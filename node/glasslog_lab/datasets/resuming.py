@@ -96,8 +96,8 @@ class Work:
             for file, size in zip(
                 (self._journal, *self.keys), (last["end"], *(one[0] for one in last["keys"])), strict=True
             ):
-                file.seek(size)
-                file.truncate()
+                if file.seek(0, os.SEEK_END) != size:  # ext4 takes any truncation as a reason to write to the disk
+                    file.truncate(file.seek(size))
         self._check, self._sums = last["check"], [one[1] for one in last["keys"]]
         self._saved_files, self._saved_at = len(self.found.files), time.monotonic()
         if not lines:

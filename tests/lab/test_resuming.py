@@ -1,0 +1,202 @@
+"""A pass that was stopped goes on from what it did, and trusts none of that where anything has changed (D25)."""
+
+from __future__ import annotations
+
+import json
+import os
+import stat
+from collections.abc import Callable
+from hashlib import md5
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from glasslog_host.files import hold_lock
+from glasslog_lab.datasets import resuming, sorting
+from glasslog_lab.datasets.measure import Means, measure_dataset
+from glasslog_lab.datasets.stretches import Stretch
+from spread_data import make_lines, measure_all, shrink, write_folder
+
+_ANEW = "beginning anew, not from an earlier run: "
+
+
+class Runs:
+    """Passes over one data set, of which it is counted how many records each keyed."""
+
+    def __init__(self, path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+        self.path, self.left = path, path.parent / "index.partial"
+        self.keyed, self.said, self._most = 0, list[str](), float("inf")
+        take = resuming.Work.take
+
+        def count(work: resuming.Work, stretch: Stretch) -> None:
+            take(work, stretch)
+            self.keyed += stretch.records
+            if self.keyed >= self._most:
+                raise KeyboardInterrupt
+
+        monkeypatch.setattr(resuming.Work, "take", count)
+
+    def finish(self, **options: Any) -> object:
+        self.keyed, self.said = 0, []
+        found = measure_all(
+            self.path, Means(jobs=1, tell=self.said.append), **{"secret": None, "normal": False} | options
+        )
+        assert not self.left.exists()
+        return found
+
+    def stop(self, after: int, **options: Any) -> int:
+        self._most = after
+        with pytest.raises(KeyboardInterrupt):
+            self.finish(**options)
+        self._most = float("inf")
+        assert self.said[-1] == f"what is done is kept in {self.left}: the same command goes on from there"
+        return self.keyed
+
+
+@pytest.fixture
+def runs(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Runs:
+    shrink(monkeypatch)
+    return Runs(write_folder(tmp_path / "data"), monkeypatch)
+
+
+def test_pass_that_is_stopped_again_and_again_keys_each_record_once(runs: Runs) -> None:
+    options = {"secret": 0, "normal": True, "overlap": True}
+    expected, total = runs.finish(**options), runs.keyed
+    done = sum(runs.stop(after, **options) for after in (5, 300, 300, 300, 150))  # in each kind of file
+    assert runs.finish(**options) == expected
+    assert (runs.said, runs.keyed) == ([f"going on from an earlier run, which keyed {done} records"], total - done)
+
+
+def test_pass_that_fails_while_it_sorts_keys_nothing_again(runs: Runs, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(sorting, "RUN_KEYS", 100)
+    expected = runs.finish(order=False)
+    refusal = measure_all(runs.path, Means(jobs=1), secret=None, normal=False, order=False, tmp=runs.path / "absent")
+    assert str(refusal).startswith("FILE-08 cannot write a temporary file")
+    assert (runs.finish(order=False), runs.keyed) == (expected, 0)
+
+
+def test_parquet_goes_on_within_a_file_only_if_all_of_it_is_the_same(runs: Runs) -> None:
+    arrow, parquet = pytest.importorskip("pyarrow"), pytest.importorskip("pyarrow.parquet")
+    runs.path = runs.path.parent / "a.parquet"
+    texts = [f"{at:01200}" for at in range(4_000)]
+    parquet.write_table(arrow.table({"text": texts}), runs.path, compression="none", use_dictionary=False)
+    expected, done = runs.finish(), runs.stop(1)
+    assert (runs.finish(), runs.keyed) == (expected, 4_000 - done)
+    assert runs.stop(1) < 4_000
+    change_unseen(runs.path, texts[5].encode(), texts[6].encode())
+    assert runs.finish() != expected
+    assert (runs.keyed, runs.said) == (4_000, [_ANEW + "'a.parquet' is not as it was"])
+
+
+def change_unseen(path: Path, old: bytes = b"fox", new: bytes = b"cat") -> None:
+    """Change a file, but neither its size nor its date."""
+    before = path.stat()
+    path.write_bytes(path.read_bytes().replace(old, new, 1))
+    os.utime(path, ns=(before.st_atime_ns, before.st_mtime_ns))
+
+
+def append(path: Path) -> None:
+    path.write_bytes(path.read_bytes() + b"\n1\n")
+
+
+@pytest.mark.parametrize(
+    ("change", "name", "named"),
+    [
+        (change_unseen, "a07.jsonl", "a07.jsonl"),
+        (change_unseen, "b.jsonl", "b.jsonl"),
+        (append, "b.jsonl", "b.jsonl"),
+        (Path.unlink, "a07.jsonl", "a07.jsonl"),
+        (Path.unlink, "b.jsonl", "b.jsonl"),
+        (Path.touch, "a075.jsonl", "a08.jsonl"),
+    ],
+)
+def test_work_on_a_changed_file_is_done_again(
+    runs: Runs, change: Callable[[Path], object], name: str, named: str
+) -> None:
+    runs.stop(350)
+    change(runs.path / name)
+    found, said = runs.finish(), runs.said
+    assert said[0].startswith("going on from")
+    assert said[0].endswith(f"its later work is done again: '{named}' is not as it was")
+    assert found == runs.finish()
+
+
+@pytest.mark.parametrize(
+    "other", [{"secret": 1}, {"secret": None}, {"field": "text"}, {"normal": True}, {"overlap": True}, {}]
+)
+def test_work_of_other_options_secret_or_software_is_not_taken(
+    runs: Runs, other: dict[str, Any], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    runs.path /= "e.jsonl"
+    runs.left = runs.path.parent / "index.partial"
+    runs.stop(1, secret=0)
+    if not other:
+        monkeypatch.setattr("glasslog_lab.datasets.software._digest_files", lambda *_: "changed")
+    runs.finish(**{"secret": 0} | other)
+    assert runs.said == [_ANEW + "it is of other options, another secret or other software, or is damaged"]
+    assert runs.keyed == 100
+
+
+@pytest.mark.parametrize("name", ["journal", "exact"])
+@pytest.mark.parametrize("damage", ["cut", "changed", "longer", "gone"])
+def test_torn_leftovers_are_taken_as_far_as_they_are_whole(runs: Runs, name: str, damage: str) -> None:
+    expected, total, done = runs.finish(), runs.keyed, runs.stop(400)
+    data = (runs.left / name).read_bytes()
+    half = len(data) // 2
+    torn = {"cut": data[:half], "changed": data[:half] + bytes(9) + data[half + 9 :], "longer": data + data[:half]}
+    (runs.left / name).write_bytes(torn.get(damage, b""))
+    assert runs.finish() == expected
+    taken = total - runs.keyed
+    assert taken == done if damage == "longer" else taken < done
+    assert taken > 0 or damage == "gone"
+
+
+def test_leftovers_are_private_and_no_part_of_the_data_set(runs: Runs) -> None:
+    index = runs.path / "index"
+    expected = measure_dataset(runs.path, index)
+    runs._most, runs.keyed = 100, 0
+    with pytest.raises(KeyboardInterrupt):
+        measure_dataset(runs.path, index)
+    left = runs.path / "index.partial"
+    assert stat.S_IMODE(left.stat().st_mode) == 0o700
+    assert {stat.S_IMODE(one.stat().st_mode) for one in left.iterdir() if one.stat().st_size} == {0o600}
+    runs._most = float("inf")
+    assert measure_dataset(runs.path, index) == expected
+
+
+def test_leftovers_that_others_could_write_are_not_taken(runs: Runs) -> None:
+    expected, total = runs.finish(), runs.keyed
+    runs.stop(350)
+    runs.left.chmod(0o777)
+    assert (runs.finish(), runs.keyed) == (expected, total)
+    runs.left.write_bytes(b"of an earlier release")
+    assert runs.finish() == expected
+
+
+def test_second_command_does_not_touch_the_work_of_the_first(runs: Runs) -> None:
+    done = runs.stop(350)
+    with hold_lock(runs.left / "lock", wait=False):
+        assert "another command works there" in str(measure_all(runs.path, Means(), secret=None))
+    runs.finish()
+    assert runs.said == [f"going on from an earlier run, which keyed {done} records"]
+
+
+def test_declared_md5_of_a_file_that_was_done_is_still_checked(runs: Runs) -> None:
+    folder = runs.path.parent / "described"
+    folder.mkdir()
+    data = b"".join(make_lines(300))
+    files = [
+        {"@type": "cr:FileObject", "@id": name, "contentUrl": name, "md5": md5(data, usedforsecurity=False).hexdigest()}
+        for name in ("a.jsonl", "b.jsonl")
+    ]
+    for name in ("a.jsonl", "b.jsonl"):
+        (folder / name).write_bytes(data)
+    described = folder / "croissant.json"
+    described.write_text(json.dumps({"@type": "sc:Dataset", "name": "x", "distribution": files}))
+    runs._most = 400
+    with pytest.raises(KeyboardInterrupt):
+        measure_dataset(folder, folder.parent / "index", croissant=described)
+    runs._most = float("inf")
+    measured = measure_dataset(folder, folder.parent / "index", croissant=described)
+    assert ([one.checked.name for one in measured.declared], runs.keyed) == (["VERIFIED_MD5"] * 2, 600)

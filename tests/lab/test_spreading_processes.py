@@ -1,0 +1,193 @@
+"""A data set on several processors: what one makes of it, faults too, and nobody left behind (D24)."""
+
+from __future__ import annotations
+
+import os
+import signal
+import subprocess
+import sys
+import time
+from collections.abc import Iterator
+from contextlib import nullcontext
+from functools import partial
+from pathlib import Path
+
+import psutil
+import pytest
+
+from glasslog_lab import progress
+from glasslog_lab.datasets import spreading, stretches, workers
+from glasslog_lab.datasets.measure import Means, measure_dataset, open_blinding
+from glasslog_lab.datasets.options import ReadOptions
+from glasslog_lab.datasets.workers import in_order, open_machine
+from kernels import needs_kernel, without_kernel
+from spread_data import make_lines, measure_all, shrink, write_folder
+
+
+@pytest.fixture(params=["python", pytest.param("kernel", marks=needs_kernel)])
+def folder(request: pytest.FixtureRequest, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Path]:
+    shrink(monkeypatch)
+    monkeypatch.setattr(workers, "can_fork", lambda: False)  # as in a test's process it may be anyhow
+    with without_kernel() if request.param == "python" else nullcontext():
+        yield write_folder(tmp_path / "data")
+
+
+def list_children() -> set[int]:
+    return {child.pid for child in psutil.Process().children()}
+
+
+def test_spawned_processes_make_the_indexes_and_notes_of_one(folder: Path) -> None:
+    before, seen = list_children(), set[int]()
+    many = measure_all(folder, Means(jobs=2, on_steps=lambda *_: seen.update(list_children())), secret=None)
+    assert many == measure_all(folder, Means(jobs=1), secret=None)
+    assert "commas after its records" in repr(many)
+    assert (len(seen - before), list_children() - before) == (2, set())
+    assert [one.name for one in folder.parent.iterdir()] == ["data"]
+
+
+def test_first_fault_is_that_of_one_processor(folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(workers, "_Processes", lambda count, _shared: workers._Threads(count))  # which start at once
+    good = {name: (folder / name).read_bytes() for name in ("a05.jsonl", "a06.jsonl", "b.jsonl", "c.csv", "d.jsonl.gz")}
+    lines = good["b.jsonl"].splitlines(keepends=True)
+    faults = [
+        ("d.jsonl.gz", good["d.jsonl.gz"][:-99], "DATA-20 'd.jsonl.gz'"),
+        ("c.csv", good["c.csv"] + b"1,2,3\n", "'c.csv' line 302"),
+        (
+            "b.jsonl",
+            b"".join([*lines[:499], b"{\n"]),
+            "'b.jsonl' line 500",
+        ),  # the reader is in the next file by then
+        ("b.jsonl", b"".join([*lines[:450], b"\xff\n", *lines[451:499], b"{\n"]), "'b.jsonl' line 451"),
+        ("a06.jsonl", b"1\n{\n", "'a06.jsonl' line 2"),
+        ("a05.jsonl", b"1\n2\n{\n", "'a05.jsonl' line 3"),
+    ]
+    for name, data, said in faults:  # each comes before all that are there already
+        (folder / name).write_bytes(data)
+        refusal = measure_all(folder, Means(jobs=4), secret=None, normal=False)
+        assert refusal == measure_all(folder, Means(jobs=1), secret=None, normal=False)
+        assert said in str(refusal)
+        assert [one.name for one in folder.parent.iterdir()] == ["data"]
+
+
+def test_batch_of_too_many_keys_is_gone_on_with_piece_by_piece(folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    expected = measure_all(folder, Means(jobs=1), secret=None, normal=False)
+    monkeypatch.setattr(spreading, "BATCH_BYTES", 1 << 30)
+    monkeypatch.setattr(stretches, "BATCH_KEYS_BYTES_MAX", 12_000)
+    cut, cut_file = list[tuple[str, bool]](), stretches.cut_file
+    monkeypatch.setattr(
+        spreading, "cut_file", lambda *given: cut.append((given[1].name, given[3] is not None)) or cut_file(*given)
+    )
+    assert measure_all(folder, Means(jobs=1), secret=None, normal=False) == expected
+    assert cut[:2] == [("b.jsonl", True), ("c.csv", False)]
+
+
+def test_small_data_set_starts_nobody(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.delattr(workers, "_Processes")
+    monkeypatch.delattr(workers, "_Threads")
+    assert not isinstance(measure_all(write_folder(tmp_path / "data"), Means(jobs=8), secret=None, normal=False), str)
+
+
+def test_task_of_a_lost_process_is_done_here_and_the_others_work_on() -> None:
+    before = list_children()
+    with open_machine(2, 2, None, is_native=False) as machine:
+        processes, (lost, left) = machine.processes, list_children() - before
+        os.kill(lost, signal.SIGKILL)
+        done_by = list(in_order((processes.start(os.getpid) for _ in range(20)), processes))
+        assert sorted(done_by) == sorted([os.getpid(), *[left] * 19])
+        os.kill(left, signal.SIGKILL)
+        assert {*in_order((processes.start(os.getpid) for _ in range(9)), processes)} == {os.getpid()}
+
+
+def test_work_is_done_here_where_no_process_starts(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(workers, "can_fork", lambda: False)
+    monkeypatch.setattr(sys, "executable", "/nowhere/python")
+    with open_machine(2, 2, None, is_native=False) as machine:
+        assert machine.processes.start(os.getpid)() == os.getpid()
+
+
+# No guard around it, as in a notebook's cell. It stops at a known place, with one worker in a task that never ends.
+_SCRIPT = """
+import os, signal, sys, time
+from glasslog_cli.__main__ import main
+from glasslog_lab.datasets import measure, resuming, spreading, workers
+
+signal.signal(signal.SIGINT, signal.default_int_handler)
+spreading.WORTH_BYTES, resuming.SAVE_SECONDS, take, read = 1 << 20, 0, resuming.Work.take, spreading.Pass.read
+workers.can_fork = lambda how=sys.argv.pop(1): how == "fork"
+
+def read_beside_a_long_task(self, *given):
+    self.machine.processes.start(time.sleep, 600)
+    return read(self, *given)
+
+def take_and_stop(self, stretch):
+    take(self, stretch)
+    print(self.found.records, flush=True)
+    time.sleep(600)
+
+resuming.Work.take, spreading.Pass.read = take_and_stop, read_beside_a_long_task
+main()
+"""
+
+
+@pytest.mark.parametrize(
+    ("how", "sent"),
+    [("fork", signal.SIGKILL), pytest.param("spawn", signal.SIGKILL, marks=pytest.mark.soak), ("fork", signal.SIGINT)],
+)
+def test_killed_command_leaves_nobody_and_the_same_goes_on(tmp_path: Path, how: str, sent: signal.Signals) -> None:
+    data = tmp_path / "a.txt"
+    data.write_bytes(b"".join(line.rstrip() * 16 + b"\n" for line in make_lines(600)))
+    (tmp_path / "stop.py").write_text(_SCRIPT)
+    given = ["attest", "dataset", "a.txt", "--format", "lines", "--no-normal", "--source", "crawled", "--jobs", "2"]
+    given += ["--plain"] if sent == signal.SIGKILL else []
+    pipe = subprocess.PIPE
+    with (
+        without_kernel(),
+        subprocess.Popen(
+            [sys.executable, "stop.py", how, *given], cwd=tmp_path, stdout=pipe, stderr=pipe, text=True, process_group=0
+        ) as command,
+    ):
+        try:
+            assert command.stdout is not None
+            keyed, children = int(command.stdout.readline()), psutil.Process(command.pid).children()
+            (os.kill if sent == signal.SIGKILL else os.killpg)(command.pid, sent)  # Ctrl-C reaches them all
+            said = command.communicate(timeout=60)[1]
+        finally:
+            command.kill()
+        until = time.monotonic() + 60
+        while any(map(_is_working, children)) and time.monotonic() < until:
+            time.sleep(0.01)
+        assert [*map(_is_working, children)] == [False, False]
+        if sent == signal.SIGINT:
+            kept = "what is done is kept in a.txt.records.partial: the same command goes on from there\n"
+            assert (command.returncode, said.lstrip()) == (130, kept)
+        run = partial(subprocess.run, cwd=tmp_path, capture_output=True, text=True, check=True)
+        again = run([sys.executable, "-m", "glasslog_cli", *given])
+    assert f"going on from an earlier run, which keyed {keyed} records\n600 records" in again.stderr
+    assert not list(tmp_path.glob("*.partial"))
+    secret = tmp_path / "a.txt.records.secret"
+    blinding = open_blinding(secret) if sent == signal.SIGINT else None
+    measure_dataset(data, tmp_path / "whole", options=ReadOptions(format="lines", normal=False), blinding=blinding)
+    assert (tmp_path / "a.txt.records").read_bytes() == (tmp_path / "whole").read_bytes()
+
+
+def _is_working(process: psutil.Process) -> bool:
+    try:
+        return process.is_running() and process.status() != psutil.STATUS_ZOMBIE
+    except psutil.NoSuchProcess:
+        return False
+
+
+@pytest.mark.parametrize("is_terminal", [False, True])
+def test_long_work_shows_how_far_it_is(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], *, is_terminal: bool
+) -> None:
+    monkeypatch.setattr(progress, "LINE_SECONDS", 0)
+    monkeypatch.setattr(progress, "BAR_SECONDS", 0)
+    monkeypatch.setattr(sys.stderr, "isatty", lambda: is_terminal)
+    monkeypatch.setenv("TERM", "xterm")
+    (tmp_path / "a.jsonl").write_bytes(b"".join(make_lines(10)))
+    with progress.show_stages() as on_steps:
+        measure_all(tmp_path / "a.jsonl", Means(on_steps=on_steps), secret=None)
+    shown = capsys.readouterr().err
+    assert "reading 0.00 GB" in shown
+    assert ("100%" if is_terminal else "sorting: 100 %\n") in shown
