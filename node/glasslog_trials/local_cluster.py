@@ -52,7 +52,7 @@ def open_local_cluster(count: int = 2) -> Generator[LocalCluster]:
 
         def start(part: str, *options: str) -> None:
             command = [sys.executable, "-m", f"distributed.cli.dask_{part}", "--scheduler-file", str(told), *_LOCAL]
-            started.append(subprocess.Popen([*command, *options], stderr=subprocess.DEVNULL))  # noqa: S603  ours
+            started.append(subprocess.Popen([*command, *options], stderr=subprocess.DEVNULL))  # noqa: S603  our own Python
             stack.callback(_kill, started[-1])
 
         def wait(is_ready: Callable[[], object]) -> None:

@@ -63,7 +63,9 @@ def runs(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Runs:
 def test_pass_that_is_stopped_again_and_again_keys_each_record_once(runs: Runs) -> None:
     options = {"secret": 0, "normal": True, "overlap": True}
     expected, total = runs.finish(**options), runs.keyed
-    done = sum(runs.stop(after, **options) for after in (5, 300, 300, 300, 150))  # in each kind of file
+    done = 0
+    while total - done > 330:  # no stretch has more
+        done += runs.stop(100, **options)
     assert runs.finish(**options) == expected
     assert (runs.said, runs.keyed) == ([f"going on from an earlier run, which keyed {done} records"], total - done)
 

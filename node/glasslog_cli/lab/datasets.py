@@ -133,29 +133,23 @@ def attest_dataset(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an a
     )  # fmt: skip
     _check_options(to, secret, plain=plain)
     wanted = _want_index(case, policy, one_in, from_index, overlap=overlap)
-    declared = {} if facts is None else read_facts(facts)
-    declared |= _read_options(
+    declared = _declare(
+        facts, Places(log, policy, to.node, to.token_file, to.spool),
         name=name, version=version, license=license, sourceCategory=source, size=size, consent=consent,
         originGeography=origin, languages=language, derivedFrom=derived_from, rights=rights,
     )  # fmt: skip
-    declared = References(Places(log, policy, to.node, to.token_file, to.spool)).complete(Dataset, declared)
-    check_facts(declared)
     said, notes = (None, list[str]()) if croissant is None else read_croissant_facts(open_croissant(croissant))
     kept = from_index or index or Path(f"{(path or Path()).resolve().name}.records")
     key = secret or Path(f"{kept}.secret")
-    made: IndexMade | None = None
     if from_index is None:
-        apart = (facts, to.output, *list_files(case))
-        means = Means(jobs=jobs, scheduler=scheduler)
-        measured, blinding, made = _measure(
-            path, kept, None if plain else key, options, croissant, apart, wanted, means
-        )
+        apart, means = (facts, to.output, *list_files(case)), Means(jobs=jobs, scheduler=scheduler)
+        blinded_by = None if plain else key
+        measured, blinding, made = _measure(path, kept, blinded_by, options, croissant, apart, wanted, means)
     else:
         _refuse_beside(path, index, options, plain=plain)
-        measured, blinding = read_measured(from_index, key, croissant=croissant)
+        (measured, blinding), made = read_measured(from_index, key, croissant=croissant), None
     _tell(measured, notes, kept, key, secret, blinding)
-    if made is not None:
-        _tell_index(made)
+    _tell_index(made)
     emit([build_statement(measured, declared, said, blinding, None if made is None else made.describe())], to)
 
 
@@ -260,8 +254,10 @@ def _tell(
     typer.echo(f"{secrecy}Next, to prove that a record is in it, or is not: {step}, where RECORD is its file", err=True)
 
 
-def _tell_index(made: IndexMade) -> None:
-    """Say what the index of sequences holds, and how to make a better one where it is small."""
+def _tell_index(made: IndexMade | None) -> None:
+    """Say what an index of sequences holds, and how to make a better one where it is small."""
+    if made is None:
+        return
     typer.echo(
         f"{made.kept} of its {made.sequences} word sequences are kept in {made.path}: keep it, to answer questions",
         err=True,
@@ -277,6 +273,14 @@ def _tell_kind(form: str) -> str | None:
     """Return what records are, as ``--as`` has it; None for bytes, which it takes them for, and where they differ."""
     kinds = {one.partition(":")[2] for one in form.split("+")}
     return next(iter(kinds)) if len(kinds) == 1 and kinds != {"bytes"} and " field " not in form else None
+
+
+def _declare(facts: Path | None, places: Places, **said: str | list[str] | None) -> Facts:
+    """Return what a file of facts and options declare, with what they refer to looked up."""
+    declared = {} if facts is None else read_facts(facts)
+    declared = References(places).complete(Dataset, declared | _read_options(**said))
+    check_facts(declared)
+    return declared
 
 
 def _read_options(**said: str | list[str] | None) -> Facts:

@@ -136,7 +136,7 @@ class Work:
         """Give the file of the index, which has its name only once it is complete; raises OperatingError FILE-08."""
         partial = find_folder(self._index) / "index"
         with self.writing():
-            with open(os.open(partial, os.O_WRONLY | os.O_CREAT | os.O_TRUNC | NOFOLLOW | PLAIN, 0o666), "wb") as file:  # noqa: PTH123  a descriptor
+            with open(os.open(partial, os.O_WRONLY | os.O_CREAT | os.O_TRUNC | NOFOLLOW | PLAIN, 0o666), "wb") as file:  # noqa: PTH123  opens a descriptor
                 yield file
                 file.flush()
                 os.fsync(file.fileno())

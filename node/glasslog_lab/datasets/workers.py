@@ -185,7 +185,7 @@ class _Processes:
 def _fork(shared: object, others: Iterable[_Process]) -> _Process:
     """Return a copy of this process: it has nothing to import, and nothing to be sent."""
     (tasks, to_child), (from_child, answers) = os.pipe(), os.pipe()
-    with open(tasks, "rb") as given, open(answers, "wb") as answered, ExitStack() as ours:  # noqa: PTH123  descriptors
+    with open(tasks, "rb") as given, open(answers, "wb") as answered, ExitStack() as ours:  # noqa: PTH123  opens descriptors
         pipes = ours.enter_context(open(to_child, "wb")), ours.enter_context(open(from_child, "rb"))  # noqa: PTH123  the same
         if (child := os.fork()) == 0:
             try:
@@ -211,7 +211,7 @@ def _spawn() -> _Process:
     if not sys.executable or getattr(sys, "frozen", False):
         raise FileNotFoundError("this program has no Python to start")
     command, pipe = [sys.executable, "-P", "-c", _SERVE, *map(str, sys.path)], subprocess.PIPE
-    child = subprocess.Popen(command, stdin=pipe, stdout=pipe, stderr=subprocess.DEVNULL)  # noqa: S603  ourselves
+    child = subprocess.Popen(command, stdin=pipe, stdout=pipe, stderr=subprocess.DEVNULL)  # noqa: S603  our own Python
 
     def end() -> None:
         child.kill()
