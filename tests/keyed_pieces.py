@@ -41,4 +41,4 @@ def key_all(pieces: Iterable[Piece], keying: Keying) -> object:
     if (sequences := keyed.sequences) is not None:  # an index sorts them
         keys = sorted(sequences.keys[at : at + 32] for at in range(0, len(sequences.keys), 32))
         sequences = replace(sequences, keys=b"".join(keys))
-    return f"{len(keyed.exact) // 32} records", keyed.exact, keyed.normal, keyed.shapes.as_plain(), sequences
+    return f"{len(keyed.exact) // 32} records", keyed.exact, keyed.normal, keyed.shapes.result(), sequences
