@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 from contextlib import ExitStack
+from importlib import import_module
 from typing import TypeAlias
 
 from glasslog_host.errors import refuse
@@ -160,5 +161,5 @@ def _is_far(arrow: ArrowObject, column: ArrowObject) -> bool:
         return _is_far(arrow, column.flatten())
     if not types.is_timestamp(column.type) or column.type.unit != "s":
         return False
-    ends = arrow.compute.min_max(column.cast(arrow.int64())).as_py()
+    ends = import_module("pyarrow.compute").min_max(column.cast(arrow.int64())).as_py()
     return ends["min"] is not None and (ends["min"] < -_SECONDS_MAX or ends["max"] > _SECONDS_MAX)

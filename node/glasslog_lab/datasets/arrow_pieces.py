@@ -25,7 +25,6 @@ _LEFT_ONE_IN = 8  # with more rows left by the kernel, all are read sooner toget
 def import_arrow(name: str, module: str) -> tuple[ArrowObject, ArrowObject]:
     """Return pyarrow and one of its modules, neither of which has types; raises OperatingError EXTRA-01."""
     try:
-        importlib.import_module("pyarrow.compute")
         return importlib.import_module("pyarrow"), importlib.import_module(module)
     except ImportError as error:
         raise lacks_package(name, "pyarrow") from error

@@ -12,6 +12,7 @@ from collections.abc import Callable, Mapping, Sequence
 from datetime import date
 from decimal import Decimal
 from enum import Enum, auto
+from importlib import import_module
 from typing import Any, NoReturn, TypeAlias, cast
 from uuid import UUID
 
@@ -196,13 +197,13 @@ class Rows:
         if self._join_type(kind) == kind:
             return column
         if arrow.types.is_run_end_encoded(kind):
-            return self._join(arrow.compute.run_end_decode(column))
+            return self._join(import_module("pyarrow.compute").run_end_decode(column))
         if arrow.types.is_struct(kind):
             parts = [self._join(column.field(at)) for at in range(kind.num_fields)]
             names = [kind.field(at).name for at in range(kind.num_fields)]
             return arrow.StructArray.from_arrays(parts, names, mask=column.is_null())
         offsets = [0]
-        for length in arrow.compute.list_value_length(column).to_pylist():
+        for length in import_module("pyarrow.compute").list_value_length(column).to_pylist():
             offsets.append(offsets[-1] + (length or 0))
         items = self._join(column.flatten())
         return arrow.ListArray.from_arrays(arrow.array(offsets, arrow.int32()), items, mask=column.is_null())

@@ -20,7 +20,7 @@ from glasslog_lab.datasets.regular_rows import Regular
 from glasslog_lab.datasets.sources import Expanded
 from glasslog_lab.datasets.table_pieces import ParsedRows, RegularRows, allow_long_fields
 
-_RUN_BYTES_MAX = 1 << 20
+_RUN_BYTES_MAX = 2 << 20
 _RUN_BYTES_MIN = 1 << 12  # fewer regular rows are not worth a piece
 _PARSED_MAX = 512  # rows in a piece that was read line by line
 
@@ -230,7 +230,7 @@ class _Lines:
             flat=self.could_be_unquoted, unspaced=self._spaced is not None,
         )  # fmt: skip
         most = max(0, min(_RUN_BYTES_MAX, making.count_safe_bytes()))
-        self._fetch(most - len(self._held) + self._at)
+        self._fetch(most // 2 - len(self._held) + self._at)
         start = self._at
         end, lines, last = regular.find_run(self._held, start, min(start + most, len(self._held)))
         if last is None or end < min(start + _RUN_BYTES_MIN, len(self._held)):

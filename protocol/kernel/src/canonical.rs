@@ -127,7 +127,7 @@ pub fn write_double(out: &mut Vec<u8>, number: f64) {
     if number < 0.0 {
         out.push(b'-');
     }
-    let (digits, exponent) = find_shortest(number.abs());
+    let (digits, exponent) = find_few(number.abs()).unwrap_or_else(|| find_shortest(number.abs()));
     let mut room = [0; 20];
     let digits = spell(digits, &mut room);
     let count = digits.len() as i32;
@@ -153,6 +153,31 @@ fn write_parted(out: &mut Vec<u8>, digits: &[u8], point: usize) {
         out.push(b'.');
         out.extend_from_slice(&digits[point..]);
     }
+}
+
+/// Returns what `find_shortest` does, for a double of usual size that `EXACT_DIGITS` are enough for.
+#[inline]
+fn find_few(number: f64) -> Option<(u64, i32)> {
+    const POWERS: [f64; 23] = {
+        let (mut powers, mut at) = ([1.0; 23], 1);
+        while at < powers.len() {
+            powers[at] = 10u128.pow(at as u32) as f64; // a double holds each exactly
+            at += 1;
+        }
+        powers
+    };
+    let doublings = (number.to_bits() >> 52) as i32 - 1022; // it is less than two to this
+    let mut decimals = EXACT_DIGITS as i32 - 1 - ((doublings * 1233) >> 12); // by the logarithm of 2
+    let power = *POWERS.get(usize::try_from(decimals).ok()?)?;
+    let mut digits = (number * power + 0.5) as i64;
+    // The quotient of two exact doubles is rounded as the text with these digits is when it is read.
+    (digits < 10i64.pow(EXACT_DIGITS as u32) && digits as f64 / power == number).then_some(())?;
+    for (zeros, ten) in [(8, 100_000_000), (4, 10_000), (2, 100), (1, 10)] {
+        if digits % ten == 0 {
+            (digits, decimals) = (digits / ten, decimals - zeros);
+        }
+    }
+    Some((digits as u64, -decimals))
 }
 
 /// Returns the fewest digits that are read as this positive double, and the power of ten that they are multiplied by.

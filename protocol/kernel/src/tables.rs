@@ -39,17 +39,12 @@ pub fn key_table(arguments: &mut Arguments) -> Result<Parts, Misuse> {
     if !utf8::is_valid(data) {
         return Err("regular rows are not UTF-8");
     }
-    let mut copy = data.to_vec(); // in which marks that stand twice become one
-    let (mut rest, mut at, mut values) = (&mut copy[..], 0, Vec::new());
+    let mut unmarked = vec![0; data.len()]; // texts in which marks stood twice
+    let (mut room, mut at, mut values) = (&mut unmarked[..], 0, Vec::new());
     while let Some(start) = regular.pass_empty_lines(data, at) {
         values.clear();
-        let mut take = |from: usize, to: usize| {
-            let taken = data.len() - rest.len();
-            let field;
-            (field, rest) = std::mem::take(&mut rest)[from - taken..].split_at_mut(to - from);
-            values.push(Value::Text(regular.unmark(field)));
-        };
-        at = regular.pass_row(data, start, &mut take).ok_or("a row is not regular")?;
+        let take = |text, twice| values.push(Value::Text(if twice { regular.unmark(text, &mut room) } else { text }));
+        at = regular.pass_row(data, start, take).ok_or("a row is not regular")?;
         if !decimal_comma {
             rows.push(start, &values, &values);
         } else if let Some(texts) = values.iter().map(read_decimal_comma).collect::<Option<Vec<_>>>() {
@@ -100,9 +95,9 @@ impl<'a> Regular<'a> {
         (*data.get(at)? == self.line_end).then_some(at + 1)
     }
 
-    /// Returns where a regular row ends, and tells where each of its fields begins and ends, with its marks.
+    /// Returns where a regular row ends. Tells each field without the marks around it, and whether others are in it.
     #[inline(always)]
-    fn pass_row(&self, data: &[u8], mut at: usize, mut tell: impl FnMut(usize, usize)) -> Option<usize> {
+    fn pass_row<'b>(&self, data: &'b [u8], mut at: usize, mut tell: impl FnMut(&'b [u8], bool)) -> Option<usize> {
         let said = data[at..].iter().find(|&&byte| byte != self.separator && Some(byte) != self.mark)?;
         if matches!(said, b'\r' | b'\n') {
             return None;
@@ -111,42 +106,43 @@ impl<'a> Regular<'a> {
             if place > 0 {
                 (*data.get(at)? == self.separator).then(|| at += 1)?;
             }
-            let (end, marks) = match self.mark {
-                Some(mark) if *data.get(at)? == mark => (self.pass_marked(data, at, mark)?, 2),
-                _ => (find(data, at, |byte| (byte == self.separator) | (byte == b'\r') | (byte == b'\n')), 0),
-            };
-            if filled == 0 && end - at > marks {
+            let (start, mut parts) = (at, 0);
+            while let Some(mark) = self.mark.filter(|mark| data.get(at) == Some(mark)) {
+                (at, parts) = (self.pass_marked(data, at, mark)?, parts + 1);
+            }
+            if parts == 0 {
+                at = find(data, at, |byte| (byte == self.separator) | (byte == b'\r') | (byte == b'\n'));
+            }
+            let text = if parts == 0 { &data[start..at] } else { &data[start + 1..at - 1] };
+            if filled == 0 && !text.is_empty() {
                 return None;
             }
-            tell(at, end);
-            at = end;
+            tell(text, parts > 1);
         }
         self.pass_line_end(data, at)
     }
 
+    /// Returns the place behind the next mark.
     #[inline(always)]
-    fn pass_marked(&self, data: &[u8], mut at: usize, mark: u8) -> Option<usize> {
-        let [one, other] = if self.flat { [self.separator, self.line_end] } else { [mark; 2] };
-        while data.get(at) == Some(&mark) {
-            at = find(data, at + 1, |byte| (byte == mark) | (byte == one) | (byte == other));
-            (*data.get(at)? == mark).then(|| at += 1)?;
-        }
-        Some(at)
+    fn pass_marked(&self, data: &[u8], at: usize, mark: u8) -> Option<usize> {
+        let end = match self.flat {
+            true => find(data, at + 1, |byte| (byte == mark) | (byte == self.separator) | (byte == self.line_end)),
+            false => find(data, at + 1, |byte| byte == mark),
+        };
+        (*data.get(end)? == mark).then_some(end + 1)
     }
 
-    /// Returns a field's text: without the marks around it, and with one for each two within.
-    #[inline(always)]
-    fn unmark<'b>(&self, field: &'b mut [u8]) -> &'b [u8] {
-        let Some(mark) = self.mark.filter(|mark| field.first() == Some(mark)) else { return field };
-        let last = field.len() - 1;
-        let mut size = find(field, 1, |byte| byte == mark);
-        let mut at = size;
-        while at < last {
-            let next = find(field, at + 2, |byte| byte == mark);
-            field.copy_within(at + 1..next, size);
-            (size, at) = (size + next - at - 1, next);
+    /// Returns a text with one mark for each two, in bytes that it takes from `room`.
+    fn unmark<'b>(&self, mut text: &[u8], room: &mut &'b mut [u8]) -> &'b [u8] {
+        let (mark, mut size) = (self.mark.unwrap_or_default(), 0);
+        while !text.is_empty() {
+            let part = text.len().min(find(text, 0, |byte| byte == mark) + 1);
+            room[size..size + part].copy_from_slice(&text[..part]);
+            (size, text) = (size + part, text.get(part + 1..).unwrap_or_default());
         }
-        &field[1..size]
+        let unmarked;
+        (unmarked, *room) = std::mem::take(room).split_at_mut(size);
+        unmarked
     }
 
     /// Returns a place in the first row that has what no regular one has, else the length.

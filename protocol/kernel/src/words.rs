@@ -8,6 +8,7 @@ use crate::boundary::{pack_numbers, Arguments, Misuse, Parts};
 use crate::scan::{find, mark, WIDTH};
 use std::cell::RefCell;
 use std::collections::BTreeSet;
+use std::mem::replace;
 
 const WORDS: usize = 8; // in a sequence
 const FACTOR: u64 = 0x9e37_79b9_7f4a_7c15;
@@ -92,9 +93,8 @@ pub fn find_sequences(arguments: &mut Arguments) -> Result<Parts, Misuse> {
                 words.cut_folded(lines.next().ok_or("a folded line is missing")?, characters);
             }
         }
-        let sequences = join_words(&mut words.numbers);
-        seen += sequences.len();
-        for (first, number) in sequences.iter().enumerate().filter(|(_, &number)| number <= largest) {
+        seen += words.numbers.len().saturating_sub(WORDS - 1);
+        for (first, number) in join_words(&words.numbers).enumerate().filter(|&(_, number)| number <= largest) {
             numbers.extend_from_slice(&number.to_ne_bytes());
             places.push(place);
             firsts.push(first);
@@ -122,19 +122,16 @@ fn part(mut rest: &[u8]) -> impl Iterator<Item = (&[u8], &[u8])> {
     })
 }
 
-/// Turns the numbers of words into those of their sequences: two neighbours become one, three times.
-fn join_words(mut numbers: &mut [u64]) -> &[u64] {
-    if numbers.len() < WORDS {
-        return &[];
-    }
-    for apart in [1, 2, 4] {
-        let count = numbers.len() - apart;
-        for at in 0..count {
-            numbers[at] = mix(numbers[at].wrapping_mul(FACTOR).wrapping_add(numbers[at + apart]));
-        }
-        numbers = &mut numbers[..count];
-    }
-    numbers
+/// Yields the number of each sequence of these words: two neighbours become one, three times.
+fn join_words(words: &[u64]) -> impl Iterator<Item = u64> + '_ {
+    let join = |left: u64, right: u64| mix(left.wrapping_mul(FACTOR).wrapping_add(right));
+    let (mut last, mut twos, mut fours) = (0, [0; 2], [0; 4]); // what ended at the last words
+    let ending_at = move |(at, &word): (usize, &u64)| {
+        let two = join(replace(&mut last, word), word);
+        let four = join(replace(&mut twos[at % 2], two), two);
+        join(replace(&mut fours[at % 4], four), four)
+    };
+    words.iter().enumerate().map(ending_at).skip(WORDS - 1)
 }
 
 fn mix(number: u64) -> u64 {
