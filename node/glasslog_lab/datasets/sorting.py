@@ -14,7 +14,7 @@ from bisect import bisect_left
 from collections import Counter
 from collections.abc import Generator, Iterable, Iterator
 from contextlib import contextmanager, suppress
-from itertools import islice
+from itertools import chain, islice
 from operator import eq, itemgetter, sub
 from pathlib import Path
 from struct import iter_unpack
@@ -43,7 +43,10 @@ def sort_keys(keys: bytes) -> bytes:
         from glasslog_kernel import sorting
 
         return sorting.sort_keys(keys)
-    found = sorted(cut(keys, KEY_BYTES))
+    by_first = [list[bytes]() for _ in range(256)]  # each is then sorted within the processor's cache
+    for (key,) in iter_unpack("32s", keys):
+        by_first[key[0]].append(key)
+    found = [*chain.from_iterable(map(sorted, by_first))]
     if any(map(eq, found, islice(found, 1, None))):
         return _pack(Counter(found))
     return _ONCE.join([*found, b""])

@@ -269,6 +269,7 @@ class Machine:
 @contextmanager
 def open_machine(width: int, processes: int, shared: object, *, is_native: bool) -> Generator[Machine]:
     """Give ``width`` threads and so many ``processes``, which hold ``shared``; none is left afterwards."""
+    bytes(1 << 24)  # freed at once: from then on glibc keeps that much, and does not give it back after each task
     if width == 1:
         yield Machine()
         return

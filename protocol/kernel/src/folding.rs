@@ -1,13 +1,14 @@
 //! The hashes of the record tree and of the order tree (specs/datasets.md, D5 and D7).
 //!
-//! Both are hashed level by level: the nodes of a level do not depend on one another, and so make a batch.
+//! Both are hashed level by level: the nodes of a level do not depend on one another, and two are hashed in step.
 
 use crate::boundary::{Arguments, Misuse, Parts};
-use crate::sha256::{Batch, Digest};
+use crate::sha256::{to_digest, Digest, Engine, START};
 use crate::sorting::{read_word, ENTRY, KEY};
 
 const LEAF: u8 = 0;
 const NODE: u8 = 1;
+const AT_ONCE: usize = 16; // messages that are written before any is hashed, so that no load waits for a store
 
 /// Takes keys, and how many make a tile; answers with the RFC 9162 root over each tile.
 pub fn hash_tiles(arguments: &mut Arguments) -> Result<Parts, Misuse> {
@@ -21,19 +22,40 @@ pub fn hash_tiles(arguments: &mut Arguments) -> Result<Parts, Misuse> {
 fn hash_tile(keys: &[u8]) -> Digest {
     let mut level = hash_leaves::<KEY>(keys);
     while level.len() > 1 {
-        let (pairs, mut batch) = (level.chunks_exact(2), Batch::default());
-        let odd = pairs.remainder().first().copied(); // goes up as it is
-        pairs.for_each(|pair| batch.push(&[&[NODE], &pair[0], &pair[1]]));
-        level = batch.finish();
+        let odd = level.chunks_exact(2).remainder().first().copied(); // goes up as it is
+        level = hash_each::<128>(level.len() / 2, 65, |at, node| {
+            node[0] = NODE;
+            node[1..33].copy_from_slice(&level[2 * at]);
+            node[33..65].copy_from_slice(&level[2 * at + 1]);
+        });
         level.extend(odd);
     }
     level[0]
 }
 
 fn hash_leaves<const SIZE: usize>(leaves: &[u8]) -> Vec<Digest> {
-    let mut batch = Batch::default();
-    leaves.chunks_exact(SIZE).for_each(|leaf| batch.push(&[&[LEAF], leaf]));
-    batch.finish()
+    hash_each::<64>(leaves.len() / SIZE, 1 + SIZE, |at, leaf| {
+        leaf[0] = LEAF;
+        leaf[1..=SIZE].copy_from_slice(&leaves[at * SIZE..][..SIZE]);
+    })
+}
+
+/// Returns the digests of `count` messages of one `size`, which `write` puts in front of their common padding.
+fn hash_each<const PADDED: usize>(count: usize, size: usize, write: impl Fn(usize, &mut [u8; PADDED])) -> Vec<Digest> {
+    let mut padded = [0; PADDED];
+    padded[size] = 0x80;
+    padded[PADDED - 8..].copy_from_slice(&(8 * size as u64).to_be_bytes());
+    let (engine, mut messages, mut digests) = (Engine::best(), [padded; AT_ONCE], Vec::with_capacity(count + 1));
+    for first in (0..count).step_by(AT_ONCE) {
+        (first..count).zip(&mut messages).for_each(|(at, message)| write(at, message));
+        for pair in messages.chunks_exact(2).take((count - first).div_ceil(2)) {
+            let mut states = [START; 2];
+            engine.compress(&mut states, [&pair[0], &pair[1]]);
+            digests.extend(states.iter().map(to_digest));
+        }
+    }
+    digests.truncate(count); // an odd last one had a stale neighbour
+    digests
 }
 
 /// Takes entries in ascending order, and a number of bits. Answers, for each beginning of so many bits that their keys
@@ -51,11 +73,12 @@ pub fn fold_entries(arguments: &mut Arguments) -> Result<Parts, Misuse> {
     }
     let mut other_end: Vec<_> = (0..hashes.len()).collect(); // of the subtree that begins or ends at a leaf
     for (depth, rights) in levels.iter().enumerate().skip(bits).rev() {
-        let mut batch = Batch::default();
-        for &right in rights {
-            batch.push(&[&[NODE, depth as u8], &hashes[other_end[right - 1]], &hashes[right]]);
-        }
-        for (&right, hash) in rights.iter().zip(batch.finish()) {
+        let nodes = hash_each::<128>(rights.len(), 66, |at, node| {
+            (node[0], node[1]) = (NODE, depth as u8);
+            node[2..34].copy_from_slice(&hashes[other_end[rights[at] - 1]]);
+            node[34..66].copy_from_slice(&hashes[rights[at]]);
+        });
+        for (&right, hash) in rights.iter().zip(nodes) {
             let (first, last) = (other_end[right - 1], other_end[right]);
             (hashes[first], other_end[first], other_end[last]) = (hash, last, first);
         }

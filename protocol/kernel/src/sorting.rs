@@ -31,18 +31,35 @@ fn count<const SIZE: usize>(items: &[u8], times: impl Fn(&[u8]) -> u64) -> Resul
     let mut numbers: Vec<_> =
         items.chunks_exact(SIZE).zip(0..).map(|(one, at)| read_word(one) & !places | at).collect();
     numbers.sort_unstable();
-    let mut entries = Vec::with_capacity(numbers.len() * ENTRY);
-    let mut add = |same: &[u64]| {
-        entries.extend_from_slice(&item(same[0])[..KEY]);
-        entries.extend_from_slice(&same.iter().map(|&number| times(item(number))).sum::<u64>().to_be_bytes());
-    };
-    for alike in numbers.chunk_by_mut(|one, other| (one ^ other) <= places) {
-        if alike.len() == 1 {
-            add(alike);
+    let mut first = 0;
+    while first < numbers.len() {
+        let alike = numbers[first..].iter().take_while(|&&number| (number ^ numbers[first]) <= places).count();
+        if alike > 1 {
+            numbers[first..first + alike].sort_unstable_by_key(|&number| &item(number)[..KEY]);
+        }
+        first += alike;
+    }
+    // Gathering has a loop of its own, in which nothing waits for what is fetched from afar.
+    let mut entries = vec![0; numbers.len() * ENTRY];
+    for (entry, &number) in entries.chunks_exact_mut(ENTRY).zip(&numbers) {
+        entry[..KEY].copy_from_slice(&item(number)[..KEY]);
+        entry[KEY..].copy_from_slice(&times(item(number)).to_be_bytes());
+    }
+    add_up(&mut entries);
+    Ok(entries)
+}
+
+/// Makes one entry of neighbours that have the same key.
+fn add_up(entries: &mut Vec<u8>) {
+    let mut last = 0;
+    for at in (ENTRY..entries.len()).step_by(ENTRY) {
+        if entries[last..][..KEY] == entries[at..][..KEY] {
+            let sum = read_word(&entries[last + KEY..]) + read_word(&entries[at + KEY..]);
+            entries[last + KEY..last + ENTRY].copy_from_slice(&sum.to_be_bytes());
         } else {
-            alike.sort_unstable_by_key(|&number| &item(number)[..KEY]);
-            alike.chunk_by(|&one, &other| item(one)[..KEY] == item(other)[..KEY]).for_each(&mut add);
+            last += ENTRY;
+            entries.copy_within(at..at + ENTRY, last);
         }
     }
-    Ok(entries)
+    entries.truncate(last + ENTRY);
 }
