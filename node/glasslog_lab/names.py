@@ -16,6 +16,13 @@ def is_name(text: str) -> bool:
     return bool(text) and _NO_NAME.search(text) is None
 
 
+def split_suffix(name: str) -> tuple[str, str]:
+    """Return the last part of a file's POSIX path, and its suffix in lower case, without the cost of ``pathlib``."""
+    last = name.rpartition("/")[2]
+    stem, dot, suffix = last.rpartition(".")
+    return last, dot + suffix.lower() if stem and suffix else ""
+
+
 def leads_out(name: str) -> bool:
     """Whether a relative path could mean a file outside its folder, here or on Windows."""
     return name.startswith("/") or ".." in re.split(r"[/\\]", name)

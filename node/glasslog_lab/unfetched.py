@@ -79,13 +79,14 @@ def recognise(name: str, file: Readable) -> Unfetched | None:
     text = _read_text(head)
     if _STORE.match(text):
         return Unfetched("the answer of an object store (XML), not the file it was asked for", _FETCH_AGAIN)
-    if PurePosixPath(name).suffix.lower() in _DOCUMENTS:
-        return None
     if _PAGE.match(text):
-        return Unfetched("a web page (HTML), not the file it was asked for", _FETCH_AGAIN)
-    if file.size <= HEAD_BYTES and _is_message(text, is_json=name.lower().endswith(".json")):
-        return Unfetched("the error message of a server, not the file it was asked for", _FETCH_AGAIN)
-    return None
+        what = "a web page (HTML)"
+    elif file.size <= HEAD_BYTES and _is_message(text, name):
+        what = "the error message of a server"
+    else:
+        return None
+    is_meant = PurePosixPath(name).suffix.lower() in _DOCUMENTS
+    return None if is_meant else Unfetched(f"{what}, not the file it was asked for", _FETCH_AGAIN)
 
 
 def _read_text(head: bytes) -> str:
@@ -95,7 +96,7 @@ def _read_text(head: bytes) -> str:
     return head.removeprefix(b"\xef\xbb\xbf").decode("latin-1")
 
 
-def _is_message(text: str, *, is_json: bool) -> bool:
+def _is_message(text: str, name: str) -> bool:
     """Whether text is a server's: a sentence, or a map that says an error, and in what is JSON by its name no more."""
     if not text.lstrip().startswith("{"):
         return _SENTENCE.fullmatch(text) is not None
@@ -106,4 +107,5 @@ def _is_message(text: str, *, is_json: bool) -> bool:
     if not isinstance(value, dict):
         return False
     said = {key.lower(): one for key, one in cast("dict[str, object]", value).items()}
+    is_json = name.lower().endswith(".json")
     return any(said.get(key) for key in _SAYS) and (not is_json or said.keys() <= _SAYS | _BESIDE)

@@ -489,9 +489,9 @@ def test_runs_are_hashed_whatever_the_windows(pairs: list[tuple[int, int]], cuts
 
 
 @pytest.mark.parametrize("window", [1, 7, 64, 1 << 20])
-@pytest.mark.parametrize("parallel", [True, False])
+@pytest.mark.parametrize("alone", [0, 3, 1_000])
 def test_digests_do_not_depend_on_window_or_threads(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, window: int, *, parallel: bool
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, window: int, alone: int
 ) -> None:
     monkeypatch.setattr(hashing, "WINDOW_BYTES", window)
     monkeypatch.setattr(hashing, "SLOT_BYTES", window)
@@ -499,7 +499,13 @@ def test_digests_do_not_depend_on_window_or_threads(
     (tmp_path / "f").write_bytes(data)
     counts = list[int]()
     with open_file("f", tmp_path / "f") as file:
-        found = hash_file(file, [(3, 77), (77, 78), (502, 502)], hashing.DIGESTS, counts.append, parallel=parallel)
+        found = hash_file(
+            file,
+            [(3, 77), (77, 78), (502, 502)],
+            hashing.DIGESTS,
+            counts.append,
+            has_spare_core=lambda: len(counts) >= alone,
+        )
     assert (found.sha256, found.blake3) == (sha256(data).digest(), blake3(data).digest())
     assert found.runs == {run: blake3(data[run[0] : run[1]]).digest() for run in [(3, 77), (77, 78), (502, 502)]}
     assert sum(counts) == len(data)

@@ -14,8 +14,9 @@ from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, rule
 
 from example_counts import few
-from glasslog_lab.weights import cache as cache_module
-from glasslog_lab.weights.cache import MAGIC, Cache, find_cache_folder
+from glasslog_lab import cache as cache_module
+from glasslog_lab.cache import MAGIC, Cache, find_cache_folder
+from glasslog_lab.weights import known
 from glasslog_lab.weights.measuring import ModelMeasured, measure
 from glasslog_lab.weights.statement import make_model
 from weights_files import Given, make_npy, make_onnx, make_safetensors, onnx_external
@@ -175,7 +176,7 @@ def test_data_beside_is_part_of_what_must_not_change(
     tmp_path: Path, cache: Cache, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(cache_module, "SETTLED_NS", 0)
-    monkeypatch.setattr(cache_module, "KEPT_BYTES_MIN", 0)
+    monkeypatch.setattr(known, "KEPT_BYTES_MIN", 0)
     folder = tmp_path / "model"
     folder.mkdir()
     one = Given("U8", (4,), b"1234")

@@ -27,7 +27,7 @@ from typing import Any
 
 from blake3 import blake3
 
-from glasslog_lab.weights.cache import SETTLED_NS, Cache
+from glasslog_lab.cache import SETTLED_NS, Cache
 from glasslog_lab.weights.files import list_files
 from glasslog_lab.weights.measuring import measure
 from glasslog_trials.bench.gauges import anonymous_rss
@@ -87,7 +87,7 @@ def main() -> None:
 
 def run(model: Path, scratch: Path, rounds: int, signer: Path | None) -> dict[str, Any]:
     """Return sizes, seconds and ratios for a model in a folder of ours, whose small file is changed on the way."""
-    files = list(list_files(model).values())
+    files = [Path(place) for place in list_files(model).values()]
     size = sum(path.stat().st_size for path in files)
     threads = os.cpu_count() or 1
     work: dict[str, Callable[[], object]] = {

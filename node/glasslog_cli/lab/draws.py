@@ -185,10 +185,10 @@ def _measure(files: Sequence[Path], serving: Serving, reference: str, suspect: s
     """Return how the suspect fits the answers in the first file, and those in the second if there is one."""
     from glasslog.predicates.base import Subject
     from glasslog.predicates.values import TENSORS
+    from glasslog_lab.cache import Cache, find_cache_folder
     from glasslog_lab.coins.draws import Measuring, find_longest, read_served, serve_again
     from glasslog_lab.coins.language_models import LanguageModel
     from glasslog_lab.progress import show_steps
-    from glasslog_lab.weights.cache import Cache, find_cache_folder
 
     own = LanguageModel.open(serving.model)
     read = [read_served(one, own) for one in files]

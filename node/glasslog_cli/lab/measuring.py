@@ -144,10 +144,10 @@ def _measure(
     *,
     as_text: bool,
 ) -> Table:
+    from glasslog_lab.cache import Cache, find_cache_folder
     from glasslog_lab.coins.asking import read_token
     from glasslog_lab.coins.plan import read_plan
     from glasslog_lab.coins.suspects import Measuring
-    from glasslog_lab.weights.cache import Cache, find_cache_folder
 
     with show_steps() as steps:
         return Measuring(

@@ -41,6 +41,8 @@ def read_journals(asked: Asked, base_model: object) -> list[Journal]:
     Raises:
         OperatingError: MODEL-07, MODEL-09 options that do not go together; RECORD-nn no journal.
     """
+    if asked.run is None and asked.step_proof is None and asked.operation is None:
+        return []
     from glasslog_lab.recorder.journal import list_journals, read_journal
     from glasslog_lab.released.origin import OPERATIONS
 

@@ -25,7 +25,7 @@ from glasslog_lab.progress import show_progress
 if TYPE_CHECKING:
     from glasslog.predicates.values import Resource
     from glasslog.statement import Statement
-    from glasslog_lab.weights.cache import Cache
+    from glasslog_lab.cache import Cache
     from glasslog_lab.weights.closeness import Closeness
     from glasslog_lab.weights.comparing import Difference
     from glasslog_lab.weights.measuring import ModelMeasured
@@ -106,8 +106,7 @@ def attest_model(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an arg
     With --run it says which recorded step the model is, or was made from. Status 1: none, and nothing is stated.
     """
     from glasslog_cli.lab.origin import Asked, read_journals, state_origin
-    from glasslog_lab.weights.sides import require_tensors
-    from glasslog_lab.weights.statement import check_facts
+    from glasslog_lab.weights.statement import check_facts, check_room
 
     check_destination(to, tensors, manifest, step_proof)
     bases = _refer_to_models(base_model or (), Places(log, policy, to.node, to.token_file, to.spool))
@@ -124,8 +123,12 @@ def attest_model(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an arg
     check_facts(facts)
     asked = Asked(run, made_from or [], operation, step_proof)
     journals = read_journals(asked, base_model)
-    measured = _measure(path, digest, main=main, weights=weights, follow=follow_links, as_files=as_files, cache=cache)
+    how: dict[str, Any] = {"on_listed": check_room} if manifest is None else {}
+    how |= {"main": main, "weights": weights, "follow": follow_links, "as_files": as_files}
+    measured = _measure(path, digest, cache=cache, **how)
     if tensors is not None and not measured.read:
+        from glasslog_lab.weights.sides import require_tensors
+
         require_tensors(path, measured)
     read = partial(_measure, digest=["tensors"], follow=True, cache=cache)
     beside = dict[str, Any]()
@@ -315,7 +318,7 @@ def _read_side(path: Path, *, main: str | None, follow: bool, cache: bool) -> Kn
 
 
 def _open_cache(wanted: bool) -> Cache | None:
-    from glasslog_lab.weights.cache import Cache, find_cache_folder
+    from glasslog_lab.cache import Cache, find_cache_folder
 
     return Cache(find_cache_folder()) if wanted else None
 
@@ -354,6 +357,8 @@ def _describe_file(path: Path) -> Resource:
 
 
 def _refer_to_models(words: Sequence[str], places: Places) -> tuple[Resource, ...]:
+    if not words:
+        return ()
     from glasslog.predicates.model import Model
     from glasslog.predicates.values import TENSORS
     from glasslog_cli.lab.references import References
@@ -364,11 +369,12 @@ def _refer_to_models(words: Sequence[str], places: Places) -> tuple[Resource, ..
 
 def show_reading(path: Path) -> AbstractContextManager[Callable[[int], None]]:
     """Show how much of the weights at a path was read; what is given is told of it."""
+    from glasslog_lab.weights.files import find_size
     from glasslog_lab.weights.joining import list_model
 
     def sum_sizes() -> int:
         with suppress(OperatingError, OSError):  # whoever reads says what is the matter
-            return sum(place.stat().st_size for place in list_model(path, follow=True).values())
+            return sum(map(find_size, list_model(path, follow=True).values()))
         return 0
 
     return show_progress(sum_sizes)

@@ -12,10 +12,10 @@ import numpy as np
 
 from glasslog_host.errors import lacks_package, refuse
 from glasslog_host.texts import quote
+from glasslog_lab.cache import Cache
 from glasslog_lab.coins.measuring import Passage, Ranked, Scores, Tokens
 from glasslog_lab.coins.passages import PASSAGE_TOKENS, Tokenizer
 from glasslog_lab.coins.settings import Settings
-from glasslog_lab.weights.cache import Cache
 from glasslog_lab.weights.measuring import measure
 
 Torch: TypeAlias = Any  # neither torch nor transformers need be there

@@ -12,6 +12,7 @@ from glasslog.detection.table import Table
 from glasslog_host.errors import refuse
 from glasslog_host.files import write_whole
 from glasslog_host.texts import quote
+from glasslog_lab.cache import Cache
 from glasslog_lab.coins.answers import read_answers
 from glasslog_lab.coins.asking import Interface, gather
 from glasslog_lab.coins.choices import measure_labels, measure_versions
@@ -20,7 +21,6 @@ from glasslog_lab.coins.language_models import LanguageModel
 from glasslog_lab.coins.passages import Tokenizer
 from glasslog_lab.coins.plan import TOKENIZER, Plan
 from glasslog_lab.progress import Steps, tell_nobody
-from glasslog_lab.weights.cache import Cache
 from glasslog_lab.weights.containers import is_weights
 
 _MODEL_NAME = re.compile(r"\w[\w.-]*(?:/\w[\w.-]*)?")

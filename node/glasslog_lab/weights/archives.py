@@ -13,9 +13,9 @@ from glasslog_host.errors import OperatingError
 from glasslog_lab.unfetched import HEAD_BYTES
 from glasslog_lab.weights.files import check_fetched
 from glasslog_lab.weights.windows import Window
-from glasslog_lab.weights.zips import inflate, read_directory
 
 _CHUNK_BYTES = 1 << 20
+_ZIP = b"PK\x03\x04"
 _COMPRESSIONS = {b"\x1f\x8b": ".gz", b"\x28\xb5": ".zst"}
 
 
@@ -42,6 +42,11 @@ class _Stream:
         return data
 
 
+def is_archive(head: bytes) -> bool:
+    """Whether a file that begins so may have members to check."""
+    return head.startswith(_ZIP) or head[257:262] == b"ustar" or head[:2] in _COMPRESSIONS
+
+
 def check_members(name: str, window: Window) -> None:
     """Refuse an archive with a member that was not fetched. What is no archive, or an odd one, is passed over.
 
@@ -55,10 +60,12 @@ def check_members(name: str, window: Window) -> None:
 def _list_members(name: str, window: Window) -> Iterator[tuple[str, _Beginning]]:
     head = window.read_at(0, 512)
     with suppress(OperatingError):  # no archive of plain files: nothing can be said of what is in it
-        if head.startswith(b"PK\x03\x04"):
+        if head.startswith(_ZIP):
+            from glasslog_lab.weights.zips import inflate, read_directory
+
             for member in read_directory(window).values():
                 yield member.name, _Beginning(member.size, next(inflate(window, member), b"")[:HEAD_BYTES])
-        elif head[257:262] == b"ustar" or head[:2] in _COMPRESSIONS:
+        elif is_archive(head):
             from glasslog_lab.datasets.sources import expand
             from glasslog_lab.datasets.tar import TarReader
 

@@ -7,24 +7,25 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterable
+from importlib import import_module
 from pathlib import PurePosixPath
+from typing import TYPE_CHECKING
 
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.texts import on_one_line, quote
-from glasslog_lab.weights.flax import read_flax
-from glasslog_lab.weights.gguf import read_gguf
-from glasslog_lab.weights.hdf5 import read_hdf5
+from glasslog_lab.names import split_suffix
 from glasslog_lab.weights.layout import Container, check_names
-from glasslog_lab.weights.numpy_files import read_npy, read_npz
-from glasslog_lab.weights.onnx import FindSize, read_onnx
-from glasslog_lab.weights.pytorch import read_pytorch
-from glasslog_lab.weights.safetensors import read_safetensors
 from glasslog_lab.weights.windows import Window
 
-_READERS: dict[str, Callable[[str, Window], Container | None]] = {
-    ".safetensors": read_safetensors, ".gguf": read_gguf, ".npy": read_npy, ".npz": read_npz, ".msgpack": read_flax,
-    **dict.fromkeys((".h5", ".hdf5", ".keras"), read_hdf5),
-    **dict.fromkeys((".pt", ".pth", ".bin", ".ckpt", ".jit", ".ptl", ".torchscript"), read_pytorch),
+if TYPE_CHECKING:
+    from glasslog_lab.weights.onnx import FindSize
+
+# By suffix, the module and its function. A reader is loaded when its first file comes: most models need one.
+_READERS = {
+    ".safetensors": ("safetensors", "read_safetensors"), ".gguf": ("gguf", "read_gguf"), ".onnx": ("onnx", "read_onnx"),
+    ".npy": ("numpy_files", "read_npy"), ".npz": ("numpy_files", "read_npz"), ".msgpack": ("flax", "read_flax"),
+    **dict.fromkeys((".h5", ".hdf5", ".keras"), ("hdf5", "read_hdf5")),
+    **dict.fromkeys((".pt", ".pth", ".bin", ".ckpt", ".jit", ".ptl", ".torchscript"), ("pytorch", "read_pytorch")),
 }  # fmt: skip
 _FLAX_NAME = re.compile(r"checkpoint_\d+")  # as Flax names a step's file
 
@@ -54,8 +55,12 @@ _VARIABLES = re.compile(r".*\.data-\d{5}-of-\d{5}")
 
 def is_weights(name: str) -> bool:
     """Whether a file's name says that it holds weights, of whatever format."""
-    suffix = PurePosixPath(name).suffix.lower()
-    return suffix == ".onnx" or suffix in _READERS or name_unread(name) is not None
+    return split_suffix(name)[1] in _READERS or name_unread(name) is not None
+
+
+def is_looked_into(name: str) -> bool:
+    """Whether a file goes to a reader of tensors, by its name."""
+    return _find_suffix(name) in _READERS
 
 
 def read_container(name: str, window: Window, find_size: FindSize) -> Container | None:
@@ -78,21 +83,26 @@ def read_container(name: str, window: Window, find_size: FindSize) -> Container 
 
 
 def _read(name: str, window: Window, find_size: FindSize) -> Container | None:
-    path = PurePosixPath(name)
-    suffix = ".msgpack" if _FLAX_NAME.fullmatch(path.name) else path.suffix.lower()
-    if suffix == ".onnx":
-        return read_onnx(name, window, find_size)
-    return _READERS[suffix](name, window) if suffix in _READERS else None
+    if (suffix := _find_suffix(name)) not in _READERS:
+        return None
+    module, function = _READERS[suffix]
+    read: Callable[..., Container | None] = getattr(import_module(f"{__package__}.{module}"), function)
+    return read(name, window, find_size) if suffix == ".onnx" else read(name, window)
+
+
+def _find_suffix(name: str) -> str:
+    last, suffix = split_suffix(name)
+    return suffix or (".msgpack" if _FLAX_NAME.fullmatch(last) else "")
 
 
 def name_unread(name: str) -> str | None:
     """Return what a file of weights is whose tensors are not read, by its name; None where that says nothing."""
-    path = PurePosixPath(name)
-    if path.name in _NAMES:
-        return _NAMES[path.name]
-    if _VARIABLES.fullmatch(path.name):
+    last, suffix = split_suffix(name)
+    if last in _NAMES:
+        return _NAMES[last]
+    if ".data-" in last and _VARIABLES.fullmatch(last):
         return "a TensorFlow checkpoint"
-    return _SUFFIXES.get(path.suffix.lower())
+    return _SUFFIXES.get(suffix)
 
 
 def is_unread_model(name: str) -> bool:
@@ -108,6 +118,7 @@ def is_unread_model(name: str) -> bool:
 
 def describe_unread(names: Iterable[str]) -> str:
     """Return why no tensors are known of files none of which was looked into."""
-    listed = sorted(names, key=lambda name: (PurePosixPath(name).name not in _NAMES, name.encode()))
-    known = next((f"{on_one_line(name)} is {what}" for name in listed if (what := name_unread(name))), None)
-    return "no file is of a format whose tensors are read" if known is None else f"{known}; its tensors are not read"
+    first = min(filter(name_unread, names), key=lambda name: (split_suffix(name)[0] not in _NAMES, name), default=None)
+    if first is None:
+        return "no file is of a format whose tensors are read"
+    return f"{on_one_line(first)} is {name_unread(first)}; its tensors are not read"

@@ -11,7 +11,7 @@ from glasslog_host.errors import refuse
 from glasslog_host.texts import quote
 from glasslog_lab.names import Spellings
 from glasslog_lab.weights.containers import read_container
-from glasslog_lab.weights.files import HashedFile, HashedTensor, open_file
+from glasslog_lab.weights.files import HashedFile, HashedTensor, find_size, open_file
 from glasslog_lab.weights.joining import is_index, list_model, set_aside
 from glasslog_lab.weights.layout import Owner, Placed
 from glasslog_lab.weights.sources import read_source
@@ -26,7 +26,7 @@ class Held(NamedTuple):
     """A tensor, and the file that its bytes are in."""
 
     placed: Placed
-    place: Path
+    place: str
 
     def read_numbers(self) -> Iterator[Array]:
         """Yield the numbers in order, as many at once whatever their type, which is one of ``PACKINGS``. Needs NumPy.
@@ -59,13 +59,13 @@ def find_tensors(path: Path, *, main: str | None = None, follow: bool = False) -
     places = list_model(path, follow=follow)
     spellings = Spellings(places)
 
-    def find_place(name: str) -> Path:
+    def find_place(name: str) -> str:
         return places.get(spellings.find(name)) or refuse("WEIGHTS-52", f"names {quote(name)}, which is not there")
 
     files, held = list[HashedFile](), dict[str, list[Held]]()
     for name in places if main is None or is_index(main) else [main] if main in places else []:
         with open_file(name, places[name]) as file:
-            container = read_container(name, file, lambda other: find_place(other).stat().st_size)
+            container = read_container(name, file, lambda other: find_size(find_place(other)))
         mine = [one for one in (() if container is None else container.tensors) if one.owner is Owner.MODEL]
         held[name] = [Held(one, find_place(one.source.file)) for one in mine]
         tensors = tuple([HashedTensor(Tensor(one.name, one.dtype, one.shape, b""), one.owner) for one in mine])

@@ -13,34 +13,19 @@ from collections.abc import Callable, Generator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import NamedTuple
 
 from glasslog.tensors import Tensor
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.files import NOFOLLOW, NONBLOCK, PLAIN, cannot_read, read_at, read_into
+from glasslog_host.files import cannot_read, read_at, read_into
 from glasslog_host.texts import quote
 from glasslog_lab.names import is_name, locate
 from glasslog_lab.unfetched import HEAD_BYTES, Readable, recognise, recognise_pointer
+from glasslog_lab.walking import READ_ONLY, FileKey, walk
 from glasslog_lab.weights.layout import Owner
 
 Progress = Callable[[int], None]  # told of each number of bytes read, from any thread
 
 _IGNORED = ".git"  # at the top only: not the model's, and twice its size where weights are in git-lfs
-
-
-class FileKey(NamedTuple):
-    """What a file system says of a file that stays the same as long as nobody writes to it."""
-
-    device: int
-    inode: int
-    size: int
-    mtime_ns: int
-    ctime_ns: int
-
-    @classmethod
-    def of(cls, status: os.stat_result) -> FileKey:
-        """Return the key of what ``stat`` told."""
-        return cls(status.st_dev, status.st_ino, status.st_size, status.st_mtime_ns, status.st_ctime_ns)
 
 
 @dataclass(frozen=True, slots=True)
@@ -78,14 +63,16 @@ class HashedFile:
     @property
     def digest(self) -> dict[str, bytes]:
         """Its digests by name."""
-        pairs = (("sha256", self.sha256), ("blake3", self.blake3))
-        return {name: value for name, value in pairs if value is not None}
+        found = {} if self.sha256 is None else {"sha256": self.sha256}
+        if self.blake3 is not None:
+            found["blake3"] = self.blake3
+        return found
 
 
 class OpenFile:
     """A regular file, open for reading: a ``Window``. ``name`` is its POSIX path below the artifact."""
 
-    def __init__(self, name: str, path: Path, descriptor: int) -> None:
+    def __init__(self, name: str, path: str | Path, descriptor: int) -> None:
         self.name = name
         self.key = FileKey.of(os.fstat(descriptor))
         self._path = path
@@ -118,14 +105,14 @@ class OpenFile:
     def has_changed(self) -> bool:
         """Whether the file, or what stands at its path, is no longer what was opened."""
         try:
-            at_path = self._path.lstat()
+            at_path = os.lstat(self._path)
         except OSError:
             return True
         return not self.key == FileKey.of(os.fstat(self._descriptor)) == FileKey.of(at_path)
 
 
 @contextmanager
-def open_file(name: str, path: Path, *, as_file: bool = False) -> Generator[OpenFile]:
+def open_file(name: str, path: str | Path, *, as_file: bool = False) -> Generator[OpenFile]:
     """Open a file whose links are resolved already; refuse it at the end where it changed meanwhile.
 
     With ``as_file``, a page or a server's message is taken for the file itself.
@@ -134,8 +121,7 @@ def open_file(name: str, path: Path, *, as_file: bool = False) -> Generator[Open
         OperatingError: FILE-01 not readable, FILE-03 no regular file, FILE-05 it changed, FILE-06 it was not fetched.
     """
     try:
-        # A link in its place now has been put there since it was resolved; a pipe must not block.
-        descriptor = os.open(path, os.O_RDONLY | NOFOLLOW | NONBLOCK | PLAIN)
+        descriptor = os.open(path, READ_ONLY)
         try:
             if not stat.S_ISREG(os.fstat(descriptor).st_mode):
                 refuse("FILE-03", f"{quote(name)} is not a regular file")
@@ -166,7 +152,7 @@ def check_fetched(name: str, file: Readable, *, as_file: bool = False) -> None:
         raise OperatingError("FILE-06", f"{quote(name)} is {found.what}", found.next_step)
 
 
-def list_files(path: Path, *, follow: bool = False) -> dict[str, Path]:
+def list_files(path: Path, *, follow: bool = False) -> dict[str, str]:
     """Return the files at or below ``path``: POSIX name, in bytewise order, to real path.
 
     With ``follow``, a link to a file outside is read as the file it leads to, as in a Hugging Face cache.
@@ -175,33 +161,29 @@ def list_files(path: Path, *, follow: bool = False) -> dict[str, Path]:
         OperatingError: FILE-01 nothing there or not readable, FILE-02 a link out of the folder or to a folder,
             FILE-03 neither file nor folder, FILE-04 a name that is not UTF-8.
     """
-    found = dict[str, Path]()
+    found = dict[str, str]()
     try:
         root = Path(os.path.realpath(path, strict=True))
         if not root.is_dir():
             return {_check_name(path.name or root.name): _resolve(root, None)}
         limit = None if follow else root
-        for folder, folders, names in os.walk(root, onerror=_raise):
-            place = Path(folder)
-            if place == root and _IGNORED in folders:
-                folders.remove(_IGNORED)
-            for name in [*names, *(name for name in folders if (place / name).is_symlink())]:
-                found[_check_name((place / name).relative_to(root).as_posix())] = _resolve(place / name, limit)
+        for name, place, is_plain in walk(str(root), _IGNORED):
+            found[name if is_plain else _check_name(name)] = place if is_plain else _resolve(Path(place), limit)
     except OSError as error:
         raise cannot_read(error.filename or path, error) from error
     if not found:
         refuse("FILE-01", f"{quote(str(path))} holds no file")
-    return dict(sorted(found.items(), key=lambda item: item[0].encode()))
+    return {name: found[name] for name in sorted(found)}  # the order of letters is that of their UTF-8
 
 
-def find_beside(path: Path, names: Mapping[str, str], *, follow: bool = False) -> dict[str, Path]:
+def find_beside(path: Path, names: Mapping[str, str], *, follow: bool = False) -> dict[str, str]:
     """Return the real paths of named files below the folder that ``path`` is in; each name's value says who names it.
 
     Raises:
         OperatingError: FILE-01 one is not there, FILE-02 one is a link out of the folder, FILE-03 one is no file.
     """
     folder = Path(os.path.realpath(path.parent))  # of the link, where the path is one
-    found = dict[str, Path]()
+    found = dict[str, str]()
     for name, by in names.items():
         try:
             found[_check_name(name)] = _resolve(locate(folder, name), None if follow else folder)
@@ -210,7 +192,12 @@ def find_beside(path: Path, names: Mapping[str, str], *, follow: bool = False) -
     return found
 
 
-def _resolve(place: Path, limit: Path | None) -> Path:
+def find_size(place: str) -> int:
+    """Return how many bytes a listed file has; raises OSError."""
+    return Path(place).stat().st_size
+
+
+def _resolve(place: Path, limit: Path | None) -> str:
     try:
         real = Path(os.path.realpath(place, strict=True))
     except FileNotFoundError:
@@ -224,7 +211,7 @@ def _resolve(place: Path, limit: Path | None) -> Path:
         refuse("FILE-02", f"{quote(str(place))} is a link to a folder")
     if not stat.S_ISREG(mode):
         refuse("FILE-03", f"{quote(str(place))} is neither a file nor a folder")
-    return real
+    return str(real)
 
 
 def _check_name(name: str) -> str:
@@ -235,7 +222,3 @@ def _check_name(name: str) -> str:
 
 def _changed(name: str) -> OperatingError:
     return OperatingError("FILE-05", f"{quote(name)} changed while it was read")
-
-
-def _raise(error: OSError) -> None:
-    raise error

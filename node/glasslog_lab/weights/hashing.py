@@ -1,15 +1,14 @@
 """One pass over a file for all its digests: SHA-256 and BLAKE3 of the whole, BLAKE3 of every tensor on the way (K7).
 
-Every byte is read once, so all digests are of the same bytes. The slowest digest works in a thread of its own, beside
-the reading and the others: with two cores a pass takes as long as that digest alone. Memory is a few windows a file.
+Every byte is read once, so all digests are of the same bytes. While a core has nothing else to do, the slowest digest
+works there, beside the reading and the others: a pass then takes as long as that digest alone. Memory is a few windows
+a file.
 """
 
 from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
-from concurrent.futures import Future, ThreadPoolExecutor
-from contextlib import nullcontext
 from hashlib import sha256
 from itertools import cycle
 from typing import Any, Literal, NamedTuple, TypeAlias
@@ -23,8 +22,8 @@ Digest: TypeAlias = Literal["sha256", "blake3", "tensors"]
 DIGESTS: frozenset[Digest] = frozenset({"sha256", "blake3", "tensors"})
 
 _WHOLE: dict[str, Callable[[], Any]] = {"sha256": sha256, "blake3": blake3}
-WINDOW_BYTES = 1 << 20
-SLOT_BYTES = 4 << 20  # larger where a thread hands over to another: each handing over may wait for a busy core
+WINDOW_BYTES = 512 << 10  # stays in the cache of one core while all digests pass over it
+SLOT_BYTES = 2 << 20  # larger where a thread hands over to another: each handing over may wait for a busy core
 _SLOTS = 4
 Sink: TypeAlias = Callable[[memoryview], object]  # is fed a file's bytes in order
 
@@ -83,13 +82,13 @@ def hash_file(
     digests: Collection[Digest],
     on_read: Progress,
     *,
-    parallel: bool = True,
+    has_spare_core: Callable[[], bool] = lambda: True,
     watchers: Mapping[ByteRun, Sink] | None = None,
 ) -> Digests:
     """Read a file once and return its digests, and those of the runs where ``tensors`` are among ``digests``.
 
-    With ``parallel``, one of the digests is computed in another thread; a file of one window never is. ``watchers`` are
-    fed the bytes of their runs on the way.
+    Once it ``has_spare_core``, one of the digests is computed in another thread. ``watchers`` are fed the bytes of
+    their runs on the way.
 
     Raises:
         OSError: it cannot be read. Bytes that are missing at the end are noticed when it is closed.
@@ -99,28 +98,39 @@ def hash_file(
     sinks: list[Sink] = [state.update for state in whole.values()]
     if "tensors" in digests:
         sinks.append(by_run.update)
-    _stream(file, sinks, on_read, beside=parallel and file.size > WINDOW_BYTES and bool(sinks))
+    _stream(file, sinks, on_read, has_spare_core)
     found = {name: state.digest() for name, state in whole.items()}
     return Digests(found.get("sha256"), found.get("blake3"), by_run.finish() if "tensors" in digests else {})
 
 
-def _stream(file: OpenFile, sinks: Sequence[Sink], on_read: Progress, *, beside: bool) -> None:
-    """Feed a file to the sinks; with ``beside`` the first works in a thread of its own, while more is read."""
-    if beside:
+def _stream(file: OpenFile, sinks: Sequence[Sink], on_read: Progress, has_spare_core: Callable[[], bool]) -> None:
+    """Feed a file to the sinks; in this thread alone while all cores work, since handing over costs a fifth more."""
+    if file.size > WINDOW_BYTES:
         file.expect_sequential()
-    size, here = (SLOT_BYTES, sinks[1:]) if beside else (min(WINDOW_BYTES, max(file.size, 1)), sinks)
-    slots = [memoryview(bytearray(size)) for _ in range(_SLOTS if beside else 1)]
+    window, at = memoryview(bytearray(min(WINDOW_BYTES, max(file.size, 1)))), 0
+    while not (sinks and file.size - at > SLOT_BYTES and has_spare_core()):
+        if not (count := file.read_into(window, at)):
+            return
+        for sink in sinks:
+            sink(window[:count])
+        at += count
+        on_read(count)
+    _stream_beside(file, at, sinks, on_read)
+
+
+def _stream_beside(file: OpenFile, at: int, sinks: Sequence[Sink], on_read: Progress) -> None:
+    """Feed the rest of a file to the sinks, the first of which works in a thread of its own while more is read."""
+    from concurrent.futures import Future, ThreadPoolExecutor
+
     pending = deque[Future[object]]()
-    at = 0
-    with ThreadPoolExecutor(1) if beside else nullcontext() as thread:
-        for window in cycle(slots):
+    with ThreadPoolExecutor(1) as thread:
+        for window in cycle(memoryview(bytearray(SLOT_BYTES)) for _ in range(_SLOTS)):
             if len(pending) == _SLOTS:
                 pending.popleft().result()  # the oldest is of this slot
             if not (count := file.read_into(window, at)):
                 break
-            if thread is not None:
-                pending.append(thread.submit(sinks[0], window[:count]))
-            for sink in here:
+            pending.append(thread.submit(sinks[0], window[:count]))
+            for sink in sinks[1:]:
                 sink(window[:count])
             at += count
             on_read(count)

@@ -21,7 +21,7 @@ from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.texts import quote
 from glasslog_lab.names import Spellings
 from glasslog_lab.weights.containers import is_unread_model, is_weights, read_container
-from glasslog_lab.weights.files import HashedFile, HashedTensor, find_beside, list_files, open_file
+from glasslog_lab.weights.files import HashedFile, HashedTensor, find_beside, find_size, list_files, open_file
 from glasslog_lab.weights.layout import AVERAGES, TENSORS_MAX, WEIGHTS, Owner, is_below
 from glasslog_lab.weights.windows import Window
 
@@ -44,7 +44,7 @@ class FoundModel:
     metadata: Mapping[str, str] = field(default_factory=dict[str, str])
 
 
-def list_model(path: Path, *, follow: bool = False, as_files: bool = False) -> dict[str, Path]:
+def list_model(path: Path, *, follow: bool = False, as_files: bool = False) -> dict[str, str]:
     """Return the files that belong to ``path``, name to real path: with an index its shards, with ONNX its data.
 
     With a shard come the others that its name counts, unless it is meant ``as_files``.
@@ -61,15 +61,15 @@ def list_model(path: Path, *, follow: bool = False, as_files: bool = False) -> d
             named = sorted(set(read_index(name, file).values()))
         return listed | find_beside(path, dict.fromkeys(named, name), follow=follow)
     if name.lower().endswith(".onnx"):
-        beside = dict[str, Path]()
+        beside = dict[str, str]()
 
-        def find_size(other: str) -> int:
+        def find_other(other: str) -> int:
             if other not in beside:
                 beside.update(find_beside(path, {other: name}, follow=follow))
-            return beside[other].stat().st_size
+            return find_size(beside[other])
 
         with open_file(name, place) as file:
-            read_container(name, file, find_size)
+            read_container(name, file, find_other)
         return listed | dict(sorted(beside.items()))
     if not as_files and is_weights(name) and (part := _PART.fullmatch(name)):
         others = [one.name for one in path.parent.iterdir() if one.name != name]
@@ -146,8 +146,12 @@ def set_aside(files: Sequence[HashedFile], main: str | None) -> tuple[HashedFile
     These are copies for other frameworks, which name the same tensors otherwise, and arrays beside a model that is in
     a format whose tensors are not read.
     """
-    aside = {_ARRAY} if any(is_unread_model(file.name) for file in files) else set[str]()
-    first = (file for file in files if _find_kind(file) not in _COPIES | aside)
+    read = [file for file in files if file.format is not None]
+    if not read:
+        return tuple(files)
+    has_arrays = any(_find_kind(file) == _ARRAY for file in read)
+    aside = {_ARRAY} if has_arrays and any(is_unread_model(file.name) for file in files) else set[str]()
+    first = (file for file in read if _find_kind(file) not in _COPIES | aside)
     if any(one.owner is Owner.MODEL for file in first for one in file.tensors):
         aside |= _COPIES
     aside -= {_find_kind(file) for file in files if file.name == main}
@@ -215,14 +219,15 @@ def name_optimizer(files: Iterable[HashedFile]) -> list[Tensor]:
 
 def _list_models(files: Mapping[str, HashedFile]) -> list[FoundModel]:
     found = [_join_shards(file.name, file.index, files) for file in files.values() if file.index is not None]
-    arrays = [file for file in files.values() if _find_kind(file) == _ARRAY]
+    read = [file for file in files.values() if file.format is not None]
+    arrays = [file for file in read if _find_kind(file) == _ARRAY]
     if len(arrays) > 1:
         found.append(_join(arrays))
     taken = {name for one in found for name in one.files}
-    shards = _group_shards(file for file in files.values() if file.name not in taken)
+    shards = _group_shards(file for file in read if file.name not in taken)
     taken |= {file.name for group in shards for file in group}
     found += [_join(group) for group in shards]
-    found += [_join([file]) for file in files.values() if file.name not in taken]
+    found += [_join([file]) for file in read if file.name not in taken]
     return sorted((one for one in found if one.tensors), key=lambda one: one.files[0].encode())
 
 

@@ -8,8 +8,7 @@ from __future__ import annotations
 
 import os
 import time
-from collections.abc import Iterable, Mapping, Sequence
-from concurrent.futures import FIRST_EXCEPTION, ThreadPoolExecutor, wait
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cached_property
 from pathlib import Path
@@ -20,11 +19,12 @@ from blake3 import blake3
 from glasslog.tensors import Tensor, content_root, sort_tensors
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.texts import quote
+from glasslog_lab.cache import Cache
 from glasslog_lab.names import Spellings
+from glasslog_lab.walking import SMALL_BYTES, FileKey
 from glasslog_lab.weights.archives import check_members
-from glasslog_lab.weights.cache import Cache
 from glasslog_lab.weights.containers import read_container
-from glasslog_lab.weights.files import FileKey, HashedFile, HashedTensor, OpenFile, Progress, open_file
+from glasslog_lab.weights.files import HashedFile, HashedTensor, OpenFile, Progress, find_size, open_file
 from glasslog_lab.weights.hashing import DIGESTS, Digest, Sink, hash_file
 from glasslog_lab.weights.joining import (
     FoundModel,
@@ -36,7 +36,9 @@ from glasslog_lab.weights.joining import (
     set_aside,
     take_weights,
 )
+from glasslog_lab.weights.known import KnownSmallFiles, find_file, keep_file
 from glasslog_lab.weights.layout import ByteRun, Container, Span, TensorBytes
+from glasslog_lab.weights.small_files import BATCH_FILES, hash_small_files
 
 CONTENT_FREE_BYTES = 1 << 30  # so much may tensors come to, whatever the size of their file
 CONTENT_RATIO_MAX = 8  # and so many times the file
@@ -86,6 +88,7 @@ def measure(  # noqa: PLR0913  each says another thing about one reading
     digests: Iterable[Digest] = DIGESTS,
     cache: Cache | None = None,
     on_read: Progress = lambda _count: None,
+    on_listed: Callable[[Collection[str], frozenset[Digest]], None] = lambda _names, _digests: None,
     main: str | None = None,
     weights: str | None = None,
     follow: bool = False,
@@ -100,15 +103,17 @@ def measure(  # noqa: PLR0913  each says another thing about one reading
     that lead out of the folder. ``as_files`` looks into no file. ``on_read`` is told of the bytes read, from several
     threads. ``threads`` is the number of files read at once, by default one for each core; 1 computes everything in
     the calling thread. ``watchers`` are fed the canonical bytes of some tensors while these are hashed, where no cache
-    knows them.
+    knows them. ``on_listed`` is told the names of the files and what will be computed, before they are digested.
 
     Raises:
         OperatingError: FILE-nn, INDEX-nn, MODEL-01, MODEL-10, TENSOR-nn, WEIGHTS-nn.
     """
     wanted = frozenset(digests) - ({"tensors"} if as_files else set())
     listed = list_model(path, follow=follow, as_files=as_files)
-    job = _Job(listed, wanted, cache, on_read, as_files, parallel=threads != 1, watchers=watchers or {})
-    files = set_aside(job.run(min(threads or os.cpu_count() or 1, _WORKERS_MAX)), main)
+    on_listed(listed.keys(), wanted)
+    cores = 1 if threads == 1 else os.cpu_count() or 1
+    job = _Job(listed, wanted, cache, on_read, as_files, cores, watchers or {})
+    files = set_aside(job.run(path, min(threads or cores, _WORKERS_MAX)), main)
     if weights is not None and "tensors" in wanted:
         files = take_weights(files, weights)
     model = choose_model(path, files, main) if "tensors" in wanted else FoundModel()
@@ -131,35 +136,66 @@ class _StoppedError(Exception):
 class _Job:
     """One reading of all files of an artifact; ``stop`` ends it where one of them fails."""
 
-    places: Mapping[str, Path]
+    places: Mapping[str, str]
     digests: frozenset[Digest]
     cache: Cache | None
     tell: Progress
     as_files: bool
-    parallel: bool
+    cores: int
     watchers: Mapping[TensorBytes, Sink]
     stop: Event = field(default_factory=Event)
+    unfinished: set[str] = field(default_factory=set[str])  # of the files that threads read
 
     @cached_property
     def spellings(self) -> Spellings:
         """The names of the files, as others may spell them."""
         return Spellings(self.places)
 
-    def run(self, workers: int) -> tuple[HashedFile, ...]:
-        """Digest all files, the largest first; return them in the order of their names."""
-        if workers == 1 or len(self.places) == 1:
-            return self._check([self._hash(name) for name in self.places])
-        sizes = {name: self._find_size(name) for name in self.places}
+    def run(self, path: Path, workers: int) -> tuple[HashedFile, ...]:
+        """Digest all files of the model at ``path``; return them in the order of their names."""
+        started_ns, found, known = time.time_ns(), dict[str, HashedFile](), None
+        if len(self.places) >= BATCH_FILES:
+            if self.cache is not None and not self.watchers:
+                known = KnownSmallFiles(self.cache, path, self.digests, as_files=self.as_files)
+            found = hash_small_files(
+                self.places, self.digests, known, self.tell, as_files=self.as_files, workers=workers
+            )
+        rest = [name for name in self.places if name not in found]
+        if workers > 1 and len(rest) > 1:
+            sizes = {name: self._find_size(name) for name in rest}
+            rest.sort(key=lambda name: -sizes[name])
+            found |= self._hash_at_once([name for name in rest if sizes[name] >= SMALL_BYTES], workers)
+        found |= {name: self._hash(name) for name in rest if name not in found}
+        files = self._check([found[name] for name in self.places])
+        if known is not None:
+            known.keep(files, started_ns)
+        return files
+
+    def _hash_at_once(self, names: Sequence[str], workers: int) -> dict[str, HashedFile]:
+        if len(names) < 2:
+            return {}
+        from concurrent.futures import FIRST_EXCEPTION, ThreadPoolExecutor, wait
+
+        def hash_one(name: str) -> HashedFile:
+            hashed = self._hash(name)
+            self.unfinished.remove(name)
+            return hashed
+
+        self.unfinished.update(names)
         with ThreadPoolExecutor(workers) as pool:
-            futures = {name: pool.submit(self._hash, name) for name in sorted(sizes, key=lambda name: -sizes[name])}
             try:
+                futures = {name: pool.submit(hash_one, name) for name in names}
                 done, _ = wait(futures.values(), return_when=FIRST_EXCEPTION)
                 for future in done:
                     future.result()
-                return self._check([futures[name].result() for name in self.places])
-            finally:
+                return {name: future.result() for name, future in futures.items()}
+            except BaseException:
                 self.stop.set()
                 pool.shutdown(cancel_futures=True)
+                raise
+
+    def _has_spare_core(self) -> bool:
+        return max(1, min(len(self.unfinished), _WORKERS_MAX)) < self.cores
 
     def _on_read(self, count: int) -> None:
         if self.stop.is_set():
@@ -170,7 +206,7 @@ class _Job:
         place = self.places.get(self.spellings.find(name))
         if place is None:
             refuse("WEIGHTS-52", f"names {quote(name)}, which is not there")
-        return place.stat().st_size
+        return find_size(place)
 
     def _hash(self, name: str) -> HashedFile:
         started_ns = time.time_ns()
@@ -184,7 +220,7 @@ class _Job:
             if wants_tensors and is_index(name):
                 return replace(hashed, index=read_index(name, file))
         if self.cache is not None:
-            self.cache.keep(hashed, self.digests, started_ns)
+            keep_file(self.cache, hashed, self.digests, started_ns)
         return hashed
 
     def _look_into(self, name: str, file: OpenFile) -> Container | None:
@@ -201,7 +237,7 @@ class _Job:
         return container
 
     def _recall(self, file: OpenFile) -> HashedFile | None:
-        known = None if self.cache is None else self.cache.find(file.name, file.key, self.digests)
+        known = None if self.cache is None else find_file(self.cache, file.name, file.key, self.digests)
         if known is None:
             return None
         for name, key in known.beside:
@@ -220,7 +256,9 @@ class _Job:
         spans = [one for one in sources if isinstance(one, Span) and one.file == file.name]
         watchers = {(one.begin, one.end): self.watchers[one] for one in spans if one in self.watchers}
         runs = [(one.begin, one.end) for one in spans]
-        found = hash_file(file, runs, self.digests, self._on_read, parallel=self.parallel, watchers=watchers)
+        found = hash_file(
+            file, runs, self.digests, self._on_read, has_spare_core=self._has_spare_core, watchers=watchers
+        )
         contents: dict[TensorBytes, bytes | None] = {}
         beside = list[tuple[str, FileKey]]()
         for name in sorted({one.file for one in sources}):

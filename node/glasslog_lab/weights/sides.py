@@ -14,7 +14,7 @@ from glasslog.tensors import LIST_BYTES_MAX, LIST_LABEL, Tensor, content_root, d
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.files import read_small
 from glasslog_host.texts import in_utf8, quote
-from glasslog_lab.weights.cache import Cache
+from glasslog_lab.cache import Cache
 from glasslog_lab.weights.containers import describe_unread
 from glasslog_lab.weights.files import Progress
 from glasslog_lab.weights.joining import is_index

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-import json
+from collections.abc import Collection
 from dataclasses import replace
 from hashlib import sha256
+from json.encoder import encode_basestring_ascii
 from typing import Any
 
 from glasslog.errors import ProtocolError
@@ -17,6 +18,7 @@ from glasslog.statement import Statement
 from glasslog.tensors import CONTENT_ROOT
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.texts import quote
+from glasslog_lab.weights.containers import is_looked_into
 from glasslog_lab.weights.measuring import ModelMeasured
 
 MANIFEST_NAME = "files.ndjson"
@@ -38,13 +40,31 @@ def check_facts(facts: dict[str, Any]) -> None:
         raise OperatingError(error.code, error.fact, "state it otherwise, or leave it out") from error
 
 
+def check_room(names: Collection[str], digests: Collection[str]) -> None:
+    """Refuse files that no statement can list, whatever is in them; ``digests`` are those that will be computed.
+
+    Raises:
+        OperatingError: MODEL-03; PRED-04 a name that is too long.
+    """
+    digest: dict[str, bytes | str] = {name: bytes(32) for name in digests if name != "tensors"}
+    if not digest or len(names) <= SUBJECTS_MAX:
+        return
+    if len(names) > LIST_ITEMS_MAX:
+        raise _too_many(len(names))
+    root = bytes(32) if "tensors" in digests and any(map(is_looked_into, names)) else None
+    files = tuple(File(name=name, bytes=0, digest=digest) for name in names)
+    state_model(Model(name="-", format="-", content_root=_commit(root), files=files))  # the least that may be said
+
+
 def make_model(measured: ModelMeasured, **facts: Any) -> Model:  # noqa: ANN401  the predicate's own members
     """Return the predicate of what was measured; ``facts`` are members that no file tells, such as ``license``.
 
     Raises:
         OperatingError: MODEL-04 nothing was digested that a model could be known by.
     """
-    files = tuple(File(name=file.name, bytes=file.size, digest=file.digest) for file in measured.files if file.digest)
+    files = tuple(
+        [File(name=file.name, bytes=file.size, digest=one) for file in measured.files if (one := file.digest)]
+    )
     if not files and measured.content_root is None:
         refuse("MODEL-04", f"{quote(measured.name)} was read for its tensors alone, and none were found")
     stated: dict[str, Any] = {
@@ -69,14 +89,14 @@ def state_model(model: Model, *, manifest: bool = False) -> tuple[Statement, byt
         OperatingError: MODEL-03 no statement can hold this.
     """
     ordered = replace(model, files=tuple(sorted(model.files, key=lambda file: file.name.encode())))
-    try:
-        return ordered.statement(*_list_subjects(ordered)), None
-    except ProtocolError as error:
-        if error.code not in _TOO_LONG and len(model.files) <= LIST_ITEMS_MAX:
-            raise OperatingError(error.code, error.fact, "state it otherwise, or leave it out") from error
-        if not manifest or not model.files:
-            fact = f"one statement cannot hold {len(model.files)} files and what is stated beside them"
-            raise OperatingError("MODEL-03", fact, "give --manifest FILE, where their list is then written") from error
+    if len(model.files) <= LIST_ITEMS_MAX:
+        try:
+            return ordered.statement(*_list_subjects(ordered)), None
+        except ProtocolError as error:
+            if error.code not in _TOO_LONG:
+                raise OperatingError(error.code, error.fact, "state it otherwise, or leave it out") from error
+    if not manifest or not model.files:
+        raise _too_many(len(model.files))
     listed = write_manifest(ordered.files)
     resource = Resource(name=MANIFEST_NAME, digest={"sha256": sha256(listed).digest()}, media_type=MANIFEST_TYPE)
     short = replace(ordered, files=(), manifest=resource)
@@ -89,11 +109,18 @@ def state_model(model: Model, *, manifest: bool = False) -> tuple[Statement, byt
 
 def write_manifest(files: tuple[File, ...]) -> bytes:
     """Return the list of files: a line of JSON for each."""
-    lines = list[dict[str, Any]]()
+    text, lines = encode_basestring_ascii, list[str]()
     for file in files:
-        digests = {name: one.hex() for name, one in file.digest.items() if isinstance(one, bytes)}
-        lines.append({"name": file.name, "bytes": file.bytes, "digest": digests})
-    return "".join(json.dumps(line, sort_keys=True) + "\n" for line in lines).encode()
+        digests = [
+            f'{text(name)}: "{one.hex()}"' for name, one in sorted(file.digest.items()) if isinstance(one, bytes)
+        ]
+        lines.append(f'{{"bytes": {file.bytes}, "digest": {{{", ".join(digests)}}}, "name": {text(file.name)}}}\n')
+    return "".join(lines).encode()
+
+
+def _too_many(count: int) -> OperatingError:
+    fact = f"one statement cannot hold {count} files and what is stated beside them"
+    return OperatingError("MODEL-03", fact, "give --manifest FILE, where their list is then written")
 
 
 def _list_subjects(model: Model) -> list[Subject]:

@@ -1,0 +1,112 @@
+"""What earlier runs found in files that have not changed since: a cache that says nothing rather than something false.
+
+A record is used only for files whose device, inode, size, modification and change times are those it was made for
+(K9). A user cannot set the change time. A file written to within two seconds before it was measured is never
+recorded, since a second write could leave the same times. A record carries the digest of its own bytes; one that is
+torn, altered, another user's or of another version is passed over. What it cannot know is said in specs/weights.md.
+"""
+
+from __future__ import annotations
+
+import os
+import stat
+import sys
+from contextlib import suppress
+from pathlib import Path
+from threading import get_ident
+from typing import Any
+
+from blake3 import blake3
+
+from glasslog_host.files import HAS_MODES, NOFOLLOW, PLAIN
+from glasslog_lab.walking import FileKey
+
+MAGIC = b"glasslog weights cache 2\n"  # another number whenever a reader would find something else in a file
+SETTLED_NS = 2_000_000_000  # the coarsest times that a file system in use keeps (FAT)
+RECORDS_MAX = 4_096
+RECORD_BYTES_MAX = 256 << 20
+BYTES_MAX = 1 << 30  # of all records
+_SUFFIX = ".digests"
+
+
+def find_cache_folder() -> Path:
+    """Return the user's folder for it: below ``XDG_CACHE_HOME``, or ``~/Library/Caches``, or ``~/.cache``."""
+    stated = os.environ.get("XDG_CACHE_HOME", "")
+    if stated.startswith("/"):
+        return Path(stated) / "glasslog" / "weights"
+    home = Path.home()
+    return (home / "Library" / "Caches" if sys.platform == "darwin" else home / ".cache") / "glasslog" / "weights"
+
+
+def is_settled(key: FileKey, started_ns: int) -> bool:
+    """Whether every write to a file after ``started_ns``, by the clock of its times, gives it another key."""
+    return started_ns - max(key.mtime_ns, key.ctime_ns) >= SETTLED_NS
+
+
+class Cache:
+    """Records in a folder of the user's own. Nothing that goes wrong with it is an error: it is then as if empty."""
+
+    def __init__(self, folder: Path) -> None:
+        self.folder = folder
+
+    def load(self, name: str) -> Any:  # noqa: ANN401  whatever was stored
+        """Return the record of this name; None where there is none that is whole, and this user's alone."""
+        data = self._read(self.folder / f"{name}{_SUFFIX}")
+        if data is None or not data.startswith(MAGIC):
+            return None
+        body = memoryview(data)[len(MAGIC) + 32 :]
+        if blake3(body).digest() != data[len(MAGIC) : len(MAGIC) + 32]:
+            return None
+        import cbor2
+
+        try:
+            return cbor2.loads(body)
+        except (ValueError, TypeError, cbor2.CBORError):  # a record of our digest, but not of our making
+            return None
+
+    def store(self, name: str, record: object) -> None:
+        """Keep a record of plain values, which only this user can read."""
+        import cbor2
+
+        body = cbor2.dumps(record)
+        if len(MAGIC) + 32 + len(body) > RECORD_BYTES_MAX:
+            return
+        place = self.folder / f"{name}{_SUFFIX}"
+        partial = place.with_name(f"{place.name}.{os.getpid()}.{get_ident()}")
+        try:
+            self.folder.mkdir(mode=0o700, parents=True, exist_ok=True)
+            descriptor = os.open(partial, os.O_WRONLY | os.O_CREAT | os.O_TRUNC | NOFOLLOW | PLAIN, 0o600)
+            with open(descriptor, "wb") as stream:  # noqa: PTH123  a descriptor, not a path
+                stream.write(MAGIC + blake3(body).digest() + body)
+            partial.replace(place)
+            self._prune()
+        except OSError:
+            with suppress(OSError):
+                partial.unlink()
+
+    def _read(self, place: Path) -> bytes | None:
+        """Return a record's bytes, if nobody else can have written them."""
+        if not HAS_MODES:
+            return None
+        try:
+            for owned in (self.folder, place):
+                status = os.lstat(owned)
+                if status.st_uid != os.geteuid() or status.st_mode & 0o022:
+                    return None
+            if not stat.S_ISREG(status.st_mode) or status.st_size > RECORD_BYTES_MAX:
+                return None
+            return place.read_bytes()
+        except OSError:
+            return None
+
+    def _prune(self) -> None:
+        """Take the oldest records away where they are too many or too large, until a quarter of the room is free."""
+        records = [entry for entry in os.scandir(self.folder) if entry.name.endswith(_SUFFIX)]
+        count, size = len(records), sum(entry.stat().st_size for entry in records)
+        if count <= RECORDS_MAX and size <= BYTES_MAX:
+            return
+        for entry in sorted(records, key=lambda entry: entry.stat().st_mtime_ns):
+            if 4 * count <= 3 * RECORDS_MAX and 4 * size <= 3 * BYTES_MAX:
+                break
+            count, size = count - 1, size - entry.stat().st_size
+            Path(entry.path).unlink(missing_ok=True)

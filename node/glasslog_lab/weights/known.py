@@ -1,0 +1,114 @@
+"""What the cache knows of a model's files: a record for each large one, and one for all small ones together (K9)."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable
+from contextlib import suppress
+from dataclasses import replace
+from pathlib import Path
+from typing import Any, cast
+
+from glasslog.tensors import Tensor
+from glasslog_lab.cache import Cache, is_settled
+from glasslog_lab.walking import SMALL_BYTES, FileKey, look_at
+from glasslog_lab.weights.files import HashedFile, HashedTensor
+from glasslog_lab.weights.layout import Owner
+
+KEPT_BYTES_MIN = SMALL_BYTES  # a smaller file is read anew in less time than a record of its own
+_NOT_OURS = (ValueError, KeyError, TypeError)  # a record of our digest, but not of our making
+
+
+def find_file(cache: Cache, name: str, key: FileKey, digests: frozenset[str]) -> HashedFile | None:
+    """Return what is known of the file of this name and key, if it is all of ``digests``; else None."""
+    record = cache.load(_name_record(key)) if key.size >= KEPT_BYTES_MIN else None
+    with suppress(*_NOT_OURS):
+        if record and record["name"] == name and FileKey(*record["key"]) == key and digests <= set(record["digests"]):
+            return _load(name, key, record, digests)
+    return None
+
+
+def keep_file(cache: Cache, file: HashedFile, digests: Iterable[str], started_ns: int) -> None:
+    """Record what was found in a file; ``started_ns`` is when its measuring began, by the clock of its times."""
+    keys = [file.key, *(key for _, key in file.beside)]
+    if file.size >= KEPT_BYTES_MIN and all(is_settled(key, started_ns) for key in keys):
+        cache.store(_name_record(file.key), _dump(file) | {"digests": sorted(digests)})
+
+
+class KnownSmallFiles:
+    """The small files of the model at a path, as one record has them.
+
+    Files that were taken ``as_files`` were not held to what they are, so they serve no other reading.
+    """
+
+    def __init__(self, cache: Cache, path: Path, digests: frozenset[str], *, as_files: bool) -> None:
+        self._cache, self._digests, self._as_files = cache, digests, as_files
+        self._name: str | None = None
+        self._rows = dict[str, list[Any]]()
+        with suppress(OSError, *_NOT_OURS):
+            self._name = f"{_name_record(FileKey.of(path.stat()))}.small"
+            record = cache.load(self._name)
+            if record and digests <= set(record["digests"]) and (as_files or not record["as files"]):
+                self._rows = dict(record["files"])
+
+    def find(self, name: str, place: str) -> HashedFile | None:
+        """Return what is known of the file at ``place``, if it has not changed; else None."""
+        row = self._rows.get(name)
+        if row is None or (key := look_at(place)) is None:
+            return None
+        try:
+            *known, sha256, blake3, rest = row
+            if key != tuple(known):
+                return None
+            if rest is not None:
+                return _load(name, key, rest, self._digests)
+        except _NOT_OURS:
+            return None
+        wanted = self._digests
+        return HashedFile(
+            name, key, sha256 if "sha256" in wanted else None, blake3 if "blake3" in wanted else None, reused=True
+        )
+
+    def keep(self, files: Collection[HashedFile], started_ns: int) -> None:
+        """Record those of all files that are small and say nothing of others, unless nothing is new of them."""
+        small = [file for file in files if file.key.size < KEPT_BYTES_MIN and file.index is None and not file.beside]
+        if self._name is None or not any(not file.reused and is_settled(file.key, started_ns) for file in small):
+            return
+        rows = {
+            file.name: (*file.key, file.sha256, file.blake3, None if file.format is None else _dump(file))
+            for file in small
+            if is_settled(file.key, started_ns)
+        }
+        self._cache.store(self._name, {"digests": sorted(self._digests), "as files": self._as_files, "files": rows})
+
+
+def _name_record(key: FileKey) -> str:
+    return f"{key.device:x}-{key.inode:x}"
+
+
+def _dump(file: HashedFile) -> dict[str, object]:
+    return {
+        "name": file.name,
+        "key": list(file.key),
+        "sha256": file.sha256,
+        "blake3": file.blake3,
+        "format": file.format,
+        "metadata": dict(file.metadata),
+        "beside": [[name, list(key)] for name, key in file.beside],
+        "tensors": [
+            [one.tensor.name, one.tensor.dtype, list(one.tensor.shape), one.tensor.content, one.owner is Owner.MODEL]
+            for one in file.tensors
+        ],
+    }
+
+
+def _load(name: str, key: FileKey, record: dict[str, Any], digests: frozenset[str]) -> HashedFile:
+    sha256, blake3 = (cast("bytes | None", record[one]) if one in digests else None for one in ("sha256", "blake3"))
+    file = HashedFile(name, key, sha256, blake3, reused=True)
+    if "tensors" not in digests:
+        return file
+    tensors = tuple(
+        HashedTensor(Tensor(title, dtype, tuple(shape), content), Owner.MODEL if ours else Owner.OPTIMIZER)
+        for title, dtype, shape, content, ours in record["tensors"]
+    )
+    beside = tuple((other, FileKey(*numbers)) for other, numbers in record["beside"])
+    return replace(file, format=record["format"], tensors=tensors, metadata=record["metadata"], beside=beside)

@@ -1,0 +1,91 @@
+"""The small files of a model that has many: each is read whole, in one call, and digested (K7).
+
+Nothing is refused here. A file that may hold tensors, is an archive, or is in any way odd, is left to the caller.
+"""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Collection, Mapping, Sequence
+from functools import partial
+from hashlib import sha256
+
+from blake3 import blake3
+
+from glasslog_lab.unfetched import recognise, recognise_pointer
+from glasslog_lab.walking import read_small_file
+from glasslog_lab.weights.archives import is_archive
+from glasslog_lab.weights.containers import is_looked_into, is_weights
+from glasslog_lab.weights.files import HashedFile, Progress
+from glasslog_lab.weights.joining import is_index
+from glasslog_lab.weights.known import KnownSmallFiles
+from glasslog_lab.weights.windows import MemoryWindow
+
+BATCH_FILES = 256  # a model with fewer gains nothing here
+
+
+def hash_small_files(
+    places: Mapping[str, str],
+    digests: Collection[str],
+    known: KnownSmallFiles | None,
+    on_read: Progress,
+    *,
+    as_files: bool,
+    workers: int,
+) -> dict[str, HashedFile]:
+    """Return the small files that are known or plain, by name.
+
+    Threads only take the interpreter from one another while files come from memory. So ``workers`` of them begin once
+    a batch had to wait for a disk or a network.
+    """
+    listed = list(places.items())
+    batches = (listed[at : at + BATCH_FILES] for at in range(0, len(listed), BATCH_FILES))
+    work = partial(_hash_batch, digests, known, on_read, as_files=as_files)
+    found = dict[str, HashedFile]()
+    for batch in batches:
+        waits = _count_waits()
+        found |= work(batch)
+        if workers > 1 and 2 * (_count_waits() - waits) > len(batch):
+            from concurrent.futures import ThreadPoolExecutor
+
+            with ThreadPoolExecutor(workers) as pool:
+                for more in pool.map(work, batches):
+                    found |= more
+    return found
+
+
+def _hash_batch(
+    digests: Collection[str],
+    known: KnownSmallFiles | None,
+    on_read: Progress,
+    batch: Sequence[tuple[str, str]],
+    *,
+    as_files: bool,
+) -> dict[str, HashedFile]:
+    wants_sha256, wants_blake3, wants_tensors = (one in digests for one in ("sha256", "blake3", "tensors"))
+    found = dict[str, HashedFile]()
+    for name, place in batch:
+        if known is not None and (file := known.find(name, place)) is not None:
+            found[name] = file
+            continue
+        if (wants_tensors and (is_looked_into(name) or is_index(name))) or (read := read_small_file(place)) is None:
+            continue
+        key, data = read
+        if recognise_pointer(data) if as_files else recognise(name, MemoryWindow(data)):
+            continue
+        if wants_tensors and (is_archive(data) if data else is_weights(name)):
+            continue
+        found[name] = HashedFile(
+            name, key, sha256(data).digest() if wants_sha256 else None, blake3(data).digest() if wants_blake3 else None
+        )
+    on_read(sum(file.key.size for file in found.values()))
+    return found
+
+
+def _count_waits() -> int:
+    """Return how often this process has had to wait for something; always 0 where the system does not say."""
+    if sys.platform == "win32":
+        return 0
+    import resource
+
+    return resource.getrusage(resource.RUSAGE_SELF).ru_nvcsw

@@ -1,0 +1,169 @@
+"""Many small files are digested and refused as few are, and the cache knows them by one record (K7, K9)."""
+
+from __future__ import annotations
+
+import io
+import itertools
+import json
+import os
+import tarfile
+from collections.abc import Callable
+from dataclasses import replace
+from hashlib import sha256
+from pathlib import Path
+from typing import Any
+
+import pytest
+from blake3 import blake3
+
+from glasslog.predicates.values import File
+from glasslog_host.errors import OperatingError
+from glasslog_lab import cache as cache_module
+from glasslog_lab.cache import Cache
+from glasslog_lab.walking import SMALL_BYTES, read_small_file, walk
+from glasslog_lab.weights import measuring, small_files
+from glasslog_lab.weights.measuring import measure
+from glasslog_lab.weights.statement import check_room, make_model, state_model, write_manifest
+from weights_files import Given, make_npy, make_safetensors
+
+COUNT = 20
+POINTER = b"version https://git-lfs.github.com/spec/v1\noid sha256:00\nsize 1\n"
+
+
+@pytest.fixture
+def model(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
+    """A model that counts as one of many files, written long ago."""
+    monkeypatch.setattr(cache_module, "SETTLED_NS", 0)
+    for module in (measuring, small_files):
+        monkeypatch.setattr(module, "BATCH_FILES", 4)
+    folder = tmp_path / "model"
+    (folder / "é").mkdir(parents=True)
+    for number in range(COUNT):
+        (folder / ("é" if number % 2 else "") / f"{number}.txt").write_bytes(b"x" * number)
+    return folder
+
+
+@pytest.fixture
+def cache(tmp_path: Path) -> Cache:
+    return Cache(tmp_path / "cache")
+
+
+def pack(data: bytes) -> bytes:
+    packed, member = io.BytesIO(), tarfile.TarInfo("w.bin")
+    member.size = len(data)
+    with tarfile.open(fileobj=packed, mode="w") as archive:
+        archive.addfile(member, io.BytesIO(data))
+    return packed.getvalue()
+
+
+def find(model: Path, **how: Any) -> object:
+    try:
+        return [replace(file, reused=False) for file in measure(model, **how).files]
+    except OperatingError as error:
+        return str(error)
+
+
+ODD = {
+    "pointer": POINTER, "page": b"<html>", "page.md": b"<html>", "said.json": b'{"error": "no"}', "empty.pkl": b"",
+    "packed": pack(POINTER), "plain.tar": pack(b"1"), "large": bytes(SMALL_BYTES), "bad.safetensors": b"123",
+    "w.npy": make_npy(Given("U8", (2,), b"12")), "m.safetensors.index.json": b"{}", "checkpoint_1": b"",
+}  # fmt: skip
+
+
+@pytest.mark.parametrize("name", ODD)
+def test_one_of_many_files_is_taken_as_one_of_few(
+    model: Path, cache: Cache, monkeypatch: pytest.MonkeyPatch, name: str
+) -> None:
+    (model / name).write_bytes(ODD[name])
+    ways: list[dict[str, Any]] = [{"as_files": True}, {"digests": {"sha256"}}, {}, {}, {"digests": {"blake3"}}]
+    found = [find(model, cache=cache, **how) for how in ways]
+    monkeypatch.setattr(measuring, "BATCH_FILES", 1_000)
+    assert found == [find(model, **how) for how in ways]
+
+
+def test_files_that_make_wait_are_read_by_threads(model: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(small_files, "_count_waits", itertools.count(step=100).__next__)
+    counts = list[int]()
+    files = measure(model, threads=2, on_read=counts.append).files
+    contents = [(model / file.name).read_bytes() for file in files]
+    assert [(one.sha256, one.blake3) for one in files] == [(sha256(b).digest(), blake3(b).digest()) for b in contents]
+    assert (len(files), sum(counts)) == (COUNT, sum(map(len, contents)))
+
+
+def test_only_what_changed_is_read_again(model: Path, cache: Cache) -> None:
+    (model / "m.safetensors").write_bytes(make_safetensors({"w": Given("U8", (2,), b"12")}))
+    first, second = measure(model, cache=cache), measure(model, cache=cache)
+    assert (first.reused, second.reused, second.tensors) == (0, COUNT + 1, first.tensors)
+    assert make_model(second).digests_reused is True
+    path = model / "2.txt"
+    before = path.stat()
+    while path.stat().st_ctime_ns == before.st_ctime_ns:
+        path.write_bytes(b"yy")
+        os.utime(path, ns=(before.st_atime_ns, before.st_mtime_ns))
+    assert measure(model, cache=cache).reused == COUNT
+    assert find(model, cache=cache) == find(model)
+    assert [record.stat().st_mode & 0o777 for record in cache.folder.iterdir()] == [0o600]
+
+
+def test_file_of_the_future_is_never_known(model: Path, cache: Cache) -> None:
+    os.utime(model / "2.txt", ns=(4 * 10**18, 4 * 10**18))
+    assert [measure(model, cache=cache).reused for _ in range(3)] == [0, COUNT - 1, COUNT - 1]
+
+
+@pytest.mark.parametrize("change", ["grow", "replace", "remove"])
+def test_file_that_changes_while_it_is_read_is_not_given(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, change: str
+) -> None:
+    path, other, read = tmp_path / "a", tmp_path / "b", os.read
+    path.write_bytes(b"1")
+    other.write_bytes(b"1")
+    changes: dict[str, Callable[[], object]] = {
+        "grow": lambda: path.write_bytes(b"12"), "replace": lambda: other.replace(path), "remove": path.unlink,
+    }  # fmt: skip
+
+    def disturb(descriptor: int, count: int) -> bytes:
+        data = read(descriptor, count)
+        changes[change]()
+        return data
+
+    assert read_small_file(str(path)) is not None
+    monkeypatch.setattr(os, "read", disturb)
+    assert read_small_file(str(path)) is None
+
+
+def test_only_regular_files_of_real_paths_are_plain(tmp_path: Path) -> None:
+    (tmp_path / "d" / ".git").mkdir(parents=True)
+    (tmp_path / ".git").mkdir()
+    for name in ("a", "d/.git/b", ".git/c"):
+        (tmp_path / name).touch()
+    (tmp_path / "to file").symlink_to("a")
+    (tmp_path / "to folder").symlink_to("d")
+    os.mkfifo(tmp_path / "pipe")
+    found = {name: is_plain for name, _, is_plain in walk(str(tmp_path), ".git")}
+    assert found == {"a": True, "d/.git/b": True, "to file": False, "to folder": False, "pipe": False}
+    assert [is_plain for _, _, is_plain in walk(str(tmp_path / "to folder"))] == [False]
+    assert [read_small_file(str(tmp_path / name)) for name in ("to file", "pipe", "d", "none")] == [None] * 4
+
+
+@pytest.mark.parametrize(("count", "tensors"), [(64, False), (65, False), (300, True), (600, True)])
+def test_too_many_files_are_refused_before_they_are_read(tmp_path: Path, count: int, *, tensors: bool) -> None:
+    for number in range(count):
+        (tmp_path / str(number)).write_bytes(b"1")
+    if tensors:
+        (tmp_path / "m.safetensors").write_bytes(make_safetensors({"w": Given("U8", (2,), b"12")}))
+    if count in {64, 300}:
+        assert state_model(make_model(measure(tmp_path, on_listed=check_room)))[1] is None
+        return
+    counts = list[int]()
+    with pytest.raises(OperatingError, match="MODEL-03") as early:
+        measure(tmp_path, on_listed=check_room, on_read=counts.append)
+    with pytest.raises(OperatingError) as late:
+        state_model(make_model(measure(tmp_path)))
+    assert (str(early.value), counts) == (str(late.value), [])
+
+
+def test_list_of_files_is_json_with_sorted_members() -> None:
+    name = 'é/"\\\n😀'
+    line = {"name": name, "bytes": 7, "digest": {"sha256": "01", "blake3": "02"}}
+    listed = write_manifest((File(name=name, bytes=7, digest={"sha256": b"\1", "blake3": b"\2"}),))
+    assert listed == json.dumps(line, sort_keys=True).encode() + b"\n"
