@@ -6,7 +6,7 @@ import os
 import re
 import threading
 from collections.abc import Callable, Generator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from importlib import import_module
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -16,12 +16,19 @@ from glasslog_host.errors import OperatingError
 if TYPE_CHECKING:
     from concurrent.futures import Executor
 
+CONTROL_GROUP = Path("/sys/fs/cgroup")
 _SCHEDULER = re.compile(r"(?:tcp|tls|ws|wss)://[^\s/]+:[0-9]{1,5}")
 
 
 def count_processors() -> int:
-    """Return how many processors this process may use."""
-    return len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count() or 1
+    """Return how many processors this process may use: those it is bound to, and no more than its container's quota."""
+    count = len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count() or 1
+    for names in (["cpu.max"], ["cpu/cpu.cfs_quota_us", "cpu/cpu.cfs_period_us"]):  # control groups 2 and 1
+        with suppress(OSError, ValueError):  # there is none, or it is "max"
+            quota, period = (int(word) for name in names for word in (CONTROL_GROUP / name).read_bytes().split())
+            if quota > 0 and period > 0:
+                return min(count, -(-quota // period))
+    return count
 
 
 def can_fork() -> bool:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import errno
 import json
 import os
 import stat
@@ -9,6 +10,7 @@ from collections.abc import Callable
 from hashlib import md5
 from pathlib import Path
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 
@@ -182,6 +184,12 @@ def test_second_command_does_not_touch_the_work_of_the_first(runs: Runs) -> None
         assert "another command works there" in str(measure_all(runs.path, Means(), secret=None))
     runs.finish()
     assert runs.said == [f"going on from an earlier run, which keyed {done} records"]
+
+
+def test_file_system_without_locks_does(runs: Runs, monkeypatch: pytest.MonkeyPatch) -> None:
+    expected = runs.finish()
+    monkeypatch.setattr("glasslog_host.files._flock", Mock(side_effect=OSError(errno.ENOSYS, "not implemented")))
+    assert runs.finish() == expected
 
 
 def test_declared_md5_of_a_file_that_was_done_is_still_checked(runs: Runs) -> None:

@@ -15,6 +15,7 @@ from pathlib import Path
 import psutil
 import pytest
 
+from glasslog_host import processors
 from glasslog_lab import progress
 from glasslog_lab.datasets import spreading, stretches, workers
 from glasslog_lab.datasets.measure import Means, measure_dataset, open_blinding
@@ -85,6 +86,28 @@ def test_small_data_set_starts_nobody(tmp_path: Path, monkeypatch: pytest.Monkey
     monkeypatch.delattr(workers, "_Processes")
     monkeypatch.delattr(workers, "_Threads")
     assert not isinstance(measure_all(write_folder(tmp_path / "data"), Means(jobs=8), secret=None, normal=False), str)
+
+
+@pytest.mark.parametrize(
+    ("files", "count"),
+    [
+        ({}, 8),
+        ({"cpu.max": "max 100000"}, 8),
+        ({"cpu.max": "250000 100000"}, 3),
+        ({"cpu.max": "6400000 100000"}, 8),
+        ({"cpu/cpu.cfs_quota_us": "-1", "cpu/cpu.cfs_period_us": "100000"}, 8),
+        ({"cpu/cpu.cfs_quota_us": "50000", "cpu/cpu.cfs_period_us": "100000"}, 1),
+    ],
+)
+def test_processors_are_those_of_affinity_and_quota(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, files: dict[str, str], count: int
+) -> None:
+    (tmp_path / "cpu").mkdir()
+    for name, text in files.items():
+        (tmp_path / name).write_text(text + "\n")
+    monkeypatch.setattr(processors, "CONTROL_GROUP", tmp_path)
+    monkeypatch.setattr(os, "sched_getaffinity", lambda _process: set(range(8)))
+    assert processors.count_processors() == count
 
 
 def test_task_of_a_lost_process_is_done_here_and_the_others_work_on() -> None:

@@ -6,7 +6,6 @@ import secrets
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import AbstractContextManager, closing
 from dataclasses import dataclass, replace
-from functools import partial
 from pathlib import Path
 from shlex import quote as shell_quote
 from typing import BinaryIO, Protocol
@@ -169,8 +168,8 @@ def _open_pass(job: Job, planned: Planned, means: Means, on_records: OnRecords |
 def _read(reader: Pass, work: Work, means: Means, on_read: OnRead) -> Found:
     """Read all that is not done yet, and return what is found in all files."""
     total = sum(reader.sizes)
-    digests = partial(reader.digest, on_read=count_steps(means.on_steps, "checking what is done", total))
-    if said := work.resume(digests if reader.on_records is None else None):
+    on_checked = count_steps(means.on_steps, "checking what is done", total)
+    if said := work.resume(reader if reader.on_records is None else None, on_checked):
         means.tell(said)
     done, advance = len(work.found.files), count_steps(means.on_steps, READING_BYTES, total)
     advance(sum(reader.sizes[:done]))

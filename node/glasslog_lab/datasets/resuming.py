@@ -8,6 +8,7 @@ forced to the disk: what is torn does not fit, and work goes on from the last li
 
 from __future__ import annotations
 
+import errno
 import hmac
 import json
 import os
@@ -19,7 +20,7 @@ from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass, field, replace
 from hashlib import sha256
 from pathlib import Path
-from typing import Any, BinaryIO, TypeAlias
+from typing import Any, BinaryIO, Protocol, TypeAlias
 
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.files import HAS_MODES, NOFOLLOW, PLAIN, cannot_write, hold_lock
@@ -28,6 +29,7 @@ from glasslog_lab.datasets.index import DatasetFile
 from glasslog_lab.datasets.options import Notes, Planned
 from glasslog_lab.datasets.shapes import SeenShapes
 from glasslog_lab.datasets.software import describe_software
+from glasslog_lab.datasets.sources import OnRead
 from glasslog_lab.datasets.stretches import Job, Mark, Stretch, digest_file
 
 SAVE_SECONDS = 1.0  # between two lines of the journal
@@ -37,8 +39,14 @@ _SECRET = b"glasslog/partial-index/v1\0"
 _CHUNK_BYTES = 1 << 20
 
 _Line: TypeAlias = dict[str, Any]
-Digests: TypeAlias = Callable[[int], Iterator[bytes | None]]
-"""What reads so many of the first files, and yields the SHA-256 of each; None for one that cannot be read."""
+
+
+class Digests(Protocol):
+    """What hashes files of a pass again."""
+
+    def digest(self, count: int, on_read: OnRead) -> Iterator[bytes | None]:
+        """Yield the SHA-256 of the first ``count`` files, None for one that cannot be read."""
+        ...
 
 
 def find_folder(index: Path) -> Path:
@@ -80,7 +88,7 @@ class Work:
         self._saved_files, self._saved_at = 0, time.monotonic()
         self._whole: tuple[int, Mark | None] = (-1, None)  # the digest of a file that a library seeks in, by its place
 
-    def resume(self, digests: Digests | None) -> str | None:
+    def resume(self, digests: Digests | None, on_read: OnRead) -> str | None:
         """Take up what an earlier pass left, as far as it is good; nothing without ``digests``. Return what to say."""
         with self.writing():
             has_left = digests is not None and self._journal.seek(0, os.SEEK_END) > 0
@@ -88,7 +96,7 @@ class Work:
             why = "it is of other options, another secret or other software, or is damaged" if not lines else None
             if (whole := self._count_whole(lines)) < len(lines):
                 lines, why = lines[:whole], "the keys that it kept are damaged"
-            if digests is not None and (same := self._count_same(lines, digests)) is not None:
+            if digests is not None and (same := self._count_same(lines, digests, on_read)) is not None:
                 lines, why = lines[: same[0]], f"{quote(same[1])} is not as it was"
             for line in lines:
                 self._take_line(line)
@@ -222,15 +230,15 @@ class Work:
                     return count
         return len(lines)
 
-    def _count_same(self, lines: list[_Line], digests: Digests) -> tuple[int, str] | None:
+    def _count_same(self, lines: list[_Line], digests: Digests, on_read: OnRead) -> tuple[int, str] | None:
         """Read the files again. Where one is not as it was, return how many lines know nothing of it, and its name."""
         files = [file for line in lines for file in line["files"]]
         named = next((at for at, file in enumerate(files) if file[:2] != self._name(at)), len(files))
-        now = zip(digests(named), files, strict=False)
+        now = zip(digests.digest(named, on_read), files, strict=False)
         same = next((at for at, (digest, file) in enumerate(now) if digest != bytes.fromhex(file[3])), named)
         if same < len(files):
             name: str = files[same][0]
-        elif not lines or (mark := lines[-1]["mark"]) is None or self._is_marked(same, mark):
+        elif not lines or (mark := lines[-1]["mark"]) is None or self._is_marked(same, mark, on_read):
             return None
         else:
             name = mark[0]
@@ -242,9 +250,11 @@ class Work:
             count += 1
         return count, name
 
-    def _is_marked(self, at: int, written: list[Any]) -> bool:
+    def _is_marked(self, at: int, written: list[Any], on_read: OnRead) -> bool:
+        if written[:2] != self._name(at):
+            return False
         mark = _read_mark(written)
-        return written[:2] == self._name(at) and digest_file(self._planned[at][0], mark.size) == mark._replace(pieces=0)
+        return digest_file(self._planned[at][0], mark.size, on_read) == mark._replace(pieces=0)
 
     def _take_line(self, line: _Line) -> None:
         found = self.found
@@ -321,6 +331,9 @@ def _hold(folder: Path, stack: ExitStack) -> None:
         stack.enter_context(hold_lock(folder / "lock", wait=False))
     except BlockingIOError:
         refuse("FILE-08", f"cannot write {folder}: another command works there", "wait for it, or name another --index")
+    except OSError as error:
+        if error.errno not in {errno.ENOLCK, errno.ENOSYS, errno.EOPNOTSUPP}:  # as on Lustre and NFS without locks
+            raise
     found = folder.stat()
     if HAS_MODES and (found.st_uid != os.geteuid() or found.st_mode & (stat.S_IRWXG | stat.S_IRWXO)):
         with suppress(PermissionError):  # a file system without modes

@@ -11,7 +11,7 @@ from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
 from contextlib import AbstractContextManager, closing, contextmanager
 from dataclasses import dataclass
 from functools import partial
-from itertools import chain
+from itertools import islice
 from typing import NamedTuple, TypeAlias
 
 from glasslog_host.processors import count_processors
@@ -108,10 +108,18 @@ class Pass:
     def digest(self, count: int, on_read: OnRead) -> Iterator[bytes | None]:
         """Yield the SHA-256 of the first ``count`` files, None for one that cannot be read."""
         threads = self.machine.threads
-        tasks = (threads.start(digest_files, batch.files) for batch in _slice(self.batches, 0, count))
-        for size, digest in zip(self.sizes, chain.from_iterable(in_order(tasks, threads)), strict=False):
+
+        def start(batch: Batch, size: int) -> Started[tuple[list[bytes | None], int]]:
+            if not batch.whole:  # in this thread, which Ctrl-C reaches: it may take hours
+                return lambda: (digest_files(batch.files, on_read), 0)
+            task = threads.start(digest_files, batch.files)
+            return lambda: (task(), size)
+
+        sizes = iter(self.sizes)
+        tasks = (start(batch, sum(islice(sizes, len(batch.files)))) for batch in _slice(self.batches, 0, count))
+        for digests, size in in_order(tasks, threads):
             on_read(size)
-            yield digest
+            yield from digests
 
     def start_batch(self, files: Planned) -> Started[Stretch]:
         """Have whole files read."""

@@ -134,10 +134,10 @@ def key_piece(job: Job, piece: Piece) -> Keyed:
     return piece.keys(job.keying)
 
 
-def digest_file(source: FoundFile, most: int | None = None) -> Mark | None:
+def digest_file(source: FoundFile, most: int | None = None, on_read: OnRead = lambda _count: None) -> Mark | None:
     """Return a mark before any piece that has the digest of a file, or of its first bytes; None: it cannot be read."""
     try:
-        with open_source(source) as reading:
+        with open_source(source, on_read) as reading:
             while reading.size != most and reading.read(1 << 20 if most is None else min(1 << 20, most - reading.size)):
                 pass
             return Mark(0, reading.size, reading.digests()["sha256"], reading.state)
@@ -145,6 +145,6 @@ def digest_file(source: FoundFile, most: int | None = None) -> Mark | None:
         return None
 
 
-def digest_files(files: Planned) -> list[bytes | None]:
+def digest_files(files: Planned, on_read: OnRead = lambda _count: None) -> list[bytes | None]:
     """Return the SHA-256 of each file, None for one that cannot be read."""
-    return [None if (found := digest_file(source)) is None else found.sha256 for source, _ in files]
+    return [None if (found := digest_file(source, None, on_read)) is None else found.sha256 for source, _ in files]

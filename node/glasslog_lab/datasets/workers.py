@@ -26,7 +26,7 @@ from glasslog_host.processors import can_fork
 
 _T = TypeVar("_T")
 _Arguments = TypeVarTuple("_Arguments")
-_PIPE_BYTES = 1 << 20
+_PROCESSES_MAX = 120  # each takes two open files, and no one thread feeds more
 _SERVE = f"import sys; sys.path[:] = sys.argv[1:]; import {__name__} as workers; workers.serve_parent()"
 
 Started: TypeAlias = Callable[[], _T]
@@ -108,12 +108,6 @@ class _Process:
 
     def __init__(self, tasks: IO[bytes], answers: IO[bytes], end: Callable[[], object]) -> None:
         self.tasks, self.answers, self.end = tasks, answers, end
-        if sys.platform == "linux":
-            import fcntl
-
-            with suppress(OSError):  # the system's limit is lower: a task then takes more steps
-                fcntl.fcntl(tasks, fcntl.F_SETPIPE_SZ, _PIPE_BYTES)
-                fcntl.fcntl(answers, fcntl.F_SETPIPE_SZ, _PIPE_BYTES)
 
     def close(self) -> None:
         for pipe in (self.tasks, self.answers):
@@ -276,7 +270,7 @@ def open_machine(width: int, processes: int, shared: object, *, is_native: bool)
     with ExitStack() as stack:
         others: Workers = Alone()
         if processes:  # first: no fork survives a thread
-            others = started = _Processes(processes, shared)
+            others = started = _Processes(min(processes, _PROCESSES_MAX), shared)
             stack.callback(started.close)
         threads = _Threads(width)
         stack.callback(threads.close)
