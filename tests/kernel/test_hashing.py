@@ -8,6 +8,7 @@ from random import Random
 import pytest
 
 from glasslog.records import Blinding
+from glasslog_lab.datasets.folding import hash_bucket_keys
 from kernels import needs_kernel
 
 pytestmark = needs_kernel
@@ -50,3 +51,8 @@ def test_wrong_call_is_an_exception(name: str, arguments: tuple[bytes | int, ...
 
     with pytest.raises(KernelError, match=said):
         call(name, *arguments)
+
+
+def test_root_of_the_buckets_keys_is_that_of_python() -> None:
+    blinding = Blinding(Random(3).randbytes(32))
+    assert hash_bucket_keys(blinding) == blinding.keys_root()

@@ -7,6 +7,7 @@ from itertools import chain, islice
 from operator import xor
 
 from glasslog import merkle
+from glasslog.records import BUCKETS, Blinding
 from glasslog.records.tree import KEY_BITS, KEY_BYTES
 from glasslog_lab.datasets.kernel import has_kernel
 from glasslog_lab.datasets.sorting import ENTRY_BYTES, cut
@@ -28,6 +29,15 @@ def hash_tiles(keys: bytes) -> bytes:
     size = TILE * KEY_BYTES
     tiles = (cut(keys[at : at + size], KEY_BYTES) for at in range(0, len(keys), size))
     return b"".join([merkle.root(merkle.hash_leaves(tile)) for tile in tiles])
+
+
+def hash_bucket_keys(blinding: Blinding | None) -> bytes | None:
+    """Return the root over the keys of a secret's buckets (D4); None where there is no secret."""
+    if blinding is not None and has_kernel():
+        from glasslog_kernel import folding, records
+
+        return folding.hash_tiles(records.list_bucket_keys(blinding.secret), BUCKETS)
+    return None if blinding is None else blinding.keys_root()
 
 
 def fold_entries(entries: bytes, bits: int) -> bytes:

@@ -15,6 +15,7 @@ from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.files import HAS_MODES, read_small, write_whole
 from glasslog_host.texts import in_utf8, quote
 from glasslog_lab.datasets.croissant import Croissant, DeclaredFile, DigestCheck, open_croissant
+from glasslog_lab.datasets.folding import hash_bucket_keys
 from glasslog_lab.datasets.index import DatasetFile, MeasuredAs, RecordsIndex, write_index
 from glasslog_lab.datasets.keys import KeysWriter, RecordRoots
 from glasslog_lab.datasets.options import Notes, Planned, ReadOptions
@@ -132,7 +133,7 @@ def measure_dataset(  # noqa: PLR0913  all but two are named, and may be left ou
             shapes=found.shapes.result(one_line=all(form in {None, "lines"} for _, form in planned)),
         )
         writer = KeysWriter(
-            keys_root=None if blinding is None else blinding.keys_root(),
+            keys_root=hash_bucket_keys(blinding),
             tmp=options.tmp,
             workers=reader.sorters,
             on_sorted=count_steps(means.on_steps, "sorting", 2 * sum(file.tell() // 32 for file in work.keys)),

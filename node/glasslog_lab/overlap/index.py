@@ -24,6 +24,7 @@ from glasslog.records import Blinding, Exclusion, Inclusion
 from glasslog_host.errors import OperatingError
 from glasslog_host.files import cannot_read, cannot_write
 from glasslog_lab.datasets.facts import Facts
+from glasslog_lab.datasets.folding import hash_bucket_keys
 from glasslog_lab.datasets.keys import IndexPart, Keys, KeysWriter
 from glasslog_lab.datasets.resuming import Found
 from glasslog_lab.overlap.texts import SequenceKeying
@@ -87,7 +88,7 @@ class IndexMaker:
         path, epoch, one_in, blinding = self._path, self.keying.epoch, self.keying.one_in, self.keying.blinding
         if not keys.tell():
             raise _explain_nothing(found.sequences, one_in)
-        writer = replace(writer, keys_root=None if blinding is None else blinding.keys_root())
+        writer = replace(writer, keys_root=hash_bucket_keys(blinding))
         partial = path.with_name(path.name + ".partial")
         try:
             with partial.open("wb") as file:

@@ -8,7 +8,7 @@ change a key afterwards nor has to hand over more than one to prove one record.
 from __future__ import annotations
 
 import hmac
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from hashlib import sha256
 from typing import TYPE_CHECKING
@@ -86,20 +86,23 @@ class Blinding:
     """A data set's secret, which only the lab holds, and the key of every bucket made from it."""
 
     secret: bytes = field(repr=False)
-    keys: tuple[bytes, ...] = field(init=False, repr=False, compare=False)
+    _keys: list[bytes] = field(default_factory=list[bytes], init=False, repr=False, compare=False)
     _levels: list[bytes] = field(default_factory=list[bytes], init=False, repr=False, compare=False)
 
     def __post_init__(self) -> None:
         if len(self.secret) != SECRET_BYTES:
             raise ValueError("a blinding secret is 32 bytes")
-        keys = tuple(
-            hmac.digest(self.secret, _BUCKET_DOMAIN + bucket.to_bytes(2, "big"), "sha256") for bucket in range(BUCKETS)
-        )
-        object.__setattr__(self, "keys", keys)
+
+    @property
+    def keys(self) -> Sequence[bytes]:
+        """The key of every bucket, made when they are first needed."""
+        if not self._keys:
+            self._keys[:] = _make_bucket_keys(self.secret)
+        return self._keys
 
     def blind(self, digest: bytes) -> bytes:
         """Return the key in the tree of a record: HMAC-SHA-256 of its digest under its bucket's key."""
-        return hmac.digest(self.keys[digest[0] << 8 | digest[1]], digest, "sha256")
+        return hmac.digest((self._keys or self.keys)[digest[0] << 8 | digest[1]], digest, "sha256")
 
     def keys_root(self) -> bytes:
         """Return the RFC 9162 root over the buckets' keys."""
@@ -121,6 +124,19 @@ class Blinding:
                 level = merkle.hash_pairs(level)
                 self._levels.append(level)
         return self._levels
+
+
+def _make_bucket_keys(secret: bytes) -> list[bytes]:
+    """Return HMAC-SHA-256 (RFC 2104) of each bucket's number, with the secret's two blocks hashed once for all."""
+    inner, outer = (sha256(bytes(byte ^ pad for byte in secret.ljust(64, b"\0"))) for pad in (0x36, 0x5C))
+    inner.update(_BUCKET_DOMAIN)
+    keys: list[bytes] = []
+    for bucket in range(BUCKETS):
+        first, second = inner.copy(), outer.copy()
+        first.update(bucket.to_bytes(2, "big"))
+        second.update(first.digest())
+        keys.append(second.digest())
+    return keys
 
 
 def _bucket_of(digest: bytes) -> int:

@@ -20,3 +20,8 @@ def name_instructions() -> str:
 def blind(digests: Bytes, secret: bytes) -> bytes:
     """Return the keys of digests that stand one after another; with an empty secret, these themselves."""
     return call("blind", digests, secret)[0]
+
+
+def list_bucket_keys(secret: bytes) -> bytes:
+    """Return the keys of all buckets of a secret, one after another."""
+    return call("list_bucket_keys", secret)[0]

@@ -29,6 +29,7 @@ pub mod words;
 fn find(name: &str) -> Option<boundary::Function> {
     Some(match name {
         "blind" => records::blind,
+        "list_bucket_keys" => records::list_bucket_keys,
         "fold_entries" => folding::fold_entries,
         "hash_tiles" => folding::hash_tiles,
         "merge_entries" => sorting::merge_entries,

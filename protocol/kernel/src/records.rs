@@ -119,16 +119,7 @@ impl Blinding {
 
     fn new(secret: Digest) -> Self {
         let engine = Engine::best();
-        let key = Hmac::new(engine, &secret);
-        let name = |bucket: u16| {
-            let mut message = [0; BUCKET_DOMAIN.len() + 2];
-            message[..BUCKET_DOMAIN.len()].copy_from_slice(BUCKET_DOMAIN);
-            message[BUCKET_DOMAIN.len()..].copy_from_slice(&bucket.to_be_bytes());
-            message
-        };
-        let keys =
-            (0..u16::MAX).step_by(2).flat_map(|even| Hmac::sign(engine, [&key; 2], [name(even), name(even + 1)]));
-        Self { secret, buckets: keys.map(|key| Hmac::new(engine, &key)).collect() }
+        Self { secret, buckets: make_bucket_keys(&secret).iter().map(|key| Hmac::new(engine, key)).collect() }
     }
 
     /// Turns digests into keys.
@@ -155,4 +146,22 @@ pub fn blind(arguments: &mut Arguments) -> Result<Parts, Misuse> {
         blinding.blind(&mut digests);
     }
     Ok(vec![digests.concat()])
+}
+
+fn make_bucket_keys(secret: &Digest) -> Vec<Digest> {
+    let engine = Engine::best();
+    let key = Hmac::new(engine, secret);
+    let name = |bucket: u16| {
+        let mut message = [0; BUCKET_DOMAIN.len() + 2];
+        message[..BUCKET_DOMAIN.len()].copy_from_slice(BUCKET_DOMAIN);
+        message[BUCKET_DOMAIN.len()..].copy_from_slice(&bucket.to_be_bytes());
+        message
+    };
+    (0..u16::MAX).step_by(2).flat_map(|even| Hmac::sign(engine, [&key; 2], [name(even), name(even + 1)])).collect()
+}
+
+/// Takes a secret; answers with the keys of all its buckets.
+pub fn list_bucket_keys(arguments: &mut Arguments) -> Result<Parts, Misuse> {
+    let secret = arguments.bytes()?.try_into().or(Err("a secret is not of 32 bytes"))?;
+    Ok(vec![make_bucket_keys(secret).concat()])
 }
