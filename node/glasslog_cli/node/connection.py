@@ -4,18 +4,18 @@ from __future__ import annotations
 
 import json
 import time
-from collections.abc import Callable, Mapping
+from collections.abc import Mapping
+from functools import partial
 from pathlib import Path
-from typing import Any, Self
+from typing import TYPE_CHECKING, Any, Self
 
-import httpx
-
-from glasslog import codec
 from glasslog.errors import ProtocolError
 from glasslog_host.commands import spell_command
 from glasslog_host.errors import RequestError
-from glasslog_host.keys import read_token
-from glasslog_host.node_address import UNIX_PREFIX, ConfiguredNode
+from glasslog_host.node_address import ConfiguredNode
+
+if TYPE_CHECKING:
+    from glasslog_cli.node.exchange import Response
 
 CONFIG_HELP = "The node's configuration file."
 URL_HELP = "The node's address instead: http://127.0.0.1:8001 or unix:/path."
@@ -34,52 +34,45 @@ class NodeClient:
             if config is None
             else f"read in its log what ended it, or start it again: {spell_command('node', 'run', config=config)}"
         )
-        headers = {} if token is None else {"authorization": f"Bearer {token}"}
-        if address.startswith(UNIX_PREFIX):
-            transport = httpx.HTTPTransport(uds=address[len(UNIX_PREFIX) :])
-            self._client = httpx.Client(base_url="http://node", transport=transport, timeout=timeout, headers=headers)
-        else:
-            # A proxy from the environment would see the token, and cannot reach loopback anyway.
-            self._client = httpx.Client(base_url=address, timeout=timeout, headers=headers, trust_env=False)
+        self._headers = {"accept": "*/*"} | ({} if token is None else {"authorization": f"Bearer {token}"})
+        self._timeout = timeout
 
     def __enter__(self) -> Self:
         return self
 
     def __exit__(self, *_: object) -> None:
-        self._client.close()
+        """Nothing stays open: each request has a connection of its own."""
 
-    def get(
-        self, path: str, *, timeout: float | None = None, headers: Mapping[str, str] | None = None
-    ) -> httpx.Response:
+    def get(self, path: str, *, timeout: float | None = None, headers: Mapping[str, str] | None = None) -> Response:
         """Return the answer to a GET.
 
         Raises:
             RequestError: the node's own problem document, or CLIENT-01, it does not answer.
         """
-        limit = httpx.USE_CLIENT_DEFAULT if timeout is None else timeout
-        return self._checked(lambda: self._client.get(path, headers=headers, timeout=limit), again=True)
+        return self._ask(path, None, headers or {}, self._timeout if timeout is None else timeout, again=True)
 
-    def post(self, path: str, body: bytes, headers: Mapping[str, str], *, again: bool = False) -> httpx.Response:
+    def post(self, path: str, body: bytes, headers: Mapping[str, str], *, again: bool = False) -> Response:
         """Return the answer to a POST; errors as ``get``. ``again``: it does no harm if the node gets it twice."""
-        return self._checked(lambda: self._client.post(path, content=body, headers=headers), again=again)
+        return self._ask(path, body, headers, self._timeout, again=again)
 
-    def _checked(self, ask: Callable[[], httpx.Response], *, again: bool) -> httpx.Response:
+    def _ask(
+        self, path: str, body: bytes | None, headers: Mapping[str, str], timeout: float, *, again: bool
+    ) -> Response:
+        from glasslog_cli.node.exchange import BrokenOffError, NoAnswerError, exchange  # `--help` does without HTTP
+
+        ask = partial(exchange, self._address, path, body, {**self._headers, **headers}, timeout)
         try:
-            response = _ask_twice(ask) if again else ask()
-        except (httpx.HTTPError, httpx.InvalidURL, ValueError) as e:
-            fact = f"no answer from {self._address}: {str(e) or type(e).__name__}"
-            raise RequestError("CLIENT-01", fact, self._if_silent, status=0) from e
+            try:
+                response = ask()
+            except BrokenOffError:
+                if not again:
+                    raise
+                response = ask()  # between two epochs a node ends its connections (specs/epochs.md, Y9)
+        except NoAnswerError as e:
+            raise RequestError("CLIENT-01", f"no answer from {self._address}: {e}", self._if_silent, status=0) from e
         if response.status_code >= 400:
             raise _problem(response, self._address)
         return response
-
-
-def _ask_twice(ask: Callable[[], httpx.Response]) -> httpx.Response:
-    """Between two epochs a node ends its connections, and answers the next one (specs/epochs.md, Y9)."""
-    try:
-        return ask()
-    except (httpx.RemoteProtocolError, httpx.ReadError, httpx.WriteError):
-        return ask()
 
 
 def connect(config: Path | None, url: str | None, token_file: Path | None, *, write: bool = False) -> NodeClient:
@@ -100,8 +93,12 @@ def locate(
         raise RequestError("CLIENT-03", "name one node", status=0)
     if config is not None:
         node = ConfiguredNode.read(config)
-        return node.url, read_token(node.token_file) if write else None
-    return url or "", None if token_file is None else read_token(token_file)
+        url, token_file = node.url, node.token_file if write else None
+    if token_file is None:
+        return url or "", None
+    from glasslog_host.keys import read_token  # not above: what only reads does without libsodium
+
+    return url or "", read_token(token_file)
 
 
 def ask_status(node: NodeClient, *, is_starting: bool = False) -> dict[str, Any]:
@@ -132,7 +129,7 @@ def find_policy(config: Path | None) -> Path | None:
     return policy.relative_to(here) if policy.is_relative_to(here) else policy
 
 
-def _problem(response: httpx.Response, address: str) -> RequestError:
+def _problem(response: Response, address: str) -> RequestError:
     try:
         if response.headers.get("content-type") == "application/concise-problem-details+cbor":
             return _concise_problem(response)
@@ -143,8 +140,10 @@ def _problem(response: httpx.Response, address: str) -> RequestError:
         return RequestError("CLIENT-02", fact, status=response.status_code)
 
 
-def _concise_problem(response: httpx.Response) -> RequestError:
+def _concise_problem(response: Response) -> RequestError:
     """Read a problem of the SCITT paths (specs/scrapi.md, E7)."""
+    from glasslog import codec
+
     value = codec.decode(response.content, size_max=1 << 16)
     if not isinstance(value, dict):
         raise TypeError("a problem is a map")

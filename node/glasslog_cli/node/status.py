@@ -12,7 +12,6 @@ import typer
 from glasslog_cli.node.connection import CONFIG_HELP, URL_HELP, ask_status, connect
 from glasslog_cli.output import print_json, print_line
 from glasslog_host.errors import RequestError
-from glasslog_node.config import load_config
 
 _FAR_MS = 10 * 365 * 86_400_000
 _STANDINGS = {"lost": "recovering lost state", "closed": "halted, or closed the epoch"}
@@ -34,6 +33,7 @@ def command(
                 status = ask_status(node)
     except RequestError as error:
         if config is not None and error.code == "CLIENT-01":
+            from glasslog_node.config import load_config
             from glasslog_node.store.environment import check_room
 
             check_room(load_config(config).data)  # a node on a full disk does not stay up

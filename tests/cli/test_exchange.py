@@ -1,0 +1,63 @@
+"""How commands speak with a node: addresses, and answers that come early, late or in part."""
+
+from __future__ import annotations
+
+import socket
+from collections.abc import Generator
+from concurrent.futures import Future, ThreadPoolExecutor
+from contextlib import contextmanager
+from pathlib import Path
+
+import pytest
+
+from glasslog_cli.node.exchange import BrokenOffError, NoAnswerError, exchange
+
+WHOLE = b"HTTP/1.1 413 Large\r\nRetry-After: 3\r\ncontent-length: 2\r\n\r\n{}"
+
+
+@contextmanager
+def answering(answer: bytes, path: Path | None = None) -> Generator[tuple[str, Future[bytes]]]:
+    """Yield an address that answers once, as soon as a request begins, and the beginning of that request."""
+    place, family = (("127.0.0.1", 0), socket.AF_INET) if path is None else (str(path), socket.AF_UNIX)
+    with socket.create_server(place, family=family) as listener, ThreadPoolExecutor(1) as pool:
+        listener.settimeout(60)
+
+        def serve() -> bytes:
+            with listener.accept()[0] as connection:
+                asked = connection.recv(4096)
+                connection.sendall(answer)
+                return asked
+
+        yield f"http://127.0.0.1:{listener.getsockname()[1]}" if path is None else f"unix:{path}", pool.submit(serve)
+
+
+def test_address_may_have_a_path_and_a_login() -> None:
+    with answering(WHOLE) as (address, asked):
+        answer = exchange(address.replace("//", "//me:p%40ss@") + "/below/", "/v1/é x?a=%41", None, {}, 60)
+        assert asked.result().startswith(b"GET /below/v1/%C3%A9%20x?a=%41 HTTP/1.1\r\n")
+        assert b"authorization: Basic bWU6cEBzcw==\r\n" in asked.result()
+    assert (answer.status_code, answer.headers["retry-after"], answer.json()) == (413, "3", {})
+
+
+def test_refusal_is_heard_though_the_body_was_not_read(tmp_path_factory: pytest.TempPathFactory) -> None:
+    with answering(WHOLE, tmp_path_factory.mktemp("u") / "s") as (address, _):
+        assert exchange(address, "/", bytes(16 << 20), {}, 60).status_code == 413
+
+
+@pytest.mark.parametrize("answer", [b"", WHOLE[:-1], b"SSH-2.0\r\n"])
+def test_part_of_an_answer_is_none(answer: bytes) -> None:
+    with answering(answer) as (address, _), pytest.raises(BrokenOffError):
+        exchange(address, "/", None, {}, 60)
+
+
+@pytest.mark.parametrize("scheme", ["http", "https"])
+def test_silence_is_not_taken_for_a_broken_connection(scheme: str) -> None:
+    with socket.create_server(("127.0.0.1", 0)) as listener, pytest.raises(NoAnswerError, match="timed out") as error:
+        exchange(f"{scheme}://127.0.0.1:{listener.getsockname()[1]}", "/", None, {}, 0.05)
+    assert type(error.value) is NoAnswerError
+
+
+@pytest.mark.parametrize("address", ["", "nonsense", "ftp://127.0.0.1", "http://", "http://127.0.0.1:x", "http://[::1"])
+def test_what_is_no_address_is_said(address: str) -> None:
+    with pytest.raises(NoAnswerError):
+        exchange(address, "/", None, {}, 1)
