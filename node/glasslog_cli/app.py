@@ -17,7 +17,7 @@ from typing import Any, TypeAlias
 import typer
 from typer.core import TyperCommand, TyperGroup
 
-from glasslog_cli.plain_values import read_plainly
+from glasslog_cli.plain_values import PlainCommand, read_plainly
 
 Words: TypeAlias = "Mapping[str, tuple[str, str | Words]]"
 """By word: its help, and ``module:function`` (``command`` where none is named), or a table, which makes it a group."""
@@ -255,6 +255,10 @@ class LazyGroup(TyperGroup):
         self._take_more()
         return list(self.commands)
 
+    def get_params(self, ctx: Any) -> list[Any]:  # noqa: ANN401 - the types are Typer's private ones
+        """Return ``--help``, which is read without pydantic."""
+        return read_plainly(super().get_params(ctx))
+
     def resolve_command(self, ctx: Any, args: list[str]) -> Any:  # noqa: ANN401 - the types are Typer's private ones
         """Return the command that ``args`` begins with, imported."""
         if args and args[0] not in self.commands:
@@ -292,11 +296,8 @@ def _as_group(table: Words, help_line: str, *, takes_more: bool = False) -> type
 
 def _as_command(name: str, function: Any) -> Any:  # noqa: ANN401 - any signature Typer understands
     single = typer.Typer(add_completion=False, rich_markup_mode=None)
-    single.command(name=name, help=function.__doc__)(function)
-    command = typer.main.get_command(single)
-    for parameter in command.params:
-        read_plainly(parameter)
-    return command
+    single.command(name=name, cls=PlainCommand, help=function.__doc__)(function)
+    return typer.main.get_command(single)
 
 
 def build_app() -> typer.Typer:

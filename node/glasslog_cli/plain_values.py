@@ -14,6 +14,7 @@ from enum import Enum
 from pathlib import Path
 from typing import Any, Literal, cast, get_args, get_origin
 
+from typer.core import TyperCommand
 from typer.models import ParameterInfo
 
 _NUMBERS = {int: re.compile(r"0|[1-9][0-9]{0,14}"), float: re.compile(r"(0|[1-9][0-9]{0,14})(\.[0-9]{1,15})?")}
@@ -24,8 +25,23 @@ class _NotPlainError(Exception):
     """Typer has to look at this value."""
 
 
-def read_plainly(parameter: Any) -> None:  # noqa: ANN401 - its type is a private one of Typer
-    """Let one of Typer's parameters read plain values by itself."""
+class PlainCommand(TyperCommand):
+    """A command whose parameters read plain values by themselves."""
+
+    def get_params(self, ctx: Any) -> list[Any]:  # noqa: ANN401 - the types are Typer's private ones
+        """Return the parameters, with ``--help``, which Typer makes late."""
+        return read_plainly(super().get_params(ctx))
+
+
+def read_plainly(parameters: list[Any]) -> list[Any]:
+    """Return Typer's parameters, which from now on read plain values by themselves."""
+    for parameter in parameters:
+        if "get_runtime_param" not in vars(parameter):
+            _give_reader(parameter)
+    return parameters
+
+
+def _give_reader(parameter: Any) -> None:  # noqa: ANN401 - as above
     described, by_typer = getattr(parameter, "type_descriptor", None), getattr(parameter, "get_runtime_param", None)
     if described is None or by_typer is None:
         return
@@ -53,7 +69,7 @@ def _read(kind: object, value: object, info: ParameterInfo) -> object:
     if get_origin(kind) is list and isinstance(value, list | tuple):
         return [_read(get_args(kind)[0], item, info) for item in cast("list[object]", value)]
     if kind is int or kind is float:
-        return _read_number(cast("type[int | float]", kind), value, info)
+        return _read_number(int if kind is int else float, value, info)
     if kind is Path and isinstance(value, str | Path) and str(value).isprintable():
         path = Path(value)
         if os.access(path, os.R_OK) or not os.access(path, os.F_OK):

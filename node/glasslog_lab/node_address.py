@@ -7,7 +7,6 @@ from pathlib import Path
 
 from glasslog_host.commands import spell_command
 from glasslog_host.errors import OperatingError
-from glasslog_host.keys import read_token
 from glasslog_host.node_address import UNIX_PREFIX, ConfiguredNode
 
 
@@ -41,6 +40,8 @@ def spell_for_node(*words: object, **options: object) -> str:
 
 
 def _read_token(path: Path) -> str:
+    from glasslog_host.keys import read_token
+
     try:
         return read_token(path)
     except OperatingError as error:

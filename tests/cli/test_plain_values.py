@@ -52,8 +52,7 @@ def test_value_or_refusal_is_typers(option: str) -> None:
     app = typer.Typer(add_completion=False)
     app.command()(take)
     by_typer, plain = typer.main.get_command(app), typer.main.get_command(app)
-    for parameter in plain.params:
-        read_plainly(parameter)
+    read_plainly(plain.params)
     for typed in TYPED:
         arguments = [f"--{option}={typed}"] * 2 if option else ["--", typed, "second"]
         assert read(plain, arguments.copy()) == read(by_typer, arguments.copy())

@@ -4,18 +4,17 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from pathlib import Path
-from typing import Annotated
+from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from glasslog.bundle.form import BUNDLE_BYTES_MAX, BUNDLE_HEADS
-from glasslog.detection.overlap.case import Case, Stated, read_bundle
-from glasslog.policy import Policy
 from glasslog_cli.lab.lookup import read_file
 from glasslog_host.errors import as_operating
 from glasslog_host.files import cannot_read, read_small
-from glasslog_lab.formats.logged import read_trusted
-from glasslog_reader.files import about_file
+
+if TYPE_CHECKING:
+    from glasslog.detection.overlap.case import Case, Stated
+    from glasslog.policy import Policy
 
 CaseFolder = Annotated[
     Path,
@@ -47,6 +46,9 @@ def read_case(folder: Path, policy: Path | None) -> Case:
         OperatingError: OVERLAP-04, it is not of two data sets; FILE-01; NOTE-nn, POLICY-nn, BUNDLE-nn, a bundle does
             not verify; EXPORT-nn or IMPORT-nn, a file of statements has a fault.
     """
+    from glasslog.detection.overlap.case import Case
+    from glasslog_lab.formats.logged import read_trusted
+
     trusted, files = None if policy is None else read_trusted(policy), list_files(folder)
     if trusted is None:
         typer.echo(f"nothing in {folder} is verified, as no --policy is given: what follows is a lead", err=True)
@@ -70,6 +72,10 @@ def list_files(folder: Path | None) -> list[Path]:
 
 def _read_stated(path: Path, policy: Policy | None) -> Iterator[Stated]:
     """Yield the statements of a file; none where it is another, such as the questions."""
+    from glasslog.bundle.form import BUNDLE_BYTES_MAX, BUNDLE_HEADS
+    from glasslog.detection.overlap.case import Stated, read_bundle
+    from glasslog_reader.files import about_file
+
     with path.open("rb") as file:
         is_bundle = file.read(1) in BUNDLE_HEADS
     if policy is None or not is_bundle:

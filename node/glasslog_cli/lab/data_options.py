@@ -30,6 +30,7 @@ Quote = Annotated[str | None, typer.Option(help="The mark around fields of a tab
 SkipLines = Annotated[int | None, typer.Option(min=0, help="How many lines stand above it.")]
 DecimalPoint = Annotated[str | None, typer.Option(help="What separates decimals in a table: '.' or ','.")]
 Encoding = Annotated[str | None, typer.Option(help="How text is encoded: utf-8, utf-16, cp1252 ...")]
+Secret = Annotated[Path | None, typer.Option("--secret", help="The file of its secret. [default: INDEX.secret]")]
 Temporary = Annotated[Path | None, typer.Option(help="Folder for temporary files. [default: the system's]")]
 Expansion = Annotated[int, typer.Option(help="How often its size a compressed file may become.")]
 

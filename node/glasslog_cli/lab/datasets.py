@@ -7,11 +7,10 @@ from collections.abc import Generator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from pathlib import Path
-from typing import Annotated
+from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from glasslog.detection.overlap.case import PUBLIC_EPOCH, Case
 from glasslog.predicates.dataset import Dataset
 from glasslog.records import Blinding
 from glasslog_cli.lab.cases import CaseBeside, list_files, read_case
@@ -25,6 +24,7 @@ from glasslog_cli.lab.data_options import (
     Header,
     Quote,
     ReadingRules,
+    Secret,
     Separator,
     SkipLines,
     Temporary,
@@ -32,7 +32,6 @@ from glasslog_cli.lab.data_options import (
 )
 from glasslog_cli.lab.emit import Destination, check_destination, emit, with_destination
 from glasslog_cli.lab.lookup import LookedUpIn, Places, TrustedIn
-from glasslog_cli.lab.records import Secret
 from glasslog_cli.lab.references import References
 from glasslog_host.commands import spell_command
 from glasslog_host.errors import as_operating, refuse
@@ -44,9 +43,11 @@ from glasslog_lab.datasets.options import READING, ReadOptions, Table
 from glasslog_lab.datasets.resuming import find_folder
 from glasslog_lab.datasets.sources import EXPANSION_MAX
 from glasslog_lab.datasets.statements import build_statement, check_facts, make_manifest, needs_manifest
-from glasslog_lab.overlap.drawing import find_owner
 from glasslog_lab.overlap.index import ENOUGH, ONE_IN, IndexMade, IndexMaker, list_indexes
 from glasslog_lab.progress import show_stages
+
+if TYPE_CHECKING:
+    from glasslog.detection.overlap.case import Case
 
 IndexFile = Annotated[
     Path | None, typer.Option(help="Where to write its index, for proofs later. [default: NAME.records here]")
@@ -169,6 +170,8 @@ class _WantedIndex:
 
     def prepare(self, path: Path, index: Path, blinding: Blinding | None) -> IndexMaker:
         """Return what writes it beside the records' index, and not over that under another epoch."""
+        from glasslog_lab.overlap.drawing import find_owner
+
         case = self.case
         place = Path(f"{index}.overlap" + ("" if case is None else f"-{self.epoch.hex()[:8]}"))
         return IndexMaker(place, self.epoch, self.one_in, blinding, lambda root: case and find_owner(case, root, path))
@@ -183,6 +186,8 @@ def _want_index(
         return None
     if from_index is not None:
         refuse("DATA-34", "--overlap needs the texts, and --from-index reads none", "name the data set itself")
+    from glasslog.detection.overlap.case import PUBLIC_EPOCH  # not above: it loads all that verifies bundles
+
     if folder is None:
         return _WantedIndex(one_in, PUBLIC_EPOCH, None)
     case = read_case(folder, policy)

@@ -24,9 +24,8 @@ from glasslog.predicates.schema import dump_record
 from glasslog.predicates.values import RECORDS, Organisation
 from glasslog.records import Blinding, Inclusion, encode_proof
 from glasslog_cli.lab.cases import CaseFolder, CasePolicy, list_files, read_case
-from glasslog_cli.lab.data_options import DataOptions, with_data_options
+from glasslog_cli.lab.data_options import DataOptions, Secret, with_data_options
 from glasslog_cli.lab.emit import Destination, check_destination, emit, with_destination
-from glasslog_cli.lab.records import Secret
 from glasslog_host.commands import spell_command
 from glasslog_host.errors import as_operating, refuse
 from glasslog_host.files import read_small, write_private, write_whole

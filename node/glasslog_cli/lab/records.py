@@ -22,6 +22,7 @@ from glasslog.records import (
     verify_proof,
 )
 from glasslog.statement import JSON_BYTES_MAX, from_json
+from glasslog_cli.lab.data_options import Secret
 from glasslog_cli.lab.questions import answer_question, refuse_answer
 from glasslog_host.commands import spell_command
 from glasslog_host.errors import OperatingError, refuse
@@ -38,7 +39,6 @@ Files = Annotated[list[Path] | None, typer.Argument(help="The record: a file; se
 Kind = Annotated[str, typer.Option("--as", help=f"What the record is: {', '.join(KINDS_BY_HAND)}.")]
 Value = Annotated[str | None, typer.Option(help="The record itself instead of a file.")]
 Digest = Annotated[str | None, typer.Option(help="The record's digest instead of a file: 64 hexadecimal digits.")]
-Secret = Annotated[Path | None, typer.Option("--secret", help="The file of its secret. [default: INDEX.secret]")]
 Normal = Annotated[
     bool,
     typer.Option("--normal", help="By its normal form, which stays when a file is saved again by another program."),

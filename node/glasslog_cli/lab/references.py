@@ -2,6 +2,7 @@
 
 Wherever a member of a predicate takes a resource, an option and a facts file may name it by a word: a file of
 statements, an id, an entry of a log, weights, a data set's index, a digest, an address, a name. All come through here.
+What knows the kinds of statements is imported when there is a word to look up: it loads nearly every predicate.
 """
 
 from __future__ import annotations
@@ -10,15 +11,11 @@ import re
 from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path, PurePosixPath
-from typing import Any, TypeAlias, cast
+from typing import TYPE_CHECKING, Any, TypeAlias, cast
 
 from glasslog.errors import ProtocolError
 from glasslog.predicates import values
 from glasslog.predicates.base import Subject, list_subjects
-from glasslog.predicates.dataset import Dataset
-from glasslog.predicates.model import Model
-from glasslog.predicates.referring import ABOUT, REFERENCES, REPEATED, Wanted, refer_to
-from glasslog.predicates.release import Release
 from glasslog.predicates.schema import ListKind, RecordKind, RecordMember, list_members
 from glasslog.predicates.values import HEAD, RECORDS, STATEMENT, Commitment, Organisation, Resource
 from glasslog.predicates.vocabulary import BY_TYPE, PredicateType, read_statement
@@ -30,10 +27,12 @@ from glasslog_lab.evidence import digest_file
 from glasslog_lab.formats.reading import DIGEST_HEX
 from glasslog_lab.unfetched import POINTER_BYTES_MAX, recognise_pointer
 
+if TYPE_CHECKING:
+    from glasslog.predicates.referring import Wanted
+
 Facts: TypeAlias = dict[str, Any]  # as JSON: a record's members by their names in a statement
 
 _INDEX = b"glasslog-records-index/"
-_ANYTHING = Wanted()
 _OF_THE_MODEL = ("version", "license", "runs")  # what a release says again of its model
 _OF_THE_RELEASED = frozenset({"model", "evaluations", "content_summary"})
 _DIGITS = re.compile("[0-9a-fA-F]{20,}")  # an id that was cut, and no name
@@ -85,6 +84,8 @@ class References:
             OperatingError: FILE-01 no such file; ATTEST-05 no such entry, or none can be looked up; ATTEST-06 a
                 statement of another kind, or several; ATTEST-07 digits that may be an id or something else.
         """
+        from glasslog.predicates.referring import REFERENCES
+
         wanted = REFERENCES.get((record, field))
         if wanted is None:
             return [say_resource(word)]
@@ -102,6 +103,8 @@ class References:
         Raises:
             OperatingError: ATTEST-03 no statement, FILE-01 no file; as ``refer``.
         """
+        from glasslog.predicates.referring import ABOUT, Wanted
+
         subjects, facts = list[Subject](), Facts()
         for word in words:
             found = find_statements(word, self.places)
@@ -120,6 +123,8 @@ class References:
 
     def list_strangers(self, predicate: PredicateType, subjects: Sequence[Subject]) -> list[str]:
         """Return the words of a release that name statements about something else than what is released."""
+        from glasslog.predicates.release import Release
+
         about = {pair for one in subjects for pair in one.digest.items()}
         return [
             word
@@ -150,6 +155,9 @@ class References:
 
 def _say_wanted(word: str, wanted: Wanted, field: str) -> Resource:
     """Return what a word says that names no statement: weights, a data set's index, a digest, an address, a name."""
+    from glasslog.predicates.dataset import Dataset
+    from glasslog.predicates.model import Model
+
     path, kinds = Path(word), ", ".join(one.NAME for one in wanted.kinds)
     if is_id(word):
         if wanted.algorithms == (STATEMENT,):
@@ -214,6 +222,8 @@ def _name_kind(statement: Statement) -> str:
 
 
 def _refer_to(statement: Statement, wanted: Wanted) -> Resource:
+    from glasslog.predicates.referring import refer_to
+
     try:
         return refer_to(statement, wanted)
     except ProtocolError as error:
@@ -243,9 +253,13 @@ def _refuse_about(word: str) -> OperatingError:
 
 def _take_members(predicate: PredicateType, statement: Statement) -> Facts:
     """Return the members of a new statement that the one it is about has said already."""
+    from glasslog.predicates.model import Model
+    from glasslog.predicates.referring import REFERENCES, REPEATED, Wanted
+    from glasslog.predicates.release import Release
+
     taken = Facts()
     field = REPEATED.get(predicate)
-    wanted = _ANYTHING if field is None else REFERENCES[predicate, field]
+    wanted = Wanted() if field is None else REFERENCES[predicate, field]
     said = read_statement(statement)
     if field is not None and (not wanted.kinds or type(said) in wanted.kinds):
         member = next(one for one in list_members(predicate) if one.field == field)
@@ -262,6 +276,9 @@ def _take_members(predicate: PredicateType, statement: Statement) -> Facts:
 
 def may_be_taken(predicate: PredicateType, field: str) -> bool:
     """Whether a member need not be given where ``--about`` names a statement that has said it."""
+    from glasslog.predicates.referring import REPEATED
+    from glasslog.predicates.release import Release
+
     return field == REPEATED.get(predicate) or (predicate is Release and field in _OF_THE_MODEL)
 
 

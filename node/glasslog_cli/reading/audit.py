@@ -1,4 +1,7 @@
-"""``glasslog audit``: a replica derived again from its leaves and signatures."""
+"""``glasslog audit``: a replica derived again from its leaves and signatures.
+
+Many commands borrow from this module, and few need all of it: what audits, and the claims, are imported where used.
+"""
 
 from __future__ import annotations
 
@@ -7,28 +10,31 @@ import time
 from collections.abc import Callable, Generator, Sequence
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
-from typing import Annotated
+from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from glasslog.audit import Listener, Report, Shows, Verdict, audit_against
-from glasslog.audit.listening import Since, Together
-from glasslog.checkpoint import Checkpoint
-from glasslog.claims import Answer, Outcome, judge_claims
-from glasslog.claims.rule import Result
-from glasslog.claims.verdicts import Judgement
-from glasslog.dating import show_time
 from glasslog.errors import ProtocolError
-from glasslog.note import Note
 from glasslog.sentences import say, show_places
 from glasslog_cli.output import EXIT_UNABLE, print_error, print_json, print_line
-from glasslog_cli.reading.compare import Against, EvidenceOut, describe_comparisons, require_distinct, write_evidence
 from glasslog_host.commands import spell_command
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_reader.auditing.auditor import Auditor, Means, open_auditor
-from glasslog_reader.files import load_policy
-from glasslog_reader.sources import open_side, open_source
 
+if TYPE_CHECKING:
+    from glasslog.audit import Listener, Report
+    from glasslog.audit.listening import Since
+    from glasslog.claims import Answer
+    from glasslog.claims.rule import Result
+    from glasslog.claims.verdicts import Judgement
+    from glasslog_reader.auditing.auditor import Auditor
+
+Against = Annotated[
+    list[str] | None,
+    typer.Option(metavar="PATH|URL|FILE", help="Another replica, mirror, checkpoint, bundle or proof to compare with."),
+]
+EvidenceOut = Annotated[
+    Path | None, typer.Option(metavar="DIR", help="Where to write what convicts, if two histories were signed.")
+]
 _DATED = 2  # leaves of one place; JSON dates all
 _SHOWN = 3  # instances of one rule that a terminal shows; JSON and reports have up to a hundred
 _PLAIN_SECONDS = 5.0  # between two lines of progress where there is no terminal
@@ -68,6 +74,10 @@ def command(  # noqa: PLR0913, PLR0917 - a command's options
 
     The status is that of the ledger alone: whether its statements fit one another is a verdict of its own.
     """
+    from glasslog.audit.listening import Since, Together
+    from glasslog_cli.reading.compare import write_evidence
+    from glasslog_reader.auditing.auditor import Means, open_auditor
+
     if since is not None and state is not None:
         refuse("VERIFY-05", "--since and --state are both given")
     try:
@@ -79,7 +89,11 @@ def command(  # noqa: PLR0913, PLR0917 - a command's options
             listener = Together(listeners) if listeners else None
             report, seconds = run_audit(target, policy, others, listener, auditor=auditor)
             written = [] if evidence_out is None else write_evidence(report.comparisons, evidence_out)
-            judgement = None if stated is None else judge_claims(stated, report)
+            judgement = None
+            if stated is not None:
+                from glasslog.claims import judge_claims
+
+                judgement = judge_claims(stated, report)
             judged = None if judgement is None else judgement.to_value()
             lines = [] if json or judgement is None else describe_judgement(judgement)
     except OperatingError as error:
@@ -117,6 +131,12 @@ def run_audit(
         OperatingError: a replica or the policy cannot be read; VERIFY-02, a comparison without a policy;
             VERIFY-04, with itself.
     """
+    from glasslog.audit import audit_against
+    from glasslog_cli.reading.compare import require_distinct
+    from glasslog_reader.auditing.auditor import open_auditor
+    from glasslog_reader.files import load_policy
+    from glasslog_reader.sources import open_side, open_source
+
     if against and policy is None:
         refuse("VERIFY-02", "--against and --since need --policy: whose its keys are, a replica may make up")
     require_distinct([target, *against])
@@ -136,6 +156,10 @@ def run_audit(
 
 
 def _read_size(old: str) -> int:
+    from glasslog.checkpoint import Checkpoint
+    from glasslog.note import Note
+    from glasslog_reader.sources import open_side
+
     with open_side(old) as side:
         try:
             return 0 if side.note is None else Checkpoint.parse(Note.parse(side.note).text).size
@@ -183,6 +207,9 @@ def _make_plain_progress(done: str) -> Callable[[int, int], None]:
 
 def describe(report: Report, seconds: float) -> list[str]:
     """Return the report for people: the verdict, then figures, findings, and what was not checked."""
+    from glasslog.audit import Shows, Verdict
+    from glasslog_cli.reading.compare import describe_comparisons
+
     headline = _HEADLINES[report.status]
     if report.shows is Shows.UNCONFIRMED:
         headline = "UNABLE to say whose log this is: it is whole, and the policy does not confirm it"
@@ -219,6 +246,8 @@ def _newest(report: Report) -> str:
 
 
 def _published(report: Report) -> str:
+    from glasslog.dating import show_time
+
     if report.published_root is None:
         return "nothing that holds"
     signed = [f"{each.name} ({each.jurisdiction}) {show_time(1000 * each.time)}" for each in report.finalized_by]
@@ -242,6 +271,8 @@ def describe_answers(answers: Sequence[Answer]) -> list[str]:
 
 def describe_judgement(judgement: Judgement) -> list[str]:
     """Return the four verdicts, one a line, and every rule that failed or could not be decided."""
+    from glasslog.claims import Outcome
+
     lines = [
         "verdicts",
         f"  ledger       {judgement.ledger.value}",
@@ -257,6 +288,8 @@ def describe_judgement(judgement: Judgement) -> list[str]:
 
 
 def _describe_result(judgement: Judgement, result: Result) -> list[str]:
+    from glasslog.claims import Outcome
+
     rule, outcome = result.rule, result.outcome
     of_it = [judged for judged in result.kept if judged.outcome is outcome]
     weight = f" ({rule.severity.value})" if outcome is Outcome.FAIL else ""  # what cannot be said weighs nothing

@@ -19,19 +19,13 @@ from glasslog.audit.author_forks import AUTHOR_FORK
 from glasslog.audit.comparison import collect_culprits, compare, find_earlier
 from glasslog.audit.conflict import TWO_ROOTS, Culprit
 from glasslog_cli.output import print_json, print_line
+from glasslog_cli.reading.audit import EvidenceOut
 from glasslog_host.commands import spell_command
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.files import cannot_write, write_whole
 from glasslog_reader.files import load_policy
 from glasslog_reader.sources import open_side
 
-Against = Annotated[
-    list[str] | None,
-    typer.Option(metavar="PATH|URL|FILE", help="Another replica, mirror, checkpoint, bundle or proof to compare with."),
-]
-EvidenceOut = Annotated[
-    Path | None, typer.Option(metavar="DIR", help="Where to write what convicts, if two histories were signed.")
-]
 _CHECK = (
     "Both notes are C2SP signed notes: verify them with the policy's keys. Where sizes differ, proof is an RFC 9162 "
     "consistency proof from prefix_root, at the smaller size, to the root of the larger note; prefix_root is not what "

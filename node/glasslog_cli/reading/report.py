@@ -21,8 +21,8 @@ from glasslog.report.document import Software
 from glasslog.sentences import say
 from glasslog.statement import to_json
 from glasslog_cli.output import print_error, print_json, print_line
-from glasslog_cli.reading.audit import describe_answers
-from glasslog_cli.reading.compare import Against, require_distinct
+from glasslog_cli.reading.audit import Against, describe_answers
+from glasslog_cli.reading.compare import require_distinct
 from glasslog_cli.reading.find import read_model
 from glasslog_cli.reading.verify import print_shown, verify_report
 from glasslog_host.errors import OperatingError, refuse

@@ -1,6 +1,6 @@
 """``glasslog verify``: whatever proof a file holds. How it begins says what it is, and what judges it.
 
-A bundle needs the base package only, and little of that; what judges another proof is imported when one is there.
+A bundle needs the base package only, and little of that. What judges a proof is imported when one is there.
 """
 
 from __future__ import annotations
@@ -10,25 +10,20 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from json import loads
 from pathlib import Path
-from typing import Annotated, NamedTuple, NoReturn, ParamSpec, TypeAlias
+from typing import TYPE_CHECKING, Annotated, NamedTuple, NoReturn, ParamSpec, TypeAlias
 
 import typer
 
-from glasslog.bundle.form import Bundle
-from glasslog.bundle.verifying import Verified, read_policy, verify_bundle
-from glasslog.codec import Value
-from glasslog.dating import show_time
 from glasslog.errors import ProtocolError
-from glasslog.limits import LEAF_BYTES_MAX
-from glasslog.merkle import hash_leaf
-from glasslog.policy import Policy
-from glasslog.proof import FIRST_LINE, TlogProof
-from glasslog.statement import to_json
 from glasslog_cli.output import EXIT_BROKEN, EXIT_UNABLE, print_error, print_json, print_line
 from glasslog_host.commands import spell_command
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.files import read_small
-from glasslog_reader.files import read_policy_file
+
+if TYPE_CHECKING:
+    from glasslog.bundle.verifying import Verified
+    from glasslog.codec import Value
+    from glasslog.policy import Policy
 
 Shown: TypeAlias = "tuple[dict[str, object], list[str]]"
 """What a proof shows: a JSON object, and lines for people."""
@@ -235,7 +230,16 @@ def _refuse_table(given: _Given) -> None:
 
 
 def _refuse_unknown(given: _Given) -> None:
+    from glasslog.bundle.form import Bundle
+
     Bundle.decode(given.data)  # which says what is wrong
+
+
+def _parse_policy(given: _Given) -> Policy:
+    from glasslog.policy import Policy
+    from glasslog_reader.files import read_policy_file
+
+    return Policy.parse(read_policy_file(given.trusted))
 
 
 def _verify_note(given: _Given) -> Shown:
@@ -243,19 +247,23 @@ def _verify_note(given: _Given) -> Shown:
 
 
 def _verify_tlog_proof(given: _Given) -> Shown:
+    from glasslog.limits import LEAF_BYTES_MAX
+    from glasslog.merkle import hash_leaf
+    from glasslog.proof import TlogProof
+
     given.need(given.content, "name the entry with --content, as `glasslog prove --leaf FILE` writes it")
     assert given.content is not None
     proof = TlogProof.parse(given.data)
     value, lines = _show_checkpoint(given, proof.checkpoint)
     leaf = read_small(given.content, LEAF_BYTES_MAX)
-    proof.verify(hash_leaf(leaf), Policy.parse(read_policy_file(given.trusted)))
+    proof.verify(hash_leaf(leaf), _parse_policy(given))
     return {**value, "index": proof.index}, [*lines, f"  log index    {proof.index}: {given.content}"]
 
 
 def _show_checkpoint(given: _Given, note: bytes) -> Shown:
     from glasslog_cli.reading.witness import check_note
 
-    checkpoint, names = check_note(note, str(given.file), Policy.parse(read_policy_file(given.trusted)))
+    checkpoint, names = check_note(note, str(given.file), _parse_policy(given))
     log = {"origin": checkpoint.origin, "size": checkpoint.size, "root": checkpoint.root.hex(), "cosigned": names}
     lines = ["VERIFIED", f"  log          {checkpoint.origin} at size {checkpoint.size}"]
     return {"verified": True, "status": 0, **log}, [*lines, f"  cosigned by  {', '.join(names)}"]
@@ -268,6 +276,9 @@ def _verify_transparent(given: _Given) -> Shown:
 
 
 def _verify_bundle(given: _Given) -> Shown:
+    from glasslog.bundle.verifying import read_policy, verify_bundle
+    from glasslog_reader.files import read_policy_file
+
     verified = verify_bundle(given.data, read_policy(read_policy_file(given.trusted)))
     return _to_value(verified), _describe(verified)
 
@@ -303,7 +314,7 @@ _KINDS = (
     _Kind(re.compile(rb'\{\s*"format": "glasslog-report/'), "a report", "key", _verify_report),
     _Kind(re.compile(rb"%PDF-|\s*<!doctype html", re.IGNORECASE), "a page of a report", "", _refuse_page),
     _Kind(re.compile(rb"PK\x03\x04"), "a report's bundle", "", _refuse_report_bundle),
-    _Kind(re.compile(re.escape(FIRST_LINE.encode())), "a C2SP tlog-proof", "policy content", _verify_tlog_proof),
+    _Kind(re.compile(rb"c2sp\.org/tlog-proof@v1"), "a C2SP tlog-proof", "policy content", _verify_tlog_proof),
     _Kind(_labelled(b"bundle"), "a bundle", "policy", _verify_bundle),
     _Kind(_mailed("glasslog/text-"), "an answer about a text", "statement content", _verify_answer),
     _Kind(re.compile(rb"[!-~].*?\n\n\xe2\x80\x94 ", re.DOTALL), "a signed note", "policy", _verify_note),
@@ -313,6 +324,9 @@ _KINDS = (
 
 def _to_value(verified: Verified) -> dict[str, object]:
     """Return what a bundle shows as a JSON object."""
+    from glasslog.dating import show_time
+    from glasslog.statement import to_json
+
     field = None if verified.field is None else {"name": verified.field[0], "value": _plain(verified.field[1])}
     return {
         "verified": True,
@@ -357,6 +371,9 @@ def _plain(value: Value) -> object:
 
 
 def _describe(verified: Verified) -> list[str]:
+    from glasslog.dating import show_time
+    from glasslog.statement import to_json
+
     names = ", ".join(f"{each.name} ({each.jurisdiction})" for each in verified.finalized_by)
     counted = f"{len(verified.finalized_by)} of {verified.validators} validators, {verified.quorum} needed"
     author = f"{verified.author} ({verified.author_jurisdiction}), entry {verified.number}, block {verified.block}"

@@ -11,13 +11,16 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from enum import StrEnum
 from pathlib import Path, PurePosixPath
+from typing import TYPE_CHECKING
 from unicodedata import normalize
 
 from glasslog_host.errors import refuse
 from glasslog_host.files import read_small
 from glasslog_host.texts import quote
-from glasslog_lab.formats.croissant import DescribedFile, Description, read_description
 from glasslog_lab.names import Spellings
+
+if TYPE_CHECKING:
+    from glasslog_lab.formats.croissant import DescribedFile, Description
 
 _BYTES_MAX = 16 << 20
 _PATTERNS_MAX = 1_000
@@ -93,6 +96,8 @@ def read_croissant(name: str, data: bytes) -> Croissant:
     Raises:
         OperatingError: DATA-24 too many patterns; IMPORT-nn as ``read_description``.
     """
+    from glasslog_lab.formats.croissant import read_description
+
     read = read_description(data, quote(name))
     if sum(len(one.includes) + len(one.excludes) for one in read.sets) > _PATTERNS_MAX:
         refuse("DATA-24", f"{quote(name)} has more than {_PATTERNS_MAX} patterns of file names")

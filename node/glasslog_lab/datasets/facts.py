@@ -10,7 +10,7 @@ from collections.abc import Mapping
 from datetime import UTC, date, datetime
 from decimal import Decimal, InvalidOperation
 from pathlib import Path
-from typing import Any, TypeAlias, cast
+from typing import TYPE_CHECKING, Any, TypeAlias, cast
 
 from glasslog.codec import Map
 from glasslog.errors import DecodeError
@@ -20,8 +20,9 @@ from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.files import read_small
 from glasslog_host.texts import TextError, parse_table, quote
 from glasslog_lab.datasets.croissant import Croissant
-from glasslog_lab.formats.croissant import import_croissant
-from glasslog_lab.formats.facts import Reference
+
+if TYPE_CHECKING:
+    from glasslog_lab.formats.facts import Reference
 
 Facts: TypeAlias = dict[str, Any]  # as JSON: a predicate's members by their names in a statement
 
@@ -95,6 +96,8 @@ def read_croissant_facts(croissant: Croissant) -> tuple[Facts, list[str]]:
     Raises:
         OperatingError: IMPORT-nn, it cannot be read.
     """
+    from glasslog_lab.formats.croissant import import_croissant
+
     imported = import_croissant(croissant.data, quote(croissant.name))
     notes, found = list(imported.notes), Facts()
     for said in imported.datasets[:1]:

@@ -17,7 +17,7 @@ from glasslog.predicates.vocabulary import BY_TYPE
 from glasslog.statement import Statement
 
 _OUR_TYPE = re.compile(r"(?i)urn:glass?log:(?:predicates?:)?([^:]+)(?::.*)?")
-_BY_NAME = {predicate.NAME: uri for uri, predicate in BY_TYPE.items()}
+_BY_NAME = {uri.split(":")[-2]: uri for uri in BY_TYPE}
 _MEMBERS = ("_type", "subject", "predicateType", "predicate")
 _HEX = re.compile("[0-9A-Fa-f]+")
 

@@ -24,7 +24,7 @@ from glasslog.gate.credentials import LIKELY, names_secret
 from glasslog.gate.searching import search_text
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.schema import ListKind, TextKind, list_members, list_records, load_record
-from glasslog.predicates.vocabulary import BY_TYPE, PREDICATES
+from glasslog.predicates.vocabulary import BY_TYPE
 
 _LEARNT_BYTES_MAX = 2_048  # larger statements are few
 _LIKELY = re.compile(LIKELY.encode())
@@ -80,7 +80,7 @@ def _is_harmless(text: bytes) -> bool:
 @cache
 def _list_exact() -> frozenset[str]:
     """Return the names of members whose texts are judged by more than reading them."""
-    members = (member for one in PREDICATES for record in list_records(one) for member in list_members(record))
+    members = (member for one in BY_TYPE.values() for record in list_records(one) for member in list_members(record))
     kinds = (
         (member.name, member.kind.item if isinstance(member.kind, ListKind) else member.kind) for member in members
     )

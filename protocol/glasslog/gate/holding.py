@@ -98,6 +98,7 @@ class Gate:
     def __init__(self) -> None:
         self._forms = dict[int, tuple[Form, ...]]()  # by the statement's length
         self._count = 0
+        self._passed: bytes | None = None  # its form is learnt when another comes: most commands state one thing
 
     def hold(self, items: Sequence[bytes]) -> None:
         """Let items of a submission pass, each known to be one that the log takes, if they may enter as they stand.
@@ -118,7 +119,7 @@ class Gate:
                 found = [replace(fault, statement=position) for fault in judge_item(item)]
                 faults += found
                 if not found:
-                    self._learn(item)
+                    self._passed = item
         return faults
 
     def _are_alike(self, items: Sequence[bytes]) -> bool:
@@ -127,6 +128,9 @@ class Gate:
         return form is not None and form.is_of_all(items)
 
     def _find(self, item: bytes) -> Form | None:
+        if (passed := self._passed) is not None:
+            self._passed = None
+            self._learn(passed)
         for form in self._forms.get(len(item), ()):
             if form.admits(item):
                 return form

@@ -1,37 +1,82 @@
-"""Every predicate of ours by its type, and what a statement of unknown type is: carried, and not judged."""
+"""Every predicate of ours by its type, and what a statement of unknown type is: carried, and not judged.
+
+A predicate's module is imported when it is first asked for: declaring all of them takes longer than most commands do.
+"""
 
 from __future__ import annotations
 
-from typing import TypeAlias
+from collections.abc import Iterator, Mapping
+from functools import cache
+from importlib import import_module
+from typing import TYPE_CHECKING, TypeAlias
 
-from glasslog.predicates.base import Predicate
-from glasslog.predicates.coins import Beacon, Coins, CoinsPlan, CoinsSecret
-from glasslog.predicates.dataset import Dataset
-from glasslog.predicates.disclosure import Disclosure
-from glasslog.predicates.evaluation import Evaluation, EvaluationBar
-from glasslog.predicates.examining import AuditReport, Finding, GradedFinding, Replay
-from glasslog.predicates.import_record import ImportRecord
-from glasslog.predicates.imprint import Imprint
-from glasslog.predicates.keys import Author, CompromiseNotice, DeclaredReceiptKey, ValidatorRules
-from glasslog.predicates.model import Model
-from glasslog.predicates.release import ContentSummary, Release
-from glasslog.predicates.rights import ApiUsage, Rights
+from glasslog.predicates.base import TYPE_PREFIX, Predicate
 from glasslog.predicates.schema import list_unknown
-from glasslog.predicates.search_index import SearchIndex
-from glasslog.predicates.training_run import TrainingRun
-from glasslog.predicates.training_segment import TrainingSegment
-from glasslog.predicates.withdrawal import Withdrawal
 from glasslog.statement import Statement, check_statement
 
 PredicateType: TypeAlias = type[Predicate]
 
-PREDICATES: tuple[PredicateType, ...] = (
-    Author, Model, Dataset, Rights, ApiUsage, TrainingRun, TrainingSegment, EvaluationBar, Evaluation, Release,
-    ContentSummary, Replay, Finding, Withdrawal, AuditReport, CompromiseNotice,
-    Disclosure, DeclaredReceiptKey, ValidatorRules, ImportRecord,
-    Beacon, CoinsPlan, Coins, CoinsSecret, GradedFinding, Imprint, SearchIndex,
-)  # fmt: skip
-BY_TYPE = {predicate.type_uri(): predicate for predicate in PREDICATES}
+_PLACES = {
+    "author:v1": "keys.Author",
+    "model:v1": "model.Model",
+    "dataset:v1": "dataset.Dataset",
+    "rights:v1": "rights.Rights",
+    "api-usage:v1": "rights.ApiUsage",
+    "training-run:v1": "training_run.TrainingRun",
+    "training-segment:v1": "training_segment.TrainingSegment",
+    "evaluation-bar:v1": "evaluation.EvaluationBar",
+    "evaluation:v1": "evaluation.Evaluation",
+    "release:v1": "release.Release",
+    "content-summary:v1": "release.ContentSummary",
+    "replay:v1": "examining.Replay",
+    "finding:v1": "examining.Finding",
+    "withdrawal:v1": "withdrawal.Withdrawal",
+    "audit-report:v1": "examining.AuditReport",
+    "compromise-notice:v1": "keys.CompromiseNotice",
+    "disclosure:v1": "disclosure.Disclosure",
+    "receipt-key:v1": "keys.DeclaredReceiptKey",
+    "validator-rules:v1": "keys.ValidatorRules",
+    "import-record:v1": "import_record.ImportRecord",
+    "beacon:v1": "coins.Beacon",
+    "coins-plan:v1": "coins.CoinsPlan",
+    "coins:v1": "coins.Coins",
+    "coins-secret:v1": "coins.CoinsSecret",
+    "finding:v2": "examining.GradedFinding",
+    "imprint:v1": "imprint.Imprint",
+    "search-index:v1": "search_index.SearchIndex",
+}
+_PLACE_BY_TYPE = {TYPE_PREFIX + name: place for name, place in _PLACES.items()}
+
+
+@cache
+def _load(type_uri: str) -> PredicateType:
+    module, name = _PLACE_BY_TYPE[type_uri].split(".")
+    found: PredicateType = getattr(import_module(f".{module}", __package__), name)
+    return found
+
+
+class _ByType(Mapping[str, PredicateType]):
+    def __getitem__(self, type_uri: str) -> PredicateType:
+        return _load(type_uri)
+
+    def __iter__(self) -> Iterator[str]:
+        return iter(_PLACE_BY_TYPE)
+
+    def __len__(self) -> int:
+        return len(_PLACE_BY_TYPE)
+
+
+BY_TYPE: Mapping[str, PredicateType] = _ByType()
+
+if TYPE_CHECKING:
+    PREDICATES: tuple[PredicateType, ...]
+else:
+
+    def __getattr__(name: str) -> tuple[PredicateType, ...]:
+        """Return ``PREDICATES``, all of them, to whoever imports that."""
+        if name != "PREDICATES":
+            raise AttributeError(name)
+        return tuple(BY_TYPE.values())
 
 
 def read_statement(statement: Statement) -> Predicate | None:

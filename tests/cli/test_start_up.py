@@ -1,0 +1,88 @@
+"""Commands start quickly because they do not load what they do not use. Speed is measured by `bench compare`."""
+
+from __future__ import annotations
+
+import json
+import subprocess
+import sys
+from collections.abc import Iterator
+from http.server import BaseHTTPRequestHandler, HTTPServer
+from pathlib import Path
+from threading import Thread
+
+import pytest
+
+from glasslog_cli.__main__ import run
+from glasslog_trials.bench.replica import make_replica
+from weights_files import make_given, make_safetensors
+
+NEVER = (
+    "pydantic httpx httpcore rich click trio libp2p structlog numpy pyarrow distributed torch glasslog_node.config "
+    "glasslog_trials "
+)
+LOGS = "lmdb glasslog.audit glasslog.claims glasslog.agreement glasslog.predicates.examining "
+KEYS = "cryptography nacl glasslog.bundle "
+HELP = LOGS + KEYS + "glasslog.codec http ssl tomllib importlib.metadata"
+PROGRAM = """
+import json, sys
+from glasslog_cli.__main__ import main
+read = []
+sys.addaudithook(lambda event, given: event == "open" and read.append(str(given[0])))
+try:
+    main()
+finally:
+    print(json.dumps([[name for name, module in sys.modules.items() if module], read]))
+"""
+
+
+class Node(BaseHTTPRequestHandler):
+    def do_GET(self) -> None:
+        self.rfile.read(int(self.headers.get("content-length", 0)))
+        self.send_response(200)
+        self.end_headers()
+        self.wfile.write(b'{"submission": "s", "count": 1}')
+
+    do_POST = do_GET  # noqa: N815 - the base class's name
+
+
+@pytest.fixture(scope="module")
+def address() -> Iterator[str]:
+    with HTTPServer(("127.0.0.1", 0), Node) as server:
+        Thread(target=server.serve_forever, args=(0.01,), daemon=True).start()
+        yield f"http://127.0.0.1:{server.server_port}"
+        server.shutdown()
+
+
+@pytest.fixture(scope="module")
+def folder(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    made = tmp_path_factory.mktemp("start")
+    make_replica(made, 10)
+    (made / "rows.jsonl").write_text('{"a": 1}\n')
+    (made / "w.safetensors").write_bytes(make_safetensors({"a": make_given("F32", (2,))}))
+    assert run(["prove", "10", "--in", str(made / "replica"), "-o", str(made / "bundle")]) == 0
+    assert run(["attest", "model", str(made / "w.safetensors"), "--no-cache", "-o", str(made / "m.json")]) == 0
+    return made
+
+
+@pytest.mark.parametrize(
+    ("words", "unused"),
+    [
+        ("status --help", HELP),
+        ("verify --help", HELP),
+        ("audit --help", HELP),
+        ("status --json --url {address}", LOGS + KEYS + "glasslog.codec"),
+        ("submit m.json --url {address}", LOGS + KEYS + "glasslog.predicates.dataset"),
+        ("verify bundle --policy policy", LOGS + "http"),
+        ("audit replica --policy policy", "glasslog_lab glasslog_node.network"),
+        ("attest dataset rows.jsonl --source synthetic", LOGS + KEYS + "http glasslog_lab.formats.croissant"),
+        ("attest model w.safetensors --no-cache", LOGS + KEYS + "http glasslog_lab.recorder glasslog_lab.datasets"),
+    ],
+)
+def test_command_loads_nothing_heavy_that_it_does_not_use(words: str, unused: str, folder: Path, address: str) -> None:
+    command = [sys.executable, "-c", PROGRAM, *words.format(address=address).split()]
+    done = subprocess.run(command, cwd=folder, capture_output=True, text=True, timeout=120, check=False)
+    assert done.returncode == 0, done.stderr
+    loaded, read = json.loads(done.stdout.splitlines()[-1])
+    assert "glasslog_cli.app" in loaded
+    assert {*loaded} & {*(NEVER + unused).split()} == set()
+    assert not any(name.endswith("codes.toml") for name in read), "the table of codes is for refusals"
