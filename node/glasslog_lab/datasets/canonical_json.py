@@ -8,9 +8,10 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
 from decimal import Decimal
+from math import isinf
 from operator import itemgetter
 from typing import TypeAlias
 
@@ -60,9 +61,24 @@ def parse(data: bytes) -> Json:
         value: Json = _DECODER.decode(text)
     except (json.JSONDecodeError, RecursionError) as error:
         raise _explain(error, where=True) from None
-    if data.count(b"[") + data.count(b"{") > DEPTH_MAX:
+    if len(text) > 2 * DEPTH_MAX:
         _check_depth(value, 0)
     return value
+
+
+def parse_usual(texts: Sequence[bytes]) -> Sequence[Json] | None:
+    """Return what ``parse`` makes of each text, at less cost; None where one is large, faulty, or has space around."""
+    if max(map(len, texts), default=_LARGE_BYTES) >= _LARGE_BYTES:
+        return None
+    try:
+        decoded = [*map(bytes.decode, texts)]
+        values, ends = zip(*map(_DECODER.raw_decode, decoded), strict=True)
+        for value, end in zip(values, ends, strict=True):
+            if end > 2 * DEPTH_MAX:
+                _check_depth(value, 0)
+    except (ValueError, RecursionError):
+        return None
+    return values if ends == tuple(map(len, decoded)) else None
 
 
 def parse_next(text: str, at: int) -> tuple[Json, int]:
@@ -102,7 +118,7 @@ def write(value: Json) -> bytes:
     """
     try:
         try:
-            text = _encode(value)
+            text = "".join(_encode_in_parts(value, 0))
         except TypeError:  # a literal is in it
             text = _write(value)
         return text.encode()
@@ -112,10 +128,9 @@ def write(value: Json) -> bytes:
 
 def plain_float(number: float) -> int | float | Literal:
     """Return a finite float as something that is written as RFC 8785 says."""
-    text = repr(number)
-    if "e" not in text:
-        return int(text[:-2]) if text.endswith(".0") else number
-    return Literal(_format(text))
+    if 1e-4 <= abs(number) < 1e16 or not number:  # where Python writes no exponent
+        return int(repr(number)[:-2]) if number.is_integer() else number
+    return Literal(_format(repr(number)))
 
 
 def plain_integer(number: int) -> int:
@@ -145,16 +160,22 @@ def _format(text: str) -> str:
     return f"{minus}{digits[0]}{fraction}e{point - 1:+d}"
 
 
+_NESTING = (dict, list)
+_NESTING_TYPES = frozenset(_NESTING)
+
+
 def _check_depth(value: Json, depth: int) -> None:
-    if isinstance(value, dict | list):
+    if isinstance(value, _NESTING):
         if depth >= DEPTH_MAX:
             raise JsonError("DATA-16", f"is nested deeper than {DEPTH_MAX}")
-        for item in value.values() if isinstance(value, dict) else value:
-            if isinstance(item, dict | list):
+        items = value.values() if isinstance(value, dict) else value
+        if not _NESTING_TYPES.isdisjoint(map(type, items)):
+            for item in items:
                 _check_depth(item, depth + 1)
 
 
 _BEYOND = re.compile("[\U00010000-\U0010ffff]")  # with one of these, UTF-16 may sort otherwise than code points
+_NAME = itemgetter(0)
 
 
 def order_members(pairs: Iterable[tuple[str, Json]]) -> dict[str, Json]:
@@ -164,14 +185,15 @@ def order_members(pairs: Iterable[tuple[str, Json]]) -> dict[str, Json]:
         JsonError: DATA-14 a member stands twice.
     """
     listed = list(pairs)
-    members = dict(sorted(listed, key=itemgetter(0)))
+    members = dict(sorted(listed, key=_NAME))
     if len(members) != len(listed):
         seen = set[str]()
         for name, _ in listed:
             if name in seen:
                 raise JsonError("DATA-14", f"has the member {ascii(name)[:60]} twice")
             seen.add(name)
-    if any(not name.isascii() and _BEYOND.search(name) for name in members):
+    names = "".join(members)
+    if not names.isascii() and _BEYOND.search(names):
         return dict(sorted(listed, key=lambda pair: pair[0].encode("utf-16-be", "surrogatepass")))
     return members
 
@@ -189,7 +211,7 @@ def _read_integer(text: str) -> int | Literal:
 
 def _read_float(text: str) -> int | float | Literal:
     number = float(text)
-    if number in (float("inf"), float("-inf")) or (not number and text.lower().partition("e")[0].strip("-0.")):
+    if isinf(number) or (not number and text.lower().partition("e")[0].strip("-0.")):
         raise JsonError("DATA-15", f"holds the number {text[:24]}, which no double comes near")
     return plain_float(number)
 
@@ -203,7 +225,22 @@ _DECODER = json.JSONDecoder(
 )
 
 
-_encode = json.JSONEncoder(ensure_ascii=False, separators=(",", ":"), allow_nan=False, check_circular=False).encode
+_ENCODER = json.JSONEncoder(ensure_ascii=False, separators=(",", ":"), allow_nan=False, check_circular=False)
+_encode = _ENCODER.encode
+
+
+def _make_encoder() -> Callable[[Json, int], Iterable[str]]:
+    """Return the encoder in C that ``_encode`` makes anew for each value, which is half of what a short one costs."""
+    try:
+        made: Callable[[Json, int], Iterable[str]] = vars(json.encoder)["c_make_encoder"](
+            None, _ENCODER.default, json.encoder.encode_basestring, None, ":", ",", False, False, False
+        )
+    except (KeyError, TypeError):  # no manual promises it
+        return lambda value, _: [_encode(value)]
+    return made
+
+
+_encode_in_parts = _make_encoder()
 
 
 def _write(value: Json) -> str:

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, NoReturn
 
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.texts import quote
-from glasslog_lab.datasets.canonical_json import Json, JsonError, order_members, parse, parse_next, write
+from glasslog_lab.datasets.canonical_json import Json, JsonError, order_members, parse, parse_next, parse_usual, write
 from glasslog_lab.datasets.decoding import TEXT_HEAD_BYTES, read_utf8, refuse_encoding
 from glasslog_lab.datasets.options import Above, Notes, ReadOptions
 from glasslog_lab.datasets.pieces import Piece, ReadPiece
@@ -76,6 +76,13 @@ class _JsonReader:
                 begins = text[:20].decode(errors="replace")
                 raise JsonError("DATA-14", f"is not JSON: it begins with {quote(begins)}") from None
             raise
+
+    def read_usual(self, lines: Sequence[bytes]) -> list[Record] | None:
+        make = read_value if self.field is None and not self.above else self.make
+        try:
+            return None if (values := parse_usual(lines)) is None else [*map(make, values)]
+        except JsonError:
+            return None
 
     def key_natively(self, data: bytes, wanted: Wanted) -> KeyedLines | None:
         from glasslog_kernel.lines import key_json_lines

@@ -20,7 +20,6 @@ _NUMBER = re.compile(r"-?(?:0|[1-9][0-9]*)(?:\.[0-9]+)?(?:[eE][+-]?[0-9]+)?")
 _NUMBER_CHARACTERS_MAX = 40
 _FLAGS = {"true", "false"}
 _FIRST = frozenset("-0123456789tTfF")  # characters that a number or a flag begins with
-_NOTHING: tuple[Json, ...] = ("", [], {})
 
 
 def digest_normal(meaning: Meaning, fields: tuple[str, ...] = ()) -> bytes:
@@ -63,8 +62,8 @@ def _normalise(value: Json) -> Json:
     if isinstance(value, str):
         return _normalise_text(value)
     if isinstance(value, dict):
-        said = {name: item for name, given in value.items() if (item := _normalise(given)) not in _NOTHING}
-        names = [_normalise_name(name) for name in said]
+        said = {name: item for name, given in value.items() if (item := _normalise(given))}
+        names = [*map(_normalise_name, said)]
         if names == [*said] or len(set(names)) != len(names):
             return said  # in order as the value was
         return order_members(zip(names, said.values(), strict=True))
@@ -84,7 +83,9 @@ def _normalise_text(text: str) -> str:
 
 
 def _normalise_composed(text: str) -> str:
-    text = " ".join(text.split())
+    if not text.isprintable() or "  " in text:  # no other white space than U+0020 is printable
+        text = " ".join(text.split())
+    text = text.strip(" ")
     if text[:1] in _FIRST and len(text) <= _NUMBER_CHARACTERS_MAX:
         if _NUMBER.fullmatch(text):
             return _read_number(text)

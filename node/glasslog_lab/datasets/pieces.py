@@ -11,6 +11,7 @@ from glasslog.records import Blinding
 from glasslog_host.errors import OperatingError
 from glasslog_host.texts import quote
 from glasslog_lab.datasets.canonical_json import JsonError
+from glasslog_lab.datasets.kernel import has_kernel
 from glasslog_lab.datasets.normal import digest_normal
 from glasslog_lab.datasets.record import Record
 from glasslog_lab.datasets.shapes import SeenShapes
@@ -78,10 +79,16 @@ def key_records(name: str, records: Sequence[Record], keying: Keying) -> Keyed:
             normal = [digest_normal(record.meaning, keying.normal_fields) for record in records]
         except JsonError as error:
             raise OperatingError(error.code, f"{quote(name)} has a record that {error.fact}") from error
-    if (blinding := keying.blinding) is not None:
-        exact, normal = [*map(blinding.blind, exact)], [*map(blinding.blind, normal)]
     sequences = None if keying.sequences is None else keying.sequences.key_records(records)
-    return Keyed(b"".join(exact), b"".join(normal), shapes, sequences)
+    return Keyed(_blind(exact, keying.blinding), _blind(normal, keying.blinding), shapes, sequences)
+
+
+def _blind(digests: Sequence[bytes], blinding: Blinding | None) -> bytes:
+    if blinding is not None and digests and has_kernel():
+        from glasslog_kernel.records import blind
+
+        return blind(b"".join(digests), blinding.secret)
+    return b"".join(digests if blinding is None else map(blinding.blind, digests))
 
 
 def join_keyed(parts: Sequence[Keyed]) -> Keyed:

@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator
-from dataclasses import dataclass
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, replace
 from itertools import chain
 from typing import TYPE_CHECKING, NoReturn, Protocol
 
+from glasslog.records import record_digest
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.texts import quote
 from glasslog_lab.datasets.canonical_json import JsonError, parse
@@ -15,7 +16,7 @@ from glasslog_lab.datasets.decoding import TEXT_HEAD_BYTES, read_utf8, refuse_en
 from glasslog_lab.datasets.kernel import has_kernel
 from glasslog_lab.datasets.options import Notes, ReadOptions
 from glasslog_lab.datasets.pieces import Keyed, Keying, insert_keyed, key_records
-from glasslog_lab.datasets.record import RECORD_BYTES_MAX, Record, read_bytes
+from glasslog_lab.datasets.record import RECORD_BYTES_MAX, TEXT_BYTES_MAX, Record, read_bytes
 from glasslog_lab.datasets.shapes import SHAPES_MAX, SeenShapes
 from glasslog_lab.datasets.sources import Expanded
 
@@ -38,6 +39,10 @@ class LineReader(Protocol):
         """Return the record that a line is, without its end; raises JsonError."""
         ...
 
+    def read_usual(self, lines: Sequence[bytes]) -> list[Record] | None:
+        """Return what ``read`` makes of each line, at less cost; None where one is not as lines usually are."""
+        ...
+
     def key_natively(self, data: bytes, wanted: Wanted) -> KeyedLines | None:
         """Return what the kernel makes of lines; None where they are not for it."""
         ...
@@ -58,8 +63,9 @@ class Lines:
         Raises:
             OperatingError: DATA-13 to DATA-17 and DATA-27, with the line.
         """
-        lines = enumerate(self.data.split(self.reader.end), self.first)
-        return [self._read(number, line) for number, line in lines if line.strip(_BLANK)]
+        lines = self.data.split(self.reader.end)
+        usual = self.reader.read_usual([line.removesuffix(b"\r") for line in lines if line.strip(_BLANK)])
+        return usual or [self._read(at, line) for at, line in enumerate(lines, self.first) if line.strip(_BLANK)]
 
     def keys(self, keying: Keying) -> Keyed:
         """Return their keys: by the kernel where it is, but for the lines that it leaves."""
@@ -71,7 +77,9 @@ class Lines:
         shapes = SeenShapes()
         shapes.add(left.get(line) or _read_outline(made.outlines[line]) for line in sorted([*left, *made.outlines]))
         sequences = None if keying.sequences is None else keying.sequences.key_packed(made.texts, made.without_text)
-        return insert_keyed(Keyed(made.exact, made.normal, shapes, sequences), places, keyed)
+        return insert_keyed(
+            Keyed(made.exact, made.normal, shapes, sequences), places, replace(keyed, shapes=SeenShapes())
+        )
 
     def _read(self, number: int, line: bytes) -> Record:
         data = line.removesuffix(b"\r")
@@ -107,6 +115,14 @@ class _TextReader:
             fact = "ends otherwise than those before it; --reading 1 takes the line ends of Unix alone"
             raise JsonError("DATA-13", fact)
         return read_bytes([line], texts=self.texts)
+
+    def read_usual(self, lines: Sequence[bytes]) -> list[Record] | None:
+        if self.end != b"\n" or any(len(line) > TEXT_BYTES_MAX or 0 in line for line in lines):
+            return None
+        try:
+            return [Record(record_digest("bytes", line), "bytes", line.decode()) for line in lines]
+        except UnicodeDecodeError:
+            return None
 
     def key_natively(self, data: bytes, wanted: Wanted) -> KeyedLines | None:
         from glasslog_kernel.lines import key_text_lines

@@ -28,6 +28,7 @@ KINDS = ("bytes", "json", "typed", "sample", "normal")
 _RECORD_DOMAIN = b"glasslog/record/v1\x00"
 _BUCKET_DOMAIN = b"glasslog/record-bucket/v1\x00"
 _BUCKET_PATH_HASHES = 16
+_STARTED = {kind: sha256(_RECORD_DOMAIN + kind.encode() + b"\x00") for kind in KINDS}  # a copy costs less than a new one
 
 
 def start_record(kind: str) -> HASH:
@@ -36,9 +37,9 @@ def start_record(kind: str) -> HASH:
     Raises:
         ValueError: there is no such kind.
     """
-    if kind not in KINDS:
+    if kind not in _STARTED:
         raise ValueError(f"no kind of record: {kind}")
-    return sha256(_RECORD_DOMAIN + kind.encode() + b"\x00")
+    return _STARTED[kind].copy()
 
 
 def record_digest(kind: str, content: bytes) -> bytes:

@@ -1,0 +1,43 @@
+"""Lines that are read together, at less cost, are the records that they are one by one (D3)."""
+
+from __future__ import annotations
+
+import json
+from random import Random
+
+import pytest
+
+from glasslog_lab.datasets import canonical_json
+from glasslog_lab.datasets.canonical_json import JsonError
+from glasslog_lab.datasets.json_texts import _JsonReader
+from glasslog_lab.datasets.record import TEXT_BYTES_MAX
+from glasslog_lab.datasets.rows import LineReader, _TextReader
+from odd_json import draw_line
+
+READERS = [
+    _JsonReader(None, (), strict=False),
+    _JsonReader("text", (("text", "of a folder"),), strict=True),
+    _TextReader(texts=True),
+]
+
+
+@pytest.mark.parametrize("reader", READERS)
+def test_usual_lines_are_read_as_each_alone(reader: LineReader) -> None:
+    random, usual = Random(1), list[bytes]()
+    large = b'"' + b"," * TEXT_BYTES_MAX + b'"'
+    for line in [*(draw_line(random) for _ in range(1500)), b"[" * 129 + b"]" * 129, b"[" * 5000, b"\0", large]:
+        if (together := reader.read_usual([b'{"text":1}', line])) is not None:
+            assert repr(together[1:]) == repr([reader.read(line)])  # to Python, 1 and true are equal
+            usual.append(line)
+    assert 300 < len(usual) < 1500
+    assert reader.read_usual(usual) == [*map(reader.read, usual)]
+
+
+def test_values_are_written_alike_where_python_has_no_encoder_in_c(monkeypatch: pytest.MonkeyPatch) -> None:
+    value = canonical_json.parse(b'{"b":[1.5,null,"\\u00e9\\n"],"a":1e21}')
+    monkeypatch.setattr(json.encoder, "c_make_encoder", None)
+    monkeypatch.setattr(canonical_json, "_encode_in_parts", canonical_json._make_encoder())
+    assert canonical_json.write(value) == '{"a":1e+21,"b":[1.5,null,"\xe9\\n"]}'.encode()
+    assert canonical_json.write([True, "\xe9"]) == '[true,"\xe9"]'.encode()
+    with pytest.raises(JsonError, match="half of a surrogate pair"):
+        canonical_json.write(["\ud800"])
