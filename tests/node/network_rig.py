@@ -29,7 +29,15 @@ no_fastecdsa.install()  # tests import parts of the network that come after this
 GENESIS = hashlib.sha256(b"the network of the tests").digest()
 WITHIN = 20.0  # seconds any single wait may take, on a loaded machine
 QUICK = Waits(
-    ping_every=0.3, ping=3.0, retry_first=0.05, retry_most=0.5, defer=0.1, handshake=30.0, hello=5.0, twin=1.0
+    silence=0.3,
+    ping_every=1.0,
+    ping=3.0,
+    retry_first=0.05,
+    retry_most=0.5,
+    defer=0.1,
+    handshake=30.0,
+    hello=5.0,
+    twin=1.0,
 )
 FOLDER = Path(__file__).parent
 

@@ -113,7 +113,7 @@ def test_frozen_peer_is_lost_within_its_deadline_and_others_are_unaffected() -> 
                 assert lost.peer == "b"
                 assert "did not answer a ping" in lost.reason
                 # Not an absolute time: the deadline itself, and slack for a busy machine.
-                assert trio.current_time() - frozen_at < QUICK.ping_every + QUICK.ping + 5
+                assert trio.current_time() - frozen_at < QUICK.silence + QUICK.ping + 5
                 await healthy.wait_for(event="lost", peer="b")
                 a.send(["c"], b"report")
                 assert json.loads((await next_event(a, MessageReceived, peer="c")).data) == [40, 0]

@@ -30,7 +30,9 @@ from node.network_rig import run
 
 
 class Pipe:
-    """A wire over trio's in-memory streams."""
+    """A wire over trio's in-memory streams, which take nothing without waiting."""
+
+    unsent = b""
 
     def __init__(
         self, stream: trio.StapledStream[trio.testing.MemorySendStream, trio.testing.MemoryReceiveStream]
@@ -41,7 +43,11 @@ class Pipe:
         data = bytes(await self._stream.receive_some(1000))
         return [data] if data else []
 
+    def send_nowait(self, data: bytes) -> None:
+        self.unsent = data
+
     async def send_all(self, data: bytes) -> None:
+        data, self.unsent = self.unsent + data, b""
         await self._stream.send_all(data)
 
     async def aclose(self) -> None:

@@ -33,7 +33,6 @@ from glasslog_node.network.link import (
 from glasslog_node.network.transport import (
     GossipReceived,
     Lane,
-    MessageReceived,
     PeerConnected,
     PeerLost,
     PeerState,
@@ -151,6 +150,8 @@ class Libp2pTransport:
             if member != name
         }
         self._by_id = {peer_id: peer for peer in self._peers.values() for peer_id in peer.peer_ids}
+        self._unflushed: set[Link] = set()
+        self._has_unflushed = trio.Event()
         self._host: MemberHost | None = None
         self._gossip: Gossip | None = None
 
@@ -177,6 +178,7 @@ class Libp2pTransport:
         listeners = await host.listen(self._listen)
         async with trio.open_nursery() as nursery:
             nursery.start_soon(trio.serve_listeners, partial(host.accept, serve=self._serve), listeners)
+            nursery.start_soon(self._flush)
             nursery.start_soon(gossip.run, self._deliver_gossip)
             for peer in self._peers.values():
                 if peer.address.endpoint is not None:
@@ -189,6 +191,16 @@ class Libp2pTransport:
             peer = self._peers.get(name)
             if peer is not None and peer.session is not None and peer.session.carries:
                 peer.session.link.send(data, lane)
+                self._unflushed.add(peer.session.link)
+        self._has_unflushed.set()
+
+    async def _flush(self) -> None:
+        """Write in a turn of its own, so that what one step says to a peer leaves together."""
+        while True:
+            await self._has_unflushed.wait()
+            links, self._unflushed, self._has_unflushed = self._unflushed, set(), trio.Event()
+            for link in links:
+                link.flush()
 
     def gossip(self, data: bytes) -> None:
         """See ``Transport.gossip``. Before ``run`` there is nobody to tell, and nothing is kept."""
@@ -254,7 +266,7 @@ class Libp2pTransport:
         except (RefusedError, StreamEnded, ProtocolError) as error:
             self._note(peer, str(error))
             return
-        link = Link(stream, self._waits)
+        link = Link(stream, self._waits, self._send_event, hello)
         await self._carry(peer, _Session(connection, stream, link, hello))
 
     def _retire(self, peer: _Peer) -> None:
@@ -317,7 +329,7 @@ class Libp2pTransport:
         try:
             await self._host.establish(session.connection)
             await self._send_event.send(PeerConnected(peer.name))
-            reason = await session.link.run(partial(self._deliver, peer.name, session.hello.link))
+            reason = await session.link.run()
         finally:
             session.carries = False
             del self._links[peer.name]
@@ -358,9 +370,6 @@ class Libp2pTransport:
         if new.connection.dialled == old.connection.dialled:
             return True
         return new.connection.dialled == (self.name < peer.name)
-
-    async def _deliver(self, name: str, link: int, data: bytes) -> None:
-        await self._send_event.send(MessageReceived(name, data, link))
 
     async def _deliver_gossip(self, origin: ID, data: bytes) -> None:
         peer = self._by_id.get(origin)

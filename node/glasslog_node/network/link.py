@@ -20,6 +20,7 @@ import struct
 from collections import deque
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
+from math import inf
 
 import trio
 
@@ -28,7 +29,7 @@ from glasslog.errors import AdmissionError, DecodeError, ProtocolError
 from glasslog.limits import MESSAGE_BYTES_MAX, NAME_BYTES_MAX
 from glasslog.rules import KNOWN
 from glasslog_node.network.frames import FRAME_BYTES_MAX, FRAME_HEADER_BYTES, FrameReader, frame_header
-from glasslog_node.network.transport import Lane
+from glasslog_node.network.transport import Lane, MessageReceived, TransportEvent
 from glasslog_node.network.yamux import FRAME_DATA_MAX, StreamEnded, YamuxStream
 
 LINK_PROTOCOLS = {f"/glasslog/link/{version}": version for version in LINK_VERSIONS}  # the preferred one first
@@ -61,7 +62,8 @@ class Waits:
     hello: float = 10.0  # and then the verdict, each; longer than ``twin``
     twin: float = 5.0  # a process that answers by then lives, and a second one with its keys is turned away
     write: float = 30.0  # one write, while the peer reads nothing
-    ping_every: float = 2.0
+    silence: float = 2.5  # then a peer is pinged; its status comes every 2 s
+    ping_every: float = 20.0  # and so often where it is not silent
     ping: float = 6.0  # a peer that has not answered by then is frozen or gone
     retry_first: float = 0.2
     retry_most: float = 5.0
@@ -224,9 +226,14 @@ class SendQueue:
             return False
         if len(self._lanes[0]) + len(self._lanes[1]) >= self._messages_max:
             return False
-        self._lanes[lane.value].append(data)
+        self._lanes[lane].append(data)
         self.queued_bytes += len(data)
         return True
+
+    @property
+    def framed_bytes(self) -> int:
+        """What all that waits takes on the link, where no message has to be cut."""
+        return self.queued_bytes + FRAME_HEADER_BYTES * (len(self._lanes[0]) + len(self._lanes[1]))
 
     def __bool__(self) -> bool:
         return self.queued_bytes > 0
@@ -243,8 +250,8 @@ class SendQueue:
 
     def _take(self, lane: Lane, most: int, parts: list[bytes | memoryview]) -> int:
         """Move up to ``most`` bytes of the lane's first message into ``parts``, behind a frame header."""
-        waiting = self._lanes[lane.value]
-        offset = self._offsets[lane.value]
+        waiting = self._lanes[lane]
+        offset = self._offsets[lane]
         data = waiting[0]
         size = min(most, len(data) - offset)
         last = offset + size == len(data)
@@ -252,32 +259,50 @@ class SendQueue:
         parts.append(data if size == len(data) else memoryview(data)[offset : offset + size])
         if last:
             waiting.popleft()
-        self._offsets[lane.value] = 0 if last else offset + size
+        self._offsets[lane] = 0 if last else offset + size
         self.queued_bytes -= size
         return size + FRAME_HEADER_BYTES
 
 
 class Link:
-    """Reads, writes and pings until one of them ends."""
+    """Reads, writes and pings until one of them ends.
 
-    def __init__(self, stream: YamuxStream, waits: Waits) -> None:
+    What needs no waiting is done by whoever's turn it is, for a task's turn costs as much as a small message. The
+    link's own tasks do the rest: bodies, a full socket, a closed window, a runtime that is behind.
+    """
+
+    def __init__(
+        self, stream: YamuxStream, waits: Waits, events: trio.MemorySendChannel[TransportEvent], hello: Hello
+    ) -> None:
+        """What the member of this ``hello`` says goes to ``events``."""
         self._stream = stream
         self._waits = waits
+        self._events = events
+        self._hello = hello
         self._queue = SendQueue()
+        self._frames = FrameReader()
+        self._arrived = deque[MessageReceived]()  # for which ``events`` has no room yet
         self._wake_writer = trio.Event()
+        self._writing_since = inf
+        self._silence = trio.CancelScope()  # ends when it is time to ping
+        self._measure_at = -inf
         self._scope = trio.CancelScope()
         self._reason: str | None = None
         self.fault: str | None = None  # the code of the rule that the peer broke on the link itself
         self.round_trip_ms: float | None = None
 
     def send(self, data: bytes, lane: Lane) -> None:
-        """Queue one message; over the bound the link ends, since a gap would not heal by itself."""
-        if self._reason is not None:
-            return
-        if self._queue.push(data, lane):
-            self._wake_writer.set()
-        else:
+        """Queue one message for the next ``flush``; over the bound the link ends: a gap would not heal by itself."""
+        if self._reason is None and not self._queue.push(data, lane):
             self.end(f"reads too slowly, {self._queue.queued_bytes} bytes were waiting")
+
+    def flush(self) -> None:
+        """Write what is queued: at once where it is little, and nothing is in the way."""
+        while self._queue and self._reason is None and self._writing_since == inf:
+            fits = self._stream.may_send_nowait(self._queue.framed_bytes)
+            if not (fits and self._stream.send_nowait(self._queue.next_write())):
+                self._writing_since = trio.current_time()
+                self._wake_writer.set()
 
     def end(self, reason: str) -> None:
         """Make ``run`` return; the first reason given stays."""
@@ -290,54 +315,73 @@ class Link:
         """Bytes of messages not handed to the connection yet."""
         return self._queue.queued_bytes
 
-    async def run(self, deliver: Callable[[bytes], Awaitable[None]]) -> str:
+    async def run(self) -> str:
         """Carry messages until the link is over; return why, for people."""
         with self._scope:
             async with trio.open_nursery() as nursery:
-                nursery.start_soon(self._guard, self._write)
-                nursery.start_soon(self._guard, self._keep_pinging)
-                nursery.start_soon(self._guard, self._read, deliver)
+                for work in (self._write, self._keep_pinging, self._read):
+                    nursery.start_soon(self._guard, work)
         return self._reason or "closed by us"
 
-    async def _guard(self, work: Callable[..., Awaitable[None]], *args: object) -> None:
+    async def _guard(self, work: Callable[[], Awaitable[None]]) -> None:
         try:
-            await work(*args)
+            await work()
         except (StreamEnded, LinkEnded) as end:
             self.end(str(end))
+
+    async def _read(self) -> None:
+        while await self._stream.pour(self._take):
+            while self._arrived:
+                await self._events.send(self._arrived.popleft())  # while our side is behind, the peer's window closes
+        raise LinkEnded("finished by the peer")
+
+    def _take(self, chunk: bytes) -> bool:
+        """Pass on the messages that these bytes complete; False where some have to wait."""
+        if self._reason is not None:
+            return True
+        self._silence.deadline = min(self._measure_at, trio.current_time() + self._waits.silence)
+        try:
+            for data in self._frames.feed(chunk):
+                self._pass_on(MessageReceived(self._hello.name, data, self._hello.link))
         except ProtocolError as error:
             self.fault = error.code
             self.end(f"sent what breaks the protocol: {error}")
+        return not self._arrived
 
-    async def _read(self, deliver: Callable[[bytes], Awaitable[None]]) -> None:
-        reader = FrameReader()
-        while True:
-            chunk = await self._stream.receive_some()
-            if not chunk:
-                raise LinkEnded("finished by the peer")
-            for message in reader.feed(chunk):
-                await deliver(message)  # waits while our own side is behind: the peer's window closes
+    def _pass_on(self, message: MessageReceived) -> None:
+        try:
+            if not self._arrived:
+                self._events.send_nowait(message)
+                return
+        except trio.WouldBlock:
+            pass
+        self._arrived.append(message)
 
     async def _write(self) -> None:
         while True:
-            data = self._queue.next_write()
-            if not data:
-                self._wake_writer = trio.Event()
-                await self._wake_writer.wait()
-                continue
-            with trio.move_on_after(self._waits.write) as deadline:
+            await self._wake_writer.wait()
+            self._wake_writer = trio.Event()
+            await self._stream.connection.flush()
+            while data := self._queue.next_write():
+                self._writing_since = trio.current_time()
                 await self._stream.send_all(data)
-            if deadline.cancelled_caught:
-                raise LinkEnded(f"read nothing for {self._waits.write:g} s")
+            self._writing_since = inf
 
     async def _keep_pinging(self) -> None:
+        """Ping a peer that has been silent, and now and then any, for the round trip's time."""
+        waits = self._waits
         while True:
             sent_at = trio.current_time()
+            if sent_at - self._writing_since > waits.write:  # judged here: a timer would cost more than a write
+                raise LinkEnded(f"read nothing for {waits.write:g} s")
             if not await self._answered():
-                raise LinkEnded(f"did not answer a ping within {self._waits.ping:g} s")
-            latest = (trio.current_time() - sent_at) * 1000
-            before = self.round_trip_ms
-            self.round_trip_ms = latest if before is None else 0.8 * before + 0.2 * latest
-            await trio.sleep(self._waits.ping_every)
+                raise LinkEnded(f"did not answer a ping within {waits.ping:g} s")
+            now = trio.current_time()
+            latest, before = (now - sent_at) * 1000, self.round_trip_ms
+            self.round_trip_ms = latest if before is None else (before + latest) / 2
+            self._measure_at = now + waits.ping_every
+            with trio.move_on_at(min(self._measure_at, now + waits.silence)) as self._silence:
+                await trio.sleep_forever()
 
     async def _answered(self) -> bool:
         """Ping; whether the answer came in time. Counted in parts: a pause of our own process uses up one, not all."""

@@ -26,6 +26,8 @@ from libp2p.stream_muxer.muxer_multistream import MuxerMultistream
 from libp2p.stream_muxer.yamux.yamux import PROTOCOL_ID as YAMUX_PROTOCOL
 from libp2p.stream_muxer.yamux.yamux import Yamux
 
+from glasslog_node.network.sockets import read_into, write_all, write_some
+
 if TYPE_CHECKING:
     from libp2p.abc import IRawConnection, ISecureConn
     from libp2p.crypto.keys import KeyPair
@@ -145,13 +147,23 @@ class NoiseWire:
         self._filled = 0
         self._opened = b""  # decrypted, not asked for yet: only while protocols are being negotiated
         self.is_initiator = initiator
+        self.unsent = b""
+
+    def send_nowait(self, data: bytes) -> None:
+        """Encrypt one message's worth while nothing is ``unsent``, and leave there what the socket does not take."""
+        sealed = self._encrypt(None, data)
+        sealed = len(sealed).to_bytes(2, "big") + sealed
+        self.unsent = sealed[write_some(self._stream, sealed) :]
 
     async def send_all(self, data: bytes) -> None:
-        """Encrypt and send everything."""
+        """Encrypt and send everything, behind what is ``unsent``."""
+        if self.unsent:
+            await write_all(self._stream, self.unsent)
+            self.unsent = b""
         for at in range(0, len(data), PLAINTEXT_BYTES_MAX):
             whole = len(data) <= PLAINTEXT_BYTES_MAX
             sealed = self._encrypt(None, data if whole else data[at : at + PLAINTEXT_BYTES_MAX])
-            await self._stream.send_all(len(sealed).to_bytes(2, "big") + sealed)
+            await write_all(self._stream, len(sealed).to_bytes(2, "big") + sealed)
 
     async def receive_some(self) -> list[bytes]:
         """Return all that has arrived, decrypted, a piece per message; nothing at the end of the stream.
@@ -177,10 +189,7 @@ class NoiseWire:
                 self._filled = filled - at
             if pieces:
                 return pieces
-            try:
-                size = await self._stream.socket.recv_into(view[self._filled :])
-            except OSError as error:
-                raise trio.BrokenResourceError(str(error)) from error
+            size = await read_into(self._stream, view[self._filled :])
             if size == 0:
                 return []
             self._filled += size

@@ -14,7 +14,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
-from enum import Enum
+from enum import IntEnum
 from typing import Protocol, TypeAlias
 
 import trio
@@ -54,7 +54,7 @@ class PeerAddress:
                 raise ValueError(f"network key of {len(key)} bytes, must be {PUBLIC_KEY_BYTES}")
 
 
-class Lane(Enum):
+class Lane(IntEnum):
     """Control messages (votes, certificates, status) overtake bulk ones (bodies, catch-up)."""
 
     CONTROL = 0

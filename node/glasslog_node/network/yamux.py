@@ -28,7 +28,13 @@ SEND_WINDOW_MAX: Final = 1 << 31
 
 
 class Wire(Protocol):
-    """The secured connection below."""
+    """The secured connection below. ``unsent`` is what ``send_nowait`` left over; ``send_all`` begins with it."""
+
+    unsent: bytes
+
+    def send_nowait(self, data: bytes) -> None:
+        """Send one frame, as far as that takes no waiting."""
+        ...
 
     async def receive_some(self) -> list[bytes]:
         """Return what has arrived, in pieces none of which is empty, or nothing at the end."""
@@ -68,6 +74,7 @@ class YamuxStream:
         self._ended: str | None = None
         self._finished_by_peer = False
         self._finished_by_us = False
+        self._take: Callable[[bytes], bool] | None = None  # while the reader waits in ``pour``
 
     async def widen(self, window: int) -> None:
         """Grant the peer ``window`` bytes in all, which bounds what it can make us hold."""
@@ -97,6 +104,23 @@ class YamuxStream:
             await self._send(WINDOW_UPDATE, 0, consumed)
         return chunk
 
+    async def pour(self, take: Callable[[bytes], bool]) -> bool:
+        """Give ``take`` the bytes as they come, in the connection's own turn; return at the latest when it says False.
+
+        False once the peer has finished. Raises as ``receive_some``.
+        """
+        if not self._chunks and self._ended is None and not self._finished_by_peer:
+            self._take, self._wake_reader = take, trio.Event()
+            try:
+                await self._wake_reader.wait()
+            finally:
+                self._take = None
+            return True
+        chunk = await self.receive_some()
+        if chunk:
+            take(chunk)
+        return bool(chunk)
+
     def unread(self, data: bytes) -> None:
         """Give back bytes just received that belong to the next reader."""
         if data:
@@ -121,6 +145,16 @@ class YamuxStream:
             self._send_window -= size
             await self._send(DATA, 0, size, view[at : at + size])
             at += size
+
+    def may_send_nowait(self, size: int) -> bool:
+        """Whether so many bytes are one frame that has to wait for nothing."""
+        is_open = self._ended is None and not self._finished_by_us and not self._owed_flags
+        return is_open and size <= min(self._send_window, FRAME_DATA_MAX) and self.connection.is_free
+
+    def send_nowait(self, data: bytes) -> bool:
+        """Send what ``may_send_nowait``. False: the socket was full, and ``connection.flush`` has to follow."""
+        self._send_window -= len(data)
+        return self.connection.send_frame_nowait(HEADER.pack(0, DATA, 0, self.stream_id, len(data)) + data)
 
     async def finish(self) -> None:
         """Say that we send no more; the peer still may."""
@@ -148,9 +182,16 @@ class YamuxStream:
             raise ConnectionEnded("sent more than its window allows")
         if self._finished_by_peer:
             raise ConnectionEnded("sent data after it finished a stream")
-        if self._ended is None:
+        if self._ended is not None:
+            return
+        if self._take is not None and (self._consumed + len(data)) * 2 < self.window:  # no window update is due
+            self._consumed += len(data)
+            if self._take(data):
+                return
+        else:
             self._chunks.append(data)
-            self._wake_reader.set()
+        self._take = None
+        self._wake_reader.set()
 
     def on_window(self, increment: int) -> None:
         """The peer grants more."""
@@ -278,20 +319,42 @@ class YamuxConnection:
         Raises:
             ConnectionEnded: the connection is over.
         """
-        frame = b"".join((HEADER.pack(0, kind, flags, stream_id, length), data))
-        async with self._writing:
+        await self._write(b"".join((HEADER.pack(0, kind, flags, stream_id, length), data)))
+
+    @property
+    def is_free(self) -> bool:
+        """Whether nothing is being written, nor waits to be."""
+        return not self._writing.locked() and not self._wire.unsent
+
+    def send_frame_nowait(self, frame: bytes) -> bool:
+        """Write one frame while the connection ``is_free``. False: a part of it is left for ``flush``."""
+        self._wire.send_nowait(frame)
+        self.sent_bytes += len(frame)
+        return not self._wire.unsent
+
+    async def flush(self) -> None:
+        """Write what was left over; raises as ``send_frame``."""
+        if self._wire.unsent:
+            await self._write(b"")
+
+    async def _write(self, frame: bytes) -> None:
+        try:
+            self._writing.acquire_nowait()  # nearly always: a turn of the scheduler costs as much as the write
+        except trio.WouldBlock:
+            await self._writing.acquire()
+        whole = False
+        try:
             if self._ended is not None:
                 raise ConnectionEnded(self._ended)
-            whole = False
-            try:
-                await self._wire.send_all(frame)
-                whole = True
-            except (trio.BrokenResourceError, trio.ClosedResourceError):
-                self.close("connection broken")
-                raise ConnectionEnded("connection broken") from None
-            finally:
-                if not whole:
-                    self.close("a write was abandoned")
+            await self._wire.send_all(frame)
+            whole = True
+        except (trio.BrokenResourceError, trio.ClosedResourceError):
+            self.close("connection broken")
+            raise ConnectionEnded("connection broken") from None
+        finally:
+            self._writing.release()
+            if not whole:
+                self.close("a write was abandoned")
         self.sent_bytes += len(frame)
 
     def forget(self, stream: YamuxStream) -> None:

@@ -182,6 +182,9 @@ class _Socket:
     def __init__(self, chunks: Iterator[bytes]) -> None:
         self.chunks = chunks
 
+    def fileno(self) -> int:
+        return -1
+
     async def recv_into(self, view: memoryview) -> int:
         assert len(view), "no room is left for the rest of a message"
         chunk = next(self.chunks, b"")
