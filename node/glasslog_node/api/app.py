@@ -18,9 +18,7 @@ from pathlib import Path
 import structlog
 import trio
 from hypercorn.config import Config as HypercornConfig
-from hypercorn.config import Sockets
 from hypercorn.logging import Logger
-from hypercorn.trio.run import worker_serve
 from hypercorn.utils import wrap_app  # pyright: ignore[reportUnknownVariableType] - half typed there
 from starlette.routing import BaseRoute, Router
 from starlette.types import ASGIApp, Receive, Scope, Send
@@ -29,6 +27,7 @@ from glasslog_host.errors import OperatingError, RequestError
 from glasslog_host.files import give_reason
 from glasslog_host.genesis import load_genesis
 from glasslog_host.node_address import UNIX_PREFIX, split_address
+from glasslog_node.api.connections import serve_connections
 from glasslog_node.api.node_routes import Writes, node_routes
 from glasslog_node.api.problems import Guard
 from glasslog_node.api.reads import read_routes
@@ -70,7 +69,8 @@ def node_app(
 def _guarded(public: Sequence[BaseRoute], private: Sequence[BaseRoute], refused: Callable[[str], object]) -> ASGIApp:
     # The bare router: Starlette's application would add handlers that answer in plain text before the guard hears
     # of an error. Without redirects, because their target's host would be of the client's choice.
-    return Guard(Router([*public, *private], redirect_slashes=False, default=_no_such_path), refused, private)
+    # Routes are tried in order, and most requests to a node submit.
+    return Guard(Router([*private, *public], redirect_slashes=False, default=_no_such_path), refused, private)
 
 
 async def _no_such_path(_scope: Scope, _receive: Receive, _send: Send) -> None:
@@ -139,7 +139,7 @@ async def serve(
     *,
     stop: Callable[[], Awaitable[None]] = trio.sleep_forever,
     is_last: bool = True,
-    task_status: trio.TaskStatus[list[str]] = trio.TASK_STATUS_IGNORED,
+    task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED,
 ) -> None:
     """Serve until ``stop`` returns, then let requests in progress finish for a moment. Started when listening.
 
@@ -156,11 +156,11 @@ async def serve(
     config.h11_max_incomplete_size = 32 << 10
     address = listener.getsockname()
     listener.listen(_BACKLOG)
-    listener.setblocking(False)
-    sockets = Sockets([], [listener], [])
     wrapped = wrap_app(app, config.wsgi_max_body_size, "asgi")  # type: ignore[arg-type]  # Starlette's types are wider
     try:
-        await worker_serve(wrapped, config, sockets=sockets, shutdown_trigger=stop, task_status=task_status)
+        accepting = trio.SocketListener(trio.socket.from_stdlib_socket(listener))
+        task_status.started()
+        await serve_connections(wrapped, config, accepting, stop)
     finally:
         listener.close()
         if is_last:
