@@ -25,16 +25,8 @@ from glasslog.agreement.effects import (
     Record,
     SavedCertificate,
 )
-from glasslog.agreement.messages import (
-    NO_DIGEST,
-    Certificate,
-    Cosignature,
-    Decision,
-    Proposal,
-    VoteKind,
-    encode_certificate,
-    vote_bytes,
-)
+from glasslog.agreement.messages import NO_DIGEST, Certificate, Cosignature, Decision, Proposal, VoteKind, vote_bytes
+from glasslog.agreement.wire import encode_certificate
 from glasslog.audit import Archive, LeafRun
 from glasslog.block import Block, Ref, build_block, decode_header_leaf
 from glasslog.bundle.form import PlacedLeaf

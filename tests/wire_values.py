@@ -212,6 +212,7 @@ messages: st.SearchStrategy[m.Message] = st.one_of(
         st.one_of(st.none(), header_leaves), uints, st.one_of(st.none(), votes),
     ),
     st.builds(m.ChainRequest, uints, uints, hashes),
+    st.builds(m.NoteRequest, uints),
     st.builds(m.Chain, st.lists(proposals, max_size=2).map(tuple)),
     st.builds(m.EndingRun, st.lists(proposals, max_size=2).map(tuple), decisions),
     st.builds(m.NextMembers, uints, st.lists(st.binary(max_size=40), max_size=2).map(tuple)),
@@ -234,7 +235,7 @@ def as_link_1_has_it(message: m.Message) -> m.Message:
     return message
 
 
-_ONLY_LINK_2 = m.ChainRequest | m.Chain | m.EndingRun | m.NextMembers
+_ONLY_LINK_2 = m.ChainRequest | m.Chain | m.EndingRun | m.NextMembers | m.NoteRequest
 link_1_messages = messages.filter(lambda message: not isinstance(message, _ONLY_LINK_2)).map(as_link_1_has_it)
 said = st.one_of(  # a message and the version of the link that it is said over
     st.tuples(messages, st.just(2)), st.tuples(link_1_messages, st.just(1))

@@ -38,6 +38,7 @@ _COSTS: dict[int, tuple[int, int]] = {
     15: (2, 66),
     16: (200, 1_024),
     17: (4, 66),
+    19: (40, 1_024),
 }
 _UNKNOWN = (20, 1_024)
 _ANSWERS = (5, 9, 17)  # block bodies, runs and chains, which come because they were asked for

@@ -167,7 +167,7 @@ class Pacing(_Section):
 
     height_interval_ms: Millis = Field(default=125, description="under load, at least this between own proposals")
     seal_interval_ms: Millis = Field(
-        default=100, description="while an own block is open, the next is closed when full or after this"
+        default=100, description="the next block is closed when full, or after this for each open one"
     )
     republish_ms: Millis = Field(default=2_000, description="announce an unfinalized own block again after this")
 

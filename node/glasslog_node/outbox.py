@@ -1,8 +1,8 @@
 """The one queue through which every effect of a replica leaves (specs/agreement.md, "The seam"; A8).
 
 All effects that wait are taken together: their records are committed with one sync, and only then is anything
-of the batch sent, answered or shown. So nothing overtakes an earlier ``Persist``, and the busier the node, the
-larger its commits. When a commit fails the queue stops for good: what was not persisted is never said.
+behind the first of them sent, answered or shown. So nothing overtakes an earlier ``Persist``, and the busier the node,
+the larger its commits. When a commit fails the queue stops for good: what was not persisted is never said.
 """
 
 from __future__ import annotations
@@ -37,7 +37,7 @@ from glasslog.agreement.effects import (
     Send,
     Serve,
 )
-from glasslog.agreement.messages import encode_message
+from glasslog.agreement.wire import encode_message
 from glasslog_node.network.transport import Transport
 from glasslog_node.serving import send_message
 from glasslog_node.store.spool import AdoptTip, SpoolRecord
@@ -144,17 +144,17 @@ class Outbox:
             effects, self._waiting = self._waiting, []
             self._filled = trio.Event()
             records = [record for effect in effects for record in self._records(effect)]
-            if records:
-                begun = time.perf_counter()
-                await durably(self._store.submit(records))
-                self._metrics.commit_seconds.observe(time.perf_counter() - begun)
             for effect in effects:
+                if records and isinstance(effect, Persist | AuthorRecovered):
+                    begun = time.perf_counter()
+                    await durably(self._store.submit(records))
+                    self._metrics.commit_seconds.observe(time.perf_counter() - begun)
+                    records = []
                 self._carry_out(effect)
                 if isinstance(effect, EpochEnded | Forgot):
                     return
             self._emptied.set()
             self._emptied = trio.Event()
-            await trio.lowlevel.checkpoint()
 
     def _records(self, effect: Effect) -> Sequence[Record | SpoolRecord]:
         """Return what the effect makes durable.

@@ -8,9 +8,10 @@ from __future__ import annotations
 
 import secrets
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from hashlib import sha256
+from itertools import chain, islice
 
 import structlog
 import trio
@@ -32,6 +33,7 @@ from glasslog.agreement.effects import (
     HeldBlock,
     Misbehaved,
     Now,
+    OwnBlock,
     PeerDown,
     PeerUp,
     Received,
@@ -43,8 +45,10 @@ from glasslog.agreement.effects import (
     find_last_line,
 )
 from glasslog.agreement.evidence import decode_evidence
-from glasslog.agreement.messages import LINK_VERSION, BlockBody, Cosignature, Message, decode_message
+from glasslog.agreement.messages import LINK_VERSION, BlockBody, Cosignature, Message
 from glasslog.agreement.replica import Replica
+from glasslog.agreement.wire import decode_message
+from glasslog.block import Block
 from glasslog.checkpoint import Checkpoint, CosignerKeys
 from glasslog.errors import DecodeError, ProtocolError
 from glasslog.identity import verify_ed25519
@@ -60,6 +64,7 @@ from glasslog_node.network.transport import (
     PeerConnected,
     PeerLost,
     Transport,
+    TransportEvent,
     TwinReported,
 )
 from glasslog_node.outbox import Outbox
@@ -71,6 +76,7 @@ from glasslog_node.store.store import Store
 from glasslog_node.submit import Author
 from glasslog_node.telemetry import Metrics, release_memory
 
+STEP_EVENTS_MAX = 64
 INDEX_SECONDS = 2.0
 INDEX_LEAVES = 20_000  # at a time at rest: about a quarter of a second
 INDEX_LEAVES_BUSY = 1_000  # at a time otherwise
@@ -98,6 +104,14 @@ class Forgotten:
 def now() -> Now:
     """Return both clocks, in milliseconds."""
     return Now(int(trio.current_time() * 1000), time.time_ns() // 1_000_000)
+
+
+def _take_waiting(events: trio.MemoryReceiveChannel[TransportEvent]) -> Iterator[TransportEvent]:
+    while True:
+        try:
+            yield events.receive_nowait()
+        except (trio.WouldBlock, trio.EndOfChannel):
+            return
 
 
 class Runtime:
@@ -160,7 +174,7 @@ class Runtime:
         metrics.received_bytes.set_function(lambda: sum(peer.received_bytes for peer in transport.peers().values()))
         # What is published and durable here; the replica's own figure may be ahead of the disk.
         self._published = 0 if durable.published is None else durable.published.size
-        self._rescheduled = trio.Event()
+        self._alarm = trio.CancelScope()
         self._nursery: trio.Nursery | None = None
         self._log: structlog.typing.FilteringBoundLogger = structlog.get_logger("node")
 
@@ -200,9 +214,12 @@ class Runtime:
 
     def step(self, event: Event) -> Sequence[Effect]:
         """Step the replica, queue what it returns, and return it."""
-        effects = self.replica.step(now(), event)
+        return self._step_all((event,))
+
+    def _step_all(self, events: Sequence[Event]) -> Sequence[Effect]:
+        effects = self.replica.step_all(now(), events)
         self._put(effects)
-        self._rescheduled.set()
+        self._set_alarm()
         return effects
 
     def _put(self, effects: Sequence[Effect]) -> None:
@@ -227,39 +244,56 @@ class Runtime:
                 self._answered = effect
                 refuse(effect.code, effect.fact)
 
-    def offer(self, block: HeldBlock) -> None:
-        """Give the replica an own author's block, durable already, to hold and to send."""
-        self.step(Received(self.name, BlockBody(block.header, block.entries)))
+    def offer(self, block: Block | HeldBlock) -> None:
+        """Give the replica an own author's block, durable already, to hold and to send: new, or from the store."""
+        if isinstance(block, Block):
+            self.step(OwnBlock(block))
+        else:
+            self.step(Received(self.name, BlockBody(block.header, block.entries)))
 
     async def _keep_time(self) -> None:
         while True:
-            self._rescheduled = trio.Event()
-            deadline = self.replica.deadline
-            at = float("inf") if deadline is None else deadline / 1000
-            with trio.move_on_at(at) as waiting:
-                await self._rescheduled.wait()
-            if waiting.cancelled_caught:
-                self.step(Tick())
+            with trio.CancelScope() as self._alarm:
+                self._set_alarm()
+                await trio.sleep_forever()
+            self.step(Tick())
+
+    def _set_alarm(self) -> None:
+        deadline = self.replica.deadline
+        at = float("inf") if deadline is None else deadline / 1000
+        if at != self._alarm.deadline:
+            self._alarm.deadline = at
 
     async def _read_transport(self) -> None:
-        async for event in self.transport.events:
+        """Messages that wait together are one step: the further behind a node is, the less each of them costs it."""
+        async for first in self.transport.events:
             await self.outbox.room()
-            match event:
-                case PeerConnected(peer):
-                    self._log.info("peer connected", peer=peer)
-                    self.step(PeerUp(peer))
-                case PeerLost(peer, reason, code):
-                    self._log.info("peer lost", peer=peer, reason=reason)
-                    if code is not None:
-                        self.outbox.put([Misbehaved(peer, code, reason)])
-                    self._allowances.forget_asked(peer)
-                    self.step(PeerDown(peer))
-                case TwinReported(peer):
-                    self.refused_as_twin(peer)
-                case MessageReceived(peer, data, link):
-                    self._receive(peer, data, link)
-                case GossipReceived(peer, data):
-                    self._receive(peer, data)
+            received: list[Event] = []
+            for event in chain((first,), islice(_take_waiting(self.transport.events), STEP_EVENTS_MAX - 1)):
+                match event:
+                    case MessageReceived(peer, data, link):
+                        received += self._receive(peer, data, link)
+                    case GossipReceived(peer, data):
+                        received += self._receive(peer, data)
+                    case _:
+                        self._step_all(received)
+                        received.clear()
+                        self._note_link(event)
+            self._step_all(received)
+
+    def _note_link(self, event: PeerConnected | PeerLost | TwinReported) -> None:
+        match event:
+            case PeerConnected(peer):
+                self._log.info("peer connected", peer=peer)
+                self.step(PeerUp(peer))
+            case PeerLost(peer, reason, code):
+                self._log.info("peer lost", peer=peer, reason=reason)
+                if code is not None:
+                    self.outbox.put([Misbehaved(peer, code, reason)])
+                self._allowances.forget_asked(peer)
+                self.step(PeerDown(peer))
+            case TwinReported(peer):
+                self.refused_as_twin(peer)
 
     def refused_as_twin(self, peer: str) -> None:
         """Tell people once what each validator says: a second process with one key can convict it for good (A19)."""
@@ -268,19 +302,19 @@ class Runtime:
         if len(self.replica.twin_at) > known:  # the peer says so every few seconds
             self._log.error("TWIN-01 refused: another process runs with this node's keys", peer=peer)
 
-    def _receive(self, peer: str, data: bytes, link: int = LINK_VERSION) -> None:
+    def _receive(self, peer: str, data: bytes, link: int = LINK_VERSION) -> list[Received]:
         """Where bytes of others become messages: the one place that catches what is wrong with them."""
         if not self._allowances.take(peer, data, trio.current_time()):
             self.metrics.dropped.labels(peer=peer).inc()
-            return
+            return []
         try:
             message: Message = decode_message(data, link)
             if peer == self.name:
                 raise DecodeError("WIRE-07", "a message under this node's own name")
         except ProtocolError as error:
             self.outbox.put([Misbehaved(peer, error.code, error.fact)])
-            return
-        self.step(Received(peer, message))
+            return []
+        return [Received(peer, message)]
 
     async def _index_when_idle(self, index: Index) -> None:
         """Bring the search index up to date when there is nothing better to do: a leaf costs it more than finality.

@@ -22,9 +22,8 @@ from glasslog.agreement.messages import (
     Message,
     NextMembers,
     RunRequest,
-    encode_message,
-    has_form,
 )
+from glasslog.agreement.wire import encode_message, has_form
 from glasslog_node.network.transport import Lane, Transport
 from glasslog_node.store.archive import ArchiveError
 from glasslog_node.store.store import Store

@@ -1,8 +1,8 @@
 """The author's pipeline: validate, spool, close blocks, publish until final (specs/storage.md, S10 to S12).
 
-What is acknowledged is durable. A block is closed at once when no earlier one is open; while one is, entries gather,
-so that blocks grow with the load and heights stay few. A closed block is offered to the replica until it
-is final: at once, again after a restart, and again whenever it takes long.
+What is acknowledged is durable. A block is closed at once after a pause; else entries gather, the longer the more
+blocks are open, so that blocks grow with the load and heights stay few. A closed block is offered to the replica until
+it is final: at once, again after a restart, and again whenever it takes long.
 """
 
 from __future__ import annotations
@@ -11,6 +11,7 @@ import errno
 import secrets
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
+from math import inf
 from operator import add
 
 import structlog
@@ -36,7 +37,7 @@ from glasslog_node.store.spool import AdoptTip, CloseBlock, SpoolBatch, Stage
 from glasslog_node.store.store import Store
 from glasslog_node.telemetry import Metrics
 
-Offer = Callable[[HeldBlock], None]
+Offer = Callable[[Block | HeldBlock], None]
 _HELD_AT_ONCE = 512  # items that the gate judges before the rest of the node has a turn
 _HEADER_BYTES = 2 + HEADER_LEAF_BYTES_MAX
 _SEALED = SEALED_ITEM[:1]
@@ -49,6 +50,7 @@ class AuthorLimits:
     quota_entries: int
     quota_bytes: int
     spool_entries_max: int = 1_000_000
+    close_gap: float = 0.06
     close_interval: float = 0.1
     republish: float = 2.0
 
@@ -95,6 +97,7 @@ class Author(Desk):
         self._open: dict[int, float] = {}  # own block number -> when it was last offered
         self._surveyed = False
         self._closed_at = float("-inf")
+        self._is_gathering = False  # entries wait, and the press knows when it closes their block
         self._unpublished: dict[int, float] = {}  # last entry's number of an own block -> when it was closed
         # What is in blocks cannot be told from what waits by its size; the over-estimate only closes one block early.
         self._waiting_bytes = store.spool_depth().bytes
@@ -140,7 +143,8 @@ class Author(Desk):
             if isinstance(error, StoreError):
                 raise _refusal(error) from error
             raise
-        self._wake()
+        if not self._is_gathering or self._is_full(depth.waiting + len(items)):
+            self._wake()
         return Acknowledgement(name, spooled.count, repeated=False)
 
     def state(self, submission: str) -> SubmissionState | None:
@@ -177,12 +181,13 @@ class Author(Desk):
 
     def on_progress(self, published: int) -> None:
         """Heights became final, or a checkpoint of this size was published: both durable here by now."""
-        self._tell(Stage.FINAL)
         if published > self._published:
             self._published = published
             self._measure()
             self._tell(Stage.PUBLISHED)
-        self._wake()
+        self._tell(Stage.FINAL)
+        if self._open or not self._is_gathering:
+            self._wake()
 
     def _measure(self) -> None:
         """Note how long the own blocks that are published took."""
@@ -212,11 +217,13 @@ class Author(Desk):
             await durably(self._store.submit((AdoptTip(self._signer.name, final),)))
         while True:
             changed = self._changed
+            self._is_gathering, due = False, inf
             if not self._lost:
                 self._publish()
-                while self._should_close():
+                while (due := self._closes_at()) <= trio.current_time():
                     await self._close()
-            with trio.move_on_after(self._patience()):
+            self._is_gathering = due < inf
+            with trio.move_on_at(min(due, trio.current_time() + self._limits.republish if self._open else inf)):
                 await changed.wait()
 
     def _publish(self) -> None:
@@ -237,28 +244,25 @@ class Author(Desk):
             survey[block.ref.seq] = offered
         self._open = survey
 
-    def _should_close(self) -> bool:
-        depth = self._store.spool_depth()
-        is_free = not (self._lost or self._left or self._is_barred)
-        if not is_free or not depth.waiting or len(self._open) >= PENDING_BLOCKS_PER_AUTHOR_MAX:
-            return False
-        if not self._open or depth.waiting >= self._entries_max or self._waiting_bytes >= self._bytes_max:
-            return True
-        return trio.current_time() - self._closed_at >= self._limits.close_interval
+    def _closes_at(self) -> float:
+        """Return when the next block is due, by trio's clock (S11); never where nothing waits, or none may be."""
+        is_free = not (self._lost or self._left or self._is_barred) and len(self._open) < PENDING_BLOCKS_PER_AUTHOR_MAX
+        if not is_free or not (waiting := self._store.spool_depth().waiting):
+            return inf
+        if self._is_full(waiting):
+            return -inf
+        interval = self._limits.close_interval
+        return self._closed_at + (len(self._open) * interval or min(self._limits.close_gap, interval))
 
-    def _patience(self) -> float:
-        """Return the seconds after which to look again though nothing was heard."""
-        if self._lost or not self._open:
-            return self._limits.republish
-        wait = self._closed_at + self._limits.close_interval - trio.current_time()
-        return wait if wait > 0 and self._store.spool_depth().waiting else self._limits.republish
+    def _is_full(self, waiting: int) -> bool:
+        return waiting >= self._entries_max or self._waiting_bytes >= self._bytes_max
 
     async def _close(self) -> None:
         """Cut the next block, make it durable, then offer it: in this order, or a crash could fork the chain."""
         items = self._store.spool_pending(
             items_max=self._entries_max, bytes_max=self._bytes_max, overhead=self._prefix_bytes
         )
-        last = self._store.own_tip()
+        last, begun = self._store.own_tip(), trio.current_time()
         block = self._build(items, last) if items else None
         if block is None or block.body_bytes > self._limits.quota_bytes:
             self._is_barred = True
@@ -267,11 +271,12 @@ class Author(Desk):
             return
         record = CloseBlock(block.ref, last.hash, last.next_entry, len(items), block.leaf, block.entries)
         await durably(self._store.submit((record,)))
-        self._closed_at = self._unpublished[last.next_entry + len(items) - 1] = trio.current_time()
+        self._closed_at = begun
+        self._unpublished[last.next_entry + len(items) - 1] = trio.current_time()
         self._waiting_bytes = max(0, self._waiting_bytes - self._weigh(items))
         self._metrics.blocks.inc()
         self._open[block.ref.seq] = trio.current_time()
-        self._offer(HeldBlock(block.ref, block.leaf, block.entries))
+        self._offer(block)
         self._tell(Stage.SEALED)
         self._wake()
 

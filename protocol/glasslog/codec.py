@@ -155,8 +155,17 @@ def _read_text(data: bytes, _at: int, after: int, argument: int, _depth: int, _r
 def _read_array(data: bytes, at: int, after: int, argument: int, depth: int, rules: _Rules) -> tuple[Value, int]:
     _check_container(data, at, after, argument, depth, rules)
     items: list[Value] = []
+    item: Value
+    size = len(data)
     for _ in range(argument):
-        item, after = _read(data, after, depth + 1, rules)
+        # Most items of messages are small numbers, hashes and signatures: these take no call.
+        initial = data[after] if after < size else 0xFF
+        if initial < 24:
+            item, after = initial, after + 1
+        elif initial == 0x58 and after + 1 < size and 24 <= (length := data[after + 1]) <= size - after - 2:
+            item, after = data[after + 2 : after + 2 + length], after + 2 + length
+        else:
+            item, after = _read(data, after, depth + 1, rules)
         items.append(item)
     return items, after
 
@@ -273,7 +282,10 @@ def _write_text(out: bytearray, value: str) -> None:
 def _write_array(out: bytearray, value: list[Value]) -> None:
     out += encode_head(4, len(value))
     for item in value:
-        _write(out, item)
+        if type(item) is int and 0 <= item < 24:
+            out.append(item)
+        else:
+            _WRITERS.get(type(item), _write)(out, item)
 
 
 def _write_map(out: bytearray, value: Map) -> None:
@@ -409,10 +421,12 @@ class ArrayReader:
 
     def value(self, name: str) -> Value:
         """Return the next item, whatever it is."""
-        if self._at == len(self._items):
-            raise DecodeError("WIRE-01", f"{self._what} ends before its {name}")
+        try:
+            value = self._items[self._at]
+        except IndexError:
+            raise DecodeError("WIRE-01", f"{self._what} ends before its {name}") from None
         self._at += 1
-        return self._items[self._at - 1]
+        return value
 
     def uint(self, name: str) -> int:
         """Return the next item, an integer from 0 to 2**64 - 1."""

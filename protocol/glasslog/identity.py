@@ -116,6 +116,7 @@ class MlDsa44Key:
 # --- C2SP verifier keys ---------------------------------------------------------------------------
 
 
+@lru_cache(maxsize=512)  # every note has the same few
 def is_key_name(name: str) -> bool:
     """Tell whether ``name`` can name a key: no space, control character or ``+``, 1..255 UTF-8 bytes."""
     if not name or any(char.isspace() or char < " " or char in "+\x7f" for char in name):

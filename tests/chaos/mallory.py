@@ -22,8 +22,8 @@ from glasslog.agreement.messages import (
     SignedProposal,
     Vote,
     VoteKind,
-    encode_message,
 )
+from glasslog.agreement.wire import encode_message
 from glasslog.block import Block, Ref, build_block
 from glasslog.entry import number_entry
 from glasslog.identity import Ed25519Key

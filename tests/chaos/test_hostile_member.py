@@ -26,13 +26,8 @@ from chaos.rig import (
     wait_for_growth,
     wait_for_height,
 )
-from glasslog.agreement.messages import (
-    BlockRequest,
-    CertificateRequest,
-    RunRequest,
-    Status,
-    encode_message,
-)
+from glasslog.agreement.messages import BlockRequest, CertificateRequest, RunRequest, Status
+from glasslog.agreement.wire import encode_message
 from glasslog_node.network.transport import Lane
 from glasslog_node.store.store import Store
 from glasslog_trials.bench.gauges import anonymous_rss

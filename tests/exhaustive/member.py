@@ -36,6 +36,7 @@ from glasslog.agreement.effects import (
     OwnVote,
     Persist,
     Received,
+    SavedCertificate,
     Send,
     Tick,
 )
@@ -153,8 +154,8 @@ class Member:
         if not move.items or self.items.items[move.items[0]].voter is None:
             return False
         whole = self.items.items[move.items[0]]._replace(voter=None)
-        sent = (effect.message for effect in effects if isinstance(effect, Broadcast))
-        return not any(isinstance(message, Certificate) and item_of(message) == whole for message in sent)
+        kept = (record for effect in effects if isinstance(effect, Persist) for record in effect.records)
+        return not any(isinstance(one, SavedCertificate) and item_of(one.certificate) == whole for one in kept)
 
     def events(self, replica: Replica, move: Move) -> Sequence[tuple[Now, Event]]:
         """What a replica is stepped with for a move."""
@@ -219,6 +220,8 @@ class Member:
                     match record:
                         case OwnVote(vote):
                             self._own_vote(local, vote)
+                        case SavedCertificate(certificate):
+                            self._sent(local, certificate)  # sooner or later it is passed on (A7)
                         case FinalHeight():
                             local.finals += ((record.proposal.view, record.digest),)
                         case _:

@@ -125,24 +125,24 @@ class Recorder(Transcript):
         if index is None:
             return replica
         self._booted(index, config.boot_nonce, durable)
-        start, step = replica.start, replica.step
+        start, step = replica.start, replica.step_all
 
         def seen_start(now: Now, wishes: Sequence[Wish] = ()) -> list[Effect]:
             effects = start(now, wishes)
             self._answered(index, replica, effects)
             return effects
 
-        def seen_step(now: Now, event: Event) -> list[Effect]:
+        def seen_step(now: Now, events: Sequence[Event]) -> list[Effect]:
             recovery = replica.recovery
             known = {} if recovery is None else dict(recovery.replies)
-            effects = step(now, event)
+            effects = step(now, events)
             for voter, reply in {} if recovery is None else recovery.replies.items():
                 if known.get(voter) is not reply:
                     self._add("Hears", index, voter, 0 if reply.certificate is None else reply.certificate.view)
             self._answered(index, replica, effects)
             return effects
 
-        replica.start, replica.step = seen_start, seen_step  # type: ignore[method-assign] # only this one is watched
+        replica.start, replica.step_all = seen_start, seen_step  # type: ignore[method-assign] # only this one is watched
         return replica
 
     def _booted(self, index: int, nonce: bytes, durable: Durable) -> None:

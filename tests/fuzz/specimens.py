@@ -9,6 +9,7 @@ from hashlib import sha256
 from audit_ledger import LAB, World, make_keys, make_sealed_entry, make_statement, make_world
 from glasslog import codec
 from glasslog.agreement import messages as m
+from glasslog.agreement import wire
 from glasslog.agreement.evidence import Evidence, Fault, of_headers, of_votes
 from glasslog.block import Block, Ref
 from glasslog.bundle.making import make_bundle, make_dated_bundle
@@ -205,6 +206,7 @@ def messages() -> tuple[m.Message, ...]:
         m.FinalizedRun((proposal,), make_certificate(m.VoteKind.FINALIZE, proposal.digest, view=1)),
         m.ChainRequest(1, 1, proposal.digest),
         m.Chain((proposal,)),
+        m.NoteRequest(9),
         m.Cosignature(9, digest, 1_800_000_000, b"\x01" * 64, b"\x02" * 64, b"\x03" * 2420, 2),
         m.Status(1, 2, 0, 0, 7, 0, 10_000_000),
         m.RecoveryRequest(b"n" * 16, None),
@@ -218,4 +220,4 @@ def messages() -> tuple[m.Message, ...]:
 
 @cache
 def message_bytes() -> tuple[bytes, ...]:
-    return tuple(m.encode_message(message) for message in messages())
+    return tuple(wire.encode_message(message) for message in messages())

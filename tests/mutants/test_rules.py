@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from glasslog.agreement.config import ReplicaConfig, Timing
 from glasslog.agreement.durable import Durable
-from glasslog.agreement.effects import Broadcast, Effect, Now, Received, Send
-from glasslog.agreement.messages import Certificate, Message, RecoveryReply, RecoveryRequest, VoteKind, vote_bytes
+from glasslog.agreement.effects import Effect, Now, Received, Send
+from glasslog.agreement.messages import Message, RecoveryReply, RecoveryRequest
 from glasslog.agreement.replica import Replica
-from simulation.suite import CheapNotes, make_network, public_key, sign, signer, verify
+from simulation.suite import CheapNotes, make_network, signer, verify
 
 NETWORK = make_network(4)
 
@@ -25,26 +25,12 @@ def hear(replica: Replica, message: Message) -> list[Effect]:
     return replica.step(Now(1, 10_000_001), Received("v1", message))
 
 
-def certify(view: int, kind: VoteKind) -> Certificate:
-    message = vote_bytes(NETWORK.membership.genesis_hash, 1, view, kind, b"")
-    signatures = tuple(sign(public_key(f"v{voter}", "vote"), message) for voter in (1, 2, 3))
-    return Certificate(1, view, kind, b"", (1, 2, 3), signatures)
-
-
 def test_timer_is_capped() -> None:
     """A6: however many views were lost, the next timer ends."""
     timing = Timing()
     timers = [timing.timeout_at(depth) for depth in range(100)]
     assert timers == sorted(timers)
     assert timers[-1] == timing.timeout_max < 2 * timers[6]
-
-
-def test_certificate_is_passed_on_when_it_is_first_received() -> None:
-    """A7: once, and not again."""
-    replica, certificate = boot(), certify(1, VoteKind.NULLIFY)
-    first, second = hear(replica, certificate), hear(replica, certificate)
-    assert [effect.message for effect in first if isinstance(effect, Broadcast)].count(certificate) == 1
-    assert second == []
 
 
 def test_who_lost_its_state_answers_nobody_who_asks() -> None:

@@ -46,9 +46,13 @@ class Office:
     def open(cls, path: Path, world: World, limits: AuthorLimits = LIMITS, term: Term = FIRST_TERM) -> Office:
         store = Store.open(path, create=True, genesis=world.genesis)
         offered: list[HeldBlock] = []
+
+        def offer(block: Block | HeldBlock) -> None:
+            offered.append(HeldBlock(block.ref, block.leaf, block.entries) if isinstance(block, Block) else block)
+
         author = Author(
             Signer(AUTHOR, world.genesis_hash, KEY.sign, term), store, limits,
-            offer=offered.append, wall_ms=lambda: 5_000, metrics=Metrics(), lost=store.state_lost,
+            offer=offer, wall_ms=lambda: 5_000, metrics=Metrics(), lost=store.state_lost,
         )  # fmt: skip
         return cls(path, world, store, author, offered, term=term)
 

@@ -18,14 +18,15 @@ from glasslog.agreement.messages import (
     Cosignature,
     Have,
     Message,
+    NoteRequest,
     Proposal,
     RunRequest,
     SignedProposal,
     Status,
     Vote,
     VoteKind,
-    encode_message,
 )
+from glasslog.agreement.wire import encode_message
 from glasslog.block import Ref
 from glasslog.limits import REQUEST_BLOCKS_MAX
 from glasslog_node.allowance import ASKED_MAX, BURST_UNITS, UNITS_PER_SECOND, Allowances, cost_of
@@ -105,6 +106,7 @@ def test_peer_that_answers_nothing_saves_up_no_right_to_flood() -> None:
 
 FLOODS: list[Message] = [
     RunRequest(1),
+    NoteRequest(1),
     ChainRequest(1, 9, bytes(32)),
     BlockRequest("lab.example", 1, 64, bytes(32)),
     CertificateRequest(1, tuple(range(1, 129))),

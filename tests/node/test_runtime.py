@@ -24,16 +24,8 @@ from glasslog.agreement.effects import (
     Send,
     StateRecovered,
 )
-from glasslog.agreement.messages import (
-    ChainRequest,
-    Have,
-    RunRequest,
-    Status,
-    Vote,
-    VoteKind,
-    decode_message,
-    encode_message,
-)
+from glasslog.agreement.messages import ChainRequest, Have, RunRequest, Status, Vote, VoteKind
+from glasslog.agreement.wire import decode_message, encode_message
 from glasslog.block import Ref
 from glasslog.bundle.making import make_bundle
 from glasslog.bundle.verifying import read_policy, verify_bundle

@@ -135,6 +135,25 @@ def test_gathering_ends_after_the_interval(tmp_path: Path) -> None:
     office.close()
 
 
+def test_entries_gather_the_longer_the_more_blocks_are_open(tmp_path: Path) -> None:
+    """S11."""
+    limits = AuthorLimits(100, 1 << 20, close_gap=0.03, close_interval=0.05)
+    office, waits = Office.new(tmp_path / "store", limits), list[float]()
+
+    async def work() -> None:
+        for number in range(5):
+            if number == 4:
+                office.finalize()
+            before = office.author._closed_at
+            await submit(office, number)
+            await until(lambda: len(office.offered) > len(waits))
+            waits.append(office.author._closed_at - before)
+
+    run(office, work)
+    assert [wait >= least - 1e-6 for wait, least in zip(waits[1:], (0.05, 0.1, 0.15, 0.03), strict=True)] == [True] * 4
+    office.close()
+
+
 @pytest.mark.parametrize("limits", [AuthorLimits(0, 1 << 20), AuthorLimits(10, 2_000), AuthorLimits(10, 0)])
 def test_what_a_smaller_quota_bars_waits_and_harms_nothing(tmp_path: Path, limits: AuthorLimits) -> None:
     """A change of the network may take from an author what it had when it took a statement in."""

@@ -14,15 +14,8 @@ from audit_ledger import MemorySource, World, flip, make_keys, make_validator, s
 from example_counts import few
 from forked_ledger import Branch, make_branches
 from glasslog.agreement.evidence import decode_evidence, verify_evidence
-from glasslog.agreement.messages import (
-    NO_DIGEST,
-    Certificate,
-    VoteKind,
-    decode_certificate,
-    decode_proposal,
-    encode_certificate,
-    vote_bytes,
-)
+from glasslog.agreement.messages import NO_DIGEST, Certificate, VoteKind, vote_bytes
+from glasslog.agreement.wire import decode_certificate, decode_proposal, encode_certificate
 from glasslog.audit import Report, Side, Verdict, audit, audit_against
 from glasslog.entry import Member
 from glasslog.identity import Ed25519Key, verify_ed25519

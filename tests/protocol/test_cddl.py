@@ -17,6 +17,7 @@ from changing import candidate_of
 from example_counts import few
 from glasslog import block, codec, cose
 from glasslog.agreement import messages as m
+from glasslog.agreement import wire
 from glasslog.agreement.closing import ClosingStatement, decode_closing
 from glasslog.agreement.evidence import Evidence, Fault, decode_evidence
 from glasslog.change.forms import NO_NETWORK, Approval, Candidate, Change, Stopped, approval_bytes, candidate_bytes
@@ -91,7 +92,7 @@ LEAVES = {2: "leaf-2", 1: "leaf-1"}  # by version of the rules
 @given(said)
 def test_every_message_is_in_the_grammar_of_its_link(what: tuple[m.Message, int]) -> None:
     message, link = what
-    assert _accepts(m.encode_message(message, link), ROOTS[link])
+    assert _accepts(wire.encode_message(message, link), ROOTS[link])
 
 
 @settings(max_examples=few(60), suppress_health_check=[HealthCheck.too_slow])
@@ -108,7 +109,7 @@ def test_every_leaf_is_in_the_grammar_of_its_rules(leaf: Leaf) -> None:
     st.one_of(
         signed,
         proposals.map(m.Proposal.encode),
-        certificates.map(m.encode_certificate),
+        certificates.map(wire.encode_certificate),
         decisions.map(m.Decision.encode),
         closings.map(ClosingStatement.encode),
         closings.map(lambda closing: closing.signed_bytes(H)),
@@ -141,9 +142,9 @@ def _agree(data: bytes, root: str, decode: Callable[[bytes], object]) -> None:
 
 
 @settings(max_examples=few(100))
-@given(said.flatmap(lambda what: mutations(m.encode_message(*what))), st.sampled_from(m.LINK_VERSIONS))
+@given(said.flatmap(lambda what: mutations(wire.encode_message(*what))), st.sampled_from(m.LINK_VERSIONS))
 def test_grammar_and_decoder_agree_on_changed_messages(data: bytes, link: int) -> None:
-    _agree(data, ROOTS[link], partial(m.decode_message, link=link))
+    _agree(data, ROOTS[link], partial(wire.decode_message, link=link))
 
 
 def _judge_leaf(data: bytes, rules: Rules) -> None:
@@ -204,19 +205,23 @@ _MESSAGES: list[m.Message] = [
     m.RecoveryRequest(bytes(16), None), m.RecoveryReply(bytes(16), _CERTIFICATE, _CERTIFICATE, 1, b"h"),
     m.RecoveryReply(bytes(16), None, None, 1, None, 1, m.Vote(1, 2, m.VoteKind.NULLIFY, b"", 3, S)),
     m.ChainRequest(1, 2, H), m.Chain((_PROPOSAL,)), m.Published(b"note"), m.Announcement((b"h",)),
-    m.EndingRun((_PROPOSAL,), _DECISION), m.NextMembers(2, (b"leaf",)),
+    m.EndingRun((_PROPOSAL,), _DECISION), m.NextMembers(2, (b"leaf",)), m.NoteRequest(7),
 ]  # fmt: skip
-_decode_link_1 = partial(m.decode_message, link=1)
+_decode_link_1 = partial(wire.decode_message, link=1)
 _judge_by_1, _judge_by_2 = (partial(_judge_leaf, rules=rules) for rules in KNOWN)
 _EVIDENCE = Evidence(Fault.AUTHOR_FORK, 1, "lab", b"a", b"b").encode()
 READ: list[tuple[bytes, Callable[[bytes], object]]] = [
     *((encode_leaf(leaf), _judge_by_1) for leaf in _LEAVES + _LEAVES_1),
     *((encode_leaf(leaf), _judge_by_2) for leaf in _LEAVES_2),
-    *((m.encode_message(message), m.decode_message) for message in _MESSAGES),
-    *((m.encode_message(message, 1), _decode_link_1) for message in _MESSAGES if type(message) in m._LINK_1_FIELDS),
+    *((wire.encode_message(message), wire.decode_message) for message in _MESSAGES),
+    *(
+        (wire.encode_message(message, 1), _decode_link_1)
+        for message in _MESSAGES
+        if type(message) in wire._LINK_1_FIELDS
+    ),
     (_EVIDENCE, decode_evidence),
-    (_PROPOSAL.encode(), m.decode_proposal),
-    (m.encode_certificate(_CERTIFICATE), m.decode_certificate),
+    (_PROPOSAL.encode(), wire.decode_proposal),
+    (wire.encode_certificate(_CERTIFICATE), wire.decode_certificate),
     (_DECISION.encode(), m.decode_decision),
     (_CLOSING.encode(), decode_closing),
 ]
@@ -260,7 +265,7 @@ def test_every_rule_decides_about_some_instance(rule: str) -> None:
     assert any(not _accepts(data, root, broken) for data, root in own + [(data, ROOT) for data in INSTANCES]), rule
 
 
-PARTS = [codec.decode(part, size_max=1 << 17) for part in (_PROPOSAL.encode(), m.encode_certificate(_CERTIFICATE))]
+PARTS = [codec.decode(part, size_max=1 << 17) for part in (_PROPOSAL.encode(), wire.encode_certificate(_CERTIFICATE))]
 
 
 @pytest.mark.parametrize("data", [data for data, _ in READ], ids=lambda data: data[:3].hex())

@@ -18,7 +18,8 @@ from glasslog.agreement.evidence import (
     of_votes,
     verify_evidence,
 )
-from glasslog.agreement.messages import Vote, VoteKind, encode_message, vote_bytes
+from glasslog.agreement.messages import Vote, VoteKind, vote_bytes
+from glasslog.agreement.wire import encode_message
 from glasslog.errors import ProtocolError
 from simulation.suite import make_block, make_network, public_key, sign, verify
 

@@ -13,7 +13,8 @@ import pytest
 from audit_ledger import LAB, OTHER_LAB, START, World, make_keys, make_statement, seed
 from glasslog import codec
 from glasslog.agreement.evidence import Fault, of_headers, of_votes
-from glasslog.agreement.messages import Vote, VoteKind, encode_message, vote_bytes
+from glasslog.agreement.messages import Vote, VoteKind, vote_bytes
+from glasslog.agreement.wire import encode_message
 from glasslog.audit import audit
 from glasslog.audit.walk import EVIDENCE_MAX
 from glasslog.block import build_block

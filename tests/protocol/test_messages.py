@@ -6,6 +6,7 @@ from hypothesis import strategies as st
 
 from glasslog import codec
 from glasslog.agreement import messages as m
+from glasslog.agreement import wire
 from glasslog.block import Ref
 from glasslog.errors import DecodeError
 from glasslog.limits import (
@@ -28,29 +29,29 @@ S = bytes(64)
 @given(said)
 def test_decode_message_returns_what_was_encoded(what: tuple[m.Message, int]) -> None:
     message, link = what
-    data = m.encode_message(message, link)
-    again = m.decode_message(data, link)
+    data = wire.encode_message(message, link)
+    again = wire.decode_message(data, link)
     assert again == message
     assert type(again) is type(message)
-    assert m.encode_message(again, link) == data
+    assert wire.encode_message(again, link) == data
 
 
-@given(said.flatmap(lambda what: mutations(m.encode_message(*what))), st.sampled_from(m.LINK_VERSIONS))
+@given(said.flatmap(lambda what: mutations(wire.encode_message(*what))), st.sampled_from(m.LINK_VERSIONS))
 def test_every_accepted_message_encodes_to_itself(data: bytes, link: int) -> None:
     try:
-        message = m.decode_message(data, link)
+        message = wire.decode_message(data, link)
     except DecodeError:
         return
-    assert m.encode_message(message, link) == data
+    assert wire.encode_message(message, link) == data
 
 
 @given(messages)
 def test_link_1_gets_all_of_a_message_that_it_has_fields_for_or_nothing(message: m.Message) -> None:
-    if m.has_form(message, 1):
-        assert m.decode_message(m.encode_message(message, 1), 1) == as_link_1_has_it(message)
+    if wire.has_form(message, 1):
+        assert wire.decode_message(wire.encode_message(message, 1), 1) == as_link_1_has_it(message)
     else:
         with pytest.raises(ValueError, match="cannot carry"):
-            m.encode_message(message, 1)
+            wire.encode_message(message, 1)
 
 
 _AT_ONE_VIEW = m.Certificate(1, 2, m.VoteKind.NULLIFY, b"", (0,), (S,))
@@ -82,9 +83,9 @@ _ITS_VALUE: codec.Value = [1, 2, 2, b"", [0], [S]]
 def test_the_forms_that_differ_between_links(message: m.Message, form_1: codec.Value, form_2: codec.Value) -> None:
     """And each version takes its own form alone."""
     for link, form, other in ((1, form_1, 2), (2, form_2, 1)):
-        assert m.encode_message(message, link) == codec.encode(form)
+        assert wire.encode_message(message, link) == codec.encode(form)
         with pytest.raises(DecodeError, match="WIRE-01"):
-            m.decode_message(codec.encode(form), other)
+            wire.decode_message(codec.encode(form), other)
 
 
 def test_a_later_epoch_has_no_form_in_link_1_where_it_would_read_as_the_first() -> None:
@@ -93,8 +94,8 @@ def test_a_later_epoch_has_no_form_in_link_1_where_it_would_read_as_the_first() 
         m.RecoveryRequest(H[:16], None, epoch=2),
         m.RecoveryReply(H[:16], None, None, 0, None, epoch=2),
     ]
-    assert [m.has_form(message, 1) for message in later] == [False] * 3
-    assert all(m.has_form(message, 2) for message in later)
+    assert [wire.has_form(message, 1) for message in later] == [False] * 3
+    assert all(wire.has_form(message, 2) for message in later)
 
 
 _garbage: st.SearchStrategy[codec.Value] = st.recursive(
@@ -106,7 +107,7 @@ _garbage: st.SearchStrategy[codec.Value] = st.recursive(
 
 @given(st.one_of(st.binary(max_size=30), st.lists(_garbage, max_size=9).map(codec.encode)))
 def test_garbage_is_refused_with_decode_errors_only(data: bytes) -> None:
-    for decode in (m.decode_message, m.decode_certificate, m.decode_proposal):
+    for decode in (wire.decode_message, wire.decode_certificate, wire.decode_proposal):
         try:
             decode(data)
         except DecodeError:
@@ -115,13 +116,13 @@ def test_garbage_is_refused_with_decode_errors_only(data: bytes) -> None:
 
 @given(proposals)
 def test_proposals_survive_in_stores(proposal: m.Proposal) -> None:
-    assert m.decode_proposal(proposal.encode()) == proposal
+    assert wire.decode_proposal(proposal.encode()) == proposal
     assert len(proposal.digest) == 32
 
 
 @given(certificates)
 def test_certificates_survive_in_stores(certificate: m.Certificate) -> None:
-    assert m.decode_certificate(m.encode_certificate(certificate)) == certificate
+    assert wire.decode_certificate(wire.encode_certificate(certificate)) == certificate
 
 
 def _proposal(advance: tuple[Ref, ...] = ()) -> m.Proposal:
@@ -151,9 +152,9 @@ def _refs(count: int) -> tuple[Ref, ...]:
     ],
 )
 def test_messages_at_their_limits_are_accepted(message: m.Message) -> None:
-    data = m.encode_message(message)
+    data = wire.encode_message(message)
     assert len(data) <= MESSAGE_BYTES_MAX
-    assert m.decode_message(data) == message
+    assert wire.decode_message(data) == message
 
 
 @pytest.mark.parametrize(
@@ -180,7 +181,7 @@ def test_messages_at_their_limits_are_accepted(message: m.Message) -> None:
 )
 def test_messages_beyond_a_rule_are_refused(message: m.Message, code: str) -> None:
     with pytest.raises(DecodeError) as caught:
-        m.decode_message(m.encode_message(message))
+        wire.decode_message(wire.encode_message(message))
     assert caught.value.code == code
 
 
@@ -188,7 +189,7 @@ def test_messages_beyond_a_rule_are_refused(message: m.Message, code: str) -> No
     ("value", "code"),
     [
         ([0], "WIRE-02"),
-        ([19], "WIRE-02"),
+        ([20], "WIRE-02"),
         ([11, 1, 2, 3, 4, 5, 6, 7, 4], "WIRE-08"),
         ([11, 1, 2, 3, 4, 5, 6, None, -1], "WIRE-01"),
         ([13, 1, H[:16], None, None, 5, None, [3, 1, 2, 2, b"", 3, S]], "WIRE-02"),
@@ -200,13 +201,13 @@ def test_messages_beyond_a_rule_are_refused(message: m.Message, code: str) -> No
 )
 def test_unknown_types_and_shapes_are_refused(value: codec.Value, code: str) -> None:
     with pytest.raises(DecodeError) as caught:
-        m.decode_message(codec.encode(value))
+        wire.decode_message(codec.encode(value))
     assert caught.value.code == code
 
 
 def test_a_million_empty_items_are_refused_before_they_are_made() -> None:
     with pytest.raises(DecodeError, match="CBOR-16"):
-        m.decode_message(codec.encode([4, [[]] * 1_000_000]))
+        wire.decode_message(codec.encode([4, [[]] * 1_000_000]))
 
 
 def test_what_a_vote_signs_differs_in_every_field() -> None:

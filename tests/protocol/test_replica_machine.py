@@ -47,11 +47,10 @@ from glasslog.agreement.messages import (
     Status,
     Vote,
     VoteKind,
-    decode_message,
-    encode_message,
     vote_bytes,
 )
 from glasslog.agreement.replica import Replica
+from glasslog.agreement.wire import decode_message, encode_message
 from glasslog.block import Block
 from glasslog.errors import AdmissionError
 from glasslog.ledger import Place, extend

@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from functools import partial
 from typing import TYPE_CHECKING
 
-from glasslog.agreement.effects import Received
+from glasslog.agreement.effects import OwnBlock
 from glasslog.agreement.evidence import decode_evidence
 from glasslog.agreement.messages import BlockBody, Have
 from glasslog.block import Block
@@ -101,7 +101,7 @@ class Lab:
         node = self._cluster.nodes[self.name]
         for block in blocks:
             if node.alive:
-                self._cluster.step(self.name, Received(self.name, BlockBody(block.leaf, block.entries)))
+                self._cluster.step(self.name, OwnBlock(block))
 
     def final_seq(self) -> int:
         return self._cluster.oracle.tips.get(self.name, (0,))[0]

@@ -30,6 +30,7 @@ from glasslog.agreement.effects import (
     Persist,
     Received,
     Record,
+    SavedCertificate,
     Send,
     Serve,
     Tick,
@@ -148,12 +149,18 @@ class Cluster:
 
     # --- stepping ---------------------------------------------------------------------------------
 
-    def step(self, name: str, event: Event) -> None:
-        """Give one node one event and carry out what it answers."""
+    def step(self, name: str, *events: Event) -> None:
+        """Give one node events in one step, and carry out what it answers."""
         node = self.nodes[name]
         if node.backlog is not None:
-            node.backlog.append(partial(self.step, name, event))
+            node.backlog.append(partial(self.step, name, *events))
             return
+        for event in events:
+            self._note(node, event)
+        self._take(node, node.replica.step_all(self._clock(node), events))
+
+    def _note(self, node: Node, event: Event) -> None:
+        name = node.name
         self.events += 1
         if self.transcript is not None:
             self.transcript.event(self.now, name, event)
@@ -164,7 +171,6 @@ class Cluster:
             node.peers.add(event.peer)
         elif isinstance(event, PeerDown):
             node.peers.discard(event.peer)
-        self._take(node, node.replica.step(self._clock(node), event))
 
     def _clock(self, node: Node) -> Now:
         return Now((self.now - node.booted_at) * node.rate // 1_000, WALL_AT_START + self.now + node.skew)
@@ -243,6 +249,8 @@ class Cluster:
                 for record in records:
                     if is_honest and isinstance(record, EvidenceFound):
                         self._enter(node.name, record.evidence)
+                    elif not is_honest and isinstance(record, SavedCertificate):
+                        self.byzantine[node.name].received(record.certificate)  # few are sent, so it makes its own
             case Send(peer, message):
                 self._emit(node, (peer,), message, is_honest)
             case Broadcast(audience, message):
@@ -349,8 +357,17 @@ class Cluster:
         node = self.nodes[receiver]
         if node.is_full:
             self.faults["lost from a full queue"] += 1
-        elif node.alive:
+        elif node.alive and not self.swarm.busy:
             self.step(receiver, Received(member_of(sender), message))
+        elif node.alive:
+            if not node.inbox:
+                self.later(self.random.randint(0, self.swarm.busy), partial(self._read_inbox, node))
+            node.inbox.append(Received(member_of(sender), message))
+
+    def _read_inbox(self, node: Node) -> None:
+        events, node.inbox = node.inbox, []
+        if events:
+            self.step(node.name, *events)
 
     # --- starts and crashes ---------------------------------------------------------------------------
 

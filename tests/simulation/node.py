@@ -16,6 +16,7 @@ from glasslog.agreement.effects import (
     EpochBegun,
     FinalHeight,
     HeldBlock,
+    Received,
     Record,
     SavedCertificate,
     Wish,
@@ -163,6 +164,7 @@ class Node:
     slow_until: int = 0  # until when the disk is slow
     full_until: int = 0  # and until when it is full
     backlog: list[Callable[[], None]] | None = None  # what waits while the node is stopped
+    inbox: list[Received] = field(default_factory=list[Received])  # what waits while it is busy
     peers: set[str] = field(default_factory=set[str])
     notes_before: CheapNotes | None = None
     is_wary: bool = False
@@ -207,6 +209,7 @@ class Node:
     def crash(self) -> None:
         """Lose everything that is not on the disk."""
         self.alive = False
+        self.inbox.clear()
         self.outbox.clear()
         self.in_sync = self.backlog = None
 

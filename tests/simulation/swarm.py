@@ -44,6 +44,7 @@ class Swarm:
     moving: bool = False  # partitions move on by one member now and then
     cut_off: int = 0  # the first validator is heard by nobody and hears nobody for so long before healing
     # Nodes.
+    busy: int = 0  # what arrives waits up to this, and all that came meanwhile is one step
     crash: float = 0.0  # of a node, a second
     crash_at_boundary: float = 0.0  # between two effects of a step that persists something
     storm: float = 0.0  # of a crash taking every honest node with it
@@ -151,6 +152,7 @@ def draw(validators: int, seed: int, *, lost: bool = False) -> Swarm:
         authoring_validator=rng.random() < 0.2,
         observer=rng.random() < 0.3,
         wary=rng.random() < 0.7,
+        busy=rng.choice((0, 0, 3, 30)),
     )
 
 

@@ -9,7 +9,7 @@ from unittest.mock import patch
 
 import pytest
 
-from glasslog.agreement import messages
+from glasslog.agreement import messages, wire
 from glasslog.agreement.evidence import Fault
 from glasslog.agreement.messages import Vote, VoteKind, vote_bytes
 from glasslog.agreement.replica import Replica
@@ -201,8 +201,8 @@ def test_repeated_signer_counts_once_because_the_decoder_refuses_it() -> None:
     """The one flaw that only the wire refuses: without that, one key would be a quorum."""
 
     def decode(data: bytes) -> messages.Message:
-        with patch.object(messages, "pairwise", lambda _indices: ()):
-            return messages.decode_message(data)
+        with patch.object(wire, "pairwise", lambda _indices: ()):
+            return wire.decode_message(data)
 
     with patch("simulation.byzantine.behaviour.decode_message", decode):
         found = first_violation(lambda seed: calm("forging", seed=seed))

@@ -8,7 +8,8 @@ from itertools import islice, pairwise
 import pytest
 
 from glasslog.agreement.effects import HeldBlock, Received
-from glasslog.agreement.messages import BlockBody, Have, Message, RunRequest, Status, encode_message
+from glasslog.agreement.messages import BlockBody, Have, Message, RunRequest, Status
+from glasslog.agreement.wire import encode_message
 from simulation.cluster import Cluster
 from simulation.links import FRAME, LATE_MAX, QUEUE_MAX, SPLITS, size_of
 from simulation.node import BACKLOG_MAX
@@ -311,7 +312,7 @@ def test_loss_of_state_is_seen_by_the_mark_and_not_forgotten(how: str, persists_
 
 def test_machine_from_an_image_signs_against_itself_unless_it_is_wary() -> None:
     """A20, A21: store and mark went back together, and only the others can tell."""
-    swarms = (Swarm(4, seed, lost=IMAGE, delay=60.0, blocks=12) for seed in range(40))
+    swarms = (Swarm(4, seed, lost=IMAGE, delay=60.0, blocks=12) for seed in range(100))
     harmed = [*islice((swarm for swarm in swarms if (find_violation(swarm) or "").startswith(("A1 ", "A8 "))), 2)]
     assert len(harmed) == 2
     for swarm in harmed:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import ClassVar
 
 import pytest
@@ -18,8 +19,8 @@ class Restless(Replica):
     missed: ClassVar[list[Effect]] = []
     steps = 0
 
-    def step(self, now: Now, event: Event) -> list[Effect]:
-        effects, deadline = super().step(now, event), self._deadline
+    def step_all(self, now: Now, events: Sequence[Event]) -> list[Effect]:
+        effects, deadline = super().step_all(now, events), self._deadline
         self._drive()
         Restless.missed += self._take()
         self._deadline = deadline

@@ -21,6 +21,7 @@ from glasslog.agreement.effects import (
     HandoverNote,
     HeldBlock,
     Misbehaved,
+    OwnBlock,
     OwnClosing,
     OwnVote,
     PeerDown,
@@ -52,6 +53,7 @@ from glasslog.agreement.messages import (
     Have,
     Message,
     NextMembers,
+    NoteRequest,
     Proposal,
     Published,
     RecoveryReply,
@@ -105,6 +107,8 @@ class Transcript:
         match event:
             case Received(peer, message):
                 return f"{peer}: {self.say(message)}"
+            case OwnBlock(block):
+                return f"own block {self.ref(block.ref)}"
             case PeerUp(peer):
                 return f"{peer} is connected"
             case PeerDown(peer):
@@ -164,6 +168,8 @@ class Transcript:
                 return f"answers: view {view} is certified, size {published} published"
             case Published():
                 return "published checkpoint"
+            case NoteRequest(size):
+                return f"wants a checkpoint above size {size}"
             case Announcement(headers):
                 refs = tuple(ref_of(decode_header_leaf(header)[0], header) for header in headers)
                 return f"announces {self.refs(refs)}"

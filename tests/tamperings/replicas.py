@@ -27,7 +27,8 @@ from audit_ledger import (
 )
 from glasslog import codec
 from glasslog.agreement.evidence import Fault, of_votes
-from glasslog.agreement.messages import NO_DIGEST, Vote, VoteKind, encode_certificate, vote_bytes
+from glasslog.agreement.messages import NO_DIGEST, Vote, VoteKind, vote_bytes
+from glasslog.agreement.wire import encode_certificate
 from glasslog.audit import Report, Source, audit
 from glasslog.checkpoint import Checkpoint
 from glasslog.entry import number_entry

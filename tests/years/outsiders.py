@@ -11,7 +11,8 @@ from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 
 from chaos.rig import PATIENCE, peer_faults, statement_of, until
 from glasslog import codec
-from glasslog.agreement.messages import BlockBody, encode_message
+from glasslog.agreement.messages import BlockBody
+from glasslog.agreement.wire import encode_message
 from glasslog.block import build_block
 from glasslog.cose import signature_structure
 from glasslog.entry import number_entry

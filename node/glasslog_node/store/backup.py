@@ -16,7 +16,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
-from glasslog.agreement.messages import decode_proposal
+from glasslog.agreement.wire import decode_proposal
 from glasslog.block import Ref
 from glasslog.tiles import join_entries, split_entries
 from glasslog_host.errors import StoreError

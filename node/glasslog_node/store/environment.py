@@ -93,15 +93,13 @@ class Environment:
     env: lmdb.Environment
     db: Databases
 
-    @contextmanager
-    def read(self) -> Generator[lmdb.Transaction[memoryview]]:
+    def read(self) -> _Reading:
         """A short read transaction: values are views into the map and die with it (S8).
 
         Raises:
             StoreError: the store cannot be read.
         """
-        with store_errors("reading", self.path), self.env.begin(buffers=True) as txn:
-            yield txn
+        return _Reading(self)
 
     def meta(self, key: bytes) -> bytes | None:
         """Return one value of ``meta``."""
@@ -112,6 +110,29 @@ class Environment:
     def close(self) -> None:
         """Close it. Nothing may be reading."""
         self.env.close()
+
+
+class _Reading:
+    """A class, for two generators would cost more than the transaction: a node reads many times for each request."""
+
+    __slots__ = ("_environment", "_txn")
+
+    def __init__(self, environment: Environment) -> None:
+        self._environment = environment
+
+    def __enter__(self) -> lmdb.Transaction[memoryview]:
+        try:
+            self._txn = self._environment.env.begin(buffers=True)
+        except (lmdb.Error, OSError):
+            with store_errors("reading", self._environment.path):
+                raise
+        return self._txn
+
+    def __exit__(self, _kind: object, error: BaseException | None, _traceback: object) -> None:
+        self._txn.abort()
+        if isinstance(error, Exception):
+            with store_errors("reading", self._environment.path):
+                raise error
 
 
 def store_exists(path: Path) -> bool:

@@ -9,7 +9,8 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from glasslog.agreement.durable import Epoch
-from glasslog.agreement.messages import Decision, EndingRun, NextMembers, decode_decision, decode_proposal
+from glasslog.agreement.messages import Decision, EndingRun, NextMembers, decode_decision
+from glasslog.agreement.wire import decode_proposal
 from glasslog.limits import RUN_HEIGHTS_MAX
 from glasslog.membership import Membership, read_genesis, read_members
 from glasslog.tiles import split_entries

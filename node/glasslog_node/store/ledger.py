@@ -28,9 +28,8 @@ from glasslog.agreement.messages import (
     NextMembers,
     Proposal,
     VoteKind,
-    decode_certificate,
-    decode_proposal,
 )
+from glasslog.agreement.wire import decode_certificate, decode_proposal
 from glasslog.block import Ref, decode_header_leaf
 from glasslog.bundle.making import read_tenures
 from glasslog.change.tenure import Tenures

@@ -27,11 +27,8 @@ from glasslog.agreement.effects import (
     StateLost,
     StateRecovered,
 )
-from glasslog.agreement.messages import (
-    Certificate,
-    SignedProposal,
-    Vote,
-    VoteKind,
+from glasslog.agreement.messages import Certificate, SignedProposal, Vote, VoteKind
+from glasslog.agreement.wire import (
     decode_certificate,
     decode_message,
     decode_proposal,
@@ -40,6 +37,7 @@ from glasslog.agreement.messages import (
 )
 from glasslog.block import Ref
 from glasslog.checkpoint import read_note_time
+from glasslog.codec import read_head
 from glasslog.dating import day_of
 from glasslog.ledger import Tip
 from glasslog.membership import read_genesis
@@ -124,8 +122,15 @@ def _save_certificate(txn: WriteTxn, db: Databases, certificate: Certificate) ->
     txn.put(key, encoded, db=db.certificates)
     if certificate.kind is VoteKind.FINALIZE:
         best = txn.get(schema.META_FINALIZE, db=db.meta)
-        if best is None or certificate.view > decode_certificate(best).view:
+        if best is None or certificate.view > _read_view(best):
             txn.put(schema.META_FINALIZE, encoded, db=db.meta)
+
+
+def _read_view(certificate: bytes) -> int:
+    """Return the view of a stored certificate, its second field, without reading all of its signatures."""
+    *_, after_array = read_head(certificate, 0)
+    *_, after_epoch = read_head(certificate, after_array)
+    return read_head(certificate, after_epoch)[1]
 
 
 def _finalize(txn: WriteTxn, db: Databases, record: FinalHeight) -> None:

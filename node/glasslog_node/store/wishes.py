@@ -18,7 +18,8 @@ from pathlib import Path
 
 from glasslog.agreement.change_file import ChangeFile
 from glasslog.agreement.effects import ApplyChange, Cosigned, Drain, Wish
-from glasslog.agreement.messages import Cosignature, Decision, decode_message, encode_message
+from glasslog.agreement.messages import Cosignature, Decision
+from glasslog.agreement.wire import decode_message, encode_message
 from glasslog.errors import ProtocolError
 from glasslog.limits import MESSAGE_BYTES_MAX
 from glasslog_host.change_file import load_change, write_change

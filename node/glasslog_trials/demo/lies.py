@@ -11,7 +11,8 @@ import trio
 
 from glasslog.agreement.cosigning import Cosigners
 from glasslog.agreement.evidence import decode_evidence, verify_evidence
-from glasslog.agreement.messages import BlockBody, Cosignature, encode_message
+from glasslog.agreement.messages import BlockBody, Cosignature
+from glasslog.agreement.wire import encode_message
 from glasslog.block import Block, build_block
 from glasslog.checkpoint import Checkpoint
 from glasslog.entry import number_entry

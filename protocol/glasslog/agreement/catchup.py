@@ -125,7 +125,7 @@ class Catchup:
 
     def run_to_ask(self, height: int, progress_at: int, now: int) -> tuple[str | None, int | None]:
         """Return the peer to ask for the run after *height*, if now is the time, and when to look again."""
-        ahead = sorted(peer for peer, status in self.statuses.items() if status.height > height)
+        ahead = sorted([peer for peer, status in self.statuses.items() if status.height > height])
         if not ahead:
             return None, None
         best = max(self.statuses[peer].height for peer in ahead)
@@ -205,6 +205,8 @@ class Pursuit:
 
     def ask_views(self, views: list[int], peer: str) -> None:
         """Ask for the certificates and proposals of views that cannot be judged without them."""
+        if not views:
+            return
         r = self._r
         due, wake = r.catchup.views_to_ask(views, r.now.mono)
         if due and peer != r.config.name:
@@ -219,6 +221,8 @@ class Pursuit:
             for view, round_ in sorted(r.tally.rounds.items())
             if (certificate := round_.parent_certificate) is not None and certificate.digest not in r.branches.proposals
         }
+        if not lacking:
+            return
         due, wake = r.catchup.views_to_ask(list(lacking), r.now.mono)
         for view in due:
             signers = [r.validator_name(index) for index in lacking[view].signers if index != r.index]

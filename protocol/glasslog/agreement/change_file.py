@@ -17,7 +17,8 @@ from typing import TypeVar
 
 from glasslog import codec
 from glasslog.agreement.closing import ClosingStatement, check_closing, find_tip, read_closing
-from glasslog.agreement.messages import Proposal, read_proposal
+from glasslog.agreement.messages import Proposal
+from glasslog.agreement.wire import read_proposal
 from glasslog.change.deciding import check_renewed, decide_members
 from glasslog.change.forms import Approval, Candidate, Change, check_order, read_approval, read_candidate
 from glasslog.codec import ArrayReader

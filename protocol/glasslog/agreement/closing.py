@@ -9,14 +9,9 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 
 from glasslog import codec
-from glasslog.agreement.messages import (
-    SIGNATURE_BYTES,
-    Certificate,
-    VoteKind,
-    certificate_value,
-    read_certificate,
-)
+from glasslog.agreement.messages import SIGNATURE_BYTES, Certificate, VoteKind
 from glasslog.agreement.tally import Tally
+from glasslog.agreement.wire import certificate_value, read_certificate
 from glasslog.codec import ArrayReader
 from glasslog.errors import AdmissionError
 from glasslog.identity import Verify

@@ -43,6 +43,7 @@ class Timing:
     have_flow: int = 1_000  # the same for a block that others only said they have
     have_patience: int = 3_000  # but it is asked for after this; a named one after ``fetch``
     fetch_retry: int = 700  # then the next holder is asked
+    once: int = 3_000  # an author that is asked for a block which it sent so lately takes it to be on its way (A9)
     standstill: int = 2_000  # without progress while there is work, everything unfinished is resent (A7)
     inactive: int = 5_000  # a validator not heard for this long is skipped as leader (A6)
     status: int = 2_000  # between two status messages

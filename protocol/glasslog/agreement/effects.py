@@ -27,7 +27,7 @@ from glasslog.agreement.messages import (
     SignedProposal,
     Vote,
 )
-from glasslog.block import Ref
+from glasslog.block import Block, Ref
 from glasslog.ledger import Tip
 from glasslog.membership import Membership
 from glasslog.tiles import Edge, Tile
@@ -52,6 +52,13 @@ class Received:
 
     peer: str
     message: Message
+
+
+@dataclass(frozen=True, slots=True)
+class OwnBlock:
+    """A block that this member's author has just built and made durable."""
+
+    block: Block
 
 
 @dataclass(frozen=True, slots=True)
@@ -128,7 +135,7 @@ class ApplyChange:
 
 
 Wish: TypeAlias = Drain | Undrain | CloseNow | ApplyChange
-Event: TypeAlias = Received | PeerUp | PeerDown | Tick | Cosigned | RefusedAsTwin | Wish
+Event: TypeAlias = Received | OwnBlock | PeerUp | PeerDown | Tick | Cosigned | RefusedAsTwin | Wish
 
 # --- durable records (each is one fact; a Persist is all-or-nothing) --------------------------------
 

@@ -10,7 +10,8 @@ from dataclasses import dataclass
 from enum import Enum
 
 from glasslog import codec
-from glasslog.agreement.messages import Vote, VoteKind, decode_message, encode_message, vote_bytes
+from glasslog.agreement.messages import Vote, VoteKind, vote_bytes
+from glasslog.agreement.wire import decode_message, encode_message
 from glasslog.codec import ArrayReader
 from glasslog.errors import AdmissionError, DecodeError
 from glasslog.identity import Verify

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING
 
 from glasslog.agreement.config import NoteScheme
 from glasslog.agreement.effects import CheckpointPublished, Cosign, CosignIntent, Misbehaved, PublishedNote
-from glasslog.agreement.messages import Cosignature
+from glasslog.agreement.messages import Cosignature, NoteRequest, Published, Status
 from glasslog.errors import SignatureError
 from glasslog.ledger import LedgerState
 from glasslog.limits import CLOCK_SKEW_MS_MAX
@@ -43,6 +43,7 @@ class Publication:
     roots: dict[int, bytes] = field(default_factory=dict[int, bytes])
     pool: dict[int, dict[int, Cosignature]] = field(default_factory=dict[int, dict[int, Cosignature]])
     contradictions: list[Cosignature] = field(default_factory=list[Cosignature])
+    has_news: bool = True  # since ``publish`` looked last
     _noted: dict[int, int] = field(default_factory=dict[int, int])  # the published lines' times, by validator
     _published_at: int | None = None  # ms, monotonic; None: before this start
     _cosigning: int = 0  # the size whose cosignature is being made here
@@ -61,7 +62,7 @@ class Publication:
 
     def executed(self, size: int, root: bytes) -> None:
         """Note that this replica holds the log through *size* with this root."""
-        self.roots[size] = root
+        self.roots[size], self.has_news = root, True
         if len(self.roots) > HELD_SIZES_MAX:
             del self.roots[next(iter(self.roots))]
         for cosignature in list(self.pool.get(size, {}).values()):
@@ -94,6 +95,7 @@ class Publication:
             SignatureError: it is not by the validator it names.
         """
         size, voter = cosignature.size, cosignature.voter
+        self.has_news = True
         if made_here and size >= self._cosigning:
             self._cosigning = 0
         if voter >= len(self.membership.validators):
@@ -123,7 +125,7 @@ class Publication:
 
         ``now`` is monotonic, ``gather`` how long lines that come later wait for one another, both in ms.
         """
-        quorum = self.membership.quorum
+        quorum, self.has_news = self.membership.quorum, False
         for size in sorted(self.pool, reverse=True):
             lines = self._choose(self.pool[size])
             if len(lines) < quorum or size not in self.roots or self._is_own_due(size, lines):
@@ -144,6 +146,10 @@ class Publication:
         lines = self._choose(self.pool.get(size, {}))
         if size not in self.roots or len(lines) < self.membership.quorum or lines.keys() <= self._noted.keys():
             return None
+        return self.fuller_from(gather)
+
+    def fuller_from(self, gather: int) -> int:
+        """Return from when the published note may be made again with more lines."""
         return 0 if self._published_at is None else self._published_at + gather
 
     def _is_fuller(self, size: int, now: int, gather: int) -> bool:
@@ -178,6 +184,10 @@ class Checkpoints:
         self._cosigned_at: int | None = None
         self._opens = replica.handover.size > 0  # the size at which the epoch began is still to be cosigned in it
         self._is_held_back = False  # a larger size waits for the opening note
+        self._missed: tuple[int, int] | None = None  # a size that others have published, and when to ask for it
+        self._asked = 0
+        self._look_at: int | None = None  # when time alone may make a fuller note
+        self._spare: dict[int, Cosignature] = {}  # by validator: lines behind a quorum's, not verified yet
 
     @property
     def _awaits_opening(self) -> bool:
@@ -234,24 +244,92 @@ class Checkpoints:
         if r.now.mono < self._rests_until:
             r.wake_at(self._rests_until)
             return
-        if not r.clocks.is_backed(r.now):
-            return  # looked at again with each status
         pause = r.config.timing.proof_of_life
         is_freed = self._is_held_back and not self._awaits_opening
         if self._cosigned_at is None or is_freed or r.now.mono >= self._cosigned_at + pause:
+            if not r.clocks.is_backed(r.now):
+                return  # looked at again with each status
             self._cosigned_at = r.now.mono
             self.cosign(r.branches.state, r.branches.floor.time)
         r.wake_at(self._cosigned_at + pause)
 
+    def take(self, peer: str, line: Cosignature) -> bool:
+        """Take a peer's cosignature of this epoch; False: no rule goes by it yet. Raises as ``Publication.add``.
+
+        Lines behind a quorum's are verified when they are to join the note. Under load they never do (L15).
+        """
+        r, publication = self._r, self._r.publication
+        lines = publication.pool.get(line.size, {})
+        is_spare = len(lines) >= r.membership.quorum and line.voter not in lines and line.voter not in self._spare
+        if is_spare and line.voter == r.membership.index_of(peer) and line.root == publication.roots.get(line.size):
+            self._spare[line.voter] = line
+            publication.has_news = True
+            return len(self._spare) == 1
+        if not publication.add(line):
+            return False
+        return len(publication.pool.get(line.size, ())) >= r.membership.quorum or bool(publication.contradictions)
+
+    def _count_spare(self) -> None:
+        r, publication = self._r, self._r.publication
+        self._spare = {voter: line for voter, line in self._spare.items() if line.size >= publication.published_size}
+        if not self._spare or r.now.mono < publication.fuller_from(r.config.timing.gather):
+            return
+        for voter, line in self._spare.items():
+            try:
+                publication.add(line)
+            except SignatureError as error:
+                r.emit(Misbehaved(r.validator_name(voter), error.code, error.fact))
+        self._spare.clear()
+        self._publish_due()
+
+    def heard(self, peer: str, status: Status) -> bool:
+        """Compare what a peer has published; True where it is ahead, and that is news. Older software cannot ask."""
+        r = self._r
+        if status.clock is None:
+            self.answer(peer, status.published)
+        if self._missed is not None or status.published <= r.publication.published_size:
+            return False
+        self._missed = status.published, r.now.mono + r.config.timing.delay
+        return True
+
+    def answer(self, peer: str, size: int) -> None:
+        """Send the published note to a peer that has one of this size, if it is larger."""
+        published = self._r.publication.published
+        if published is not None and size < published.size:
+            self._r.send(peer, Published(published.note))
+
+    def ask_missed(self) -> None:
+        """Ask one peer, another each time, for a note whose lines have not come by themselves (wire.md, W6)."""
+        if self._missed is None:
+            return
+        r, (size, due) = self._r, self._missed
+        own = r.publication.published_size
+        if own < size and r.now.mono < due:
+            r.wake_at(due)
+            return
+        self._missed = None
+        ahead = sorted(peer for peer, status in r.catchup.statuses.items() if status.published > own)
+        if own < size and ahead:
+            self._asked += 1
+            r.send(ahead[self._asked % len(ahead)], NoteRequest(own))
+
     def publish(self) -> None:
         """Publish the largest size that a quorum has cosigned, if that is news, and a moment later who came after."""
-        r, gather = self._r, self._r.config.timing.gather
-        note = r.publication.publish(r.now.mono, gather)
-        if note is not None:
-            r.persist(note)
-            r.emit(CheckpointPublished(note.size, r.publication.roots[note.size]))
-        r.wake_at(r.publication.joins_at(gather))
+        r = self._r
+        if r.publication.has_news or (self._look_at is not None and r.now.mono >= self._look_at):
+            gather = r.config.timing.gather
+            self._publish_due()
+            self._count_spare()
+            self._look_at = r.publication.fuller_from(gather) if self._spare else r.publication.joins_at(gather)
+        r.wake_at(self._look_at)
         for cosignature in r.publication.contradictions:
             name = r.validator_name(cosignature.voter)
             r.emit(Misbehaved(name, "COSIGN-03", f"cosigned another root than ours at size {cosignature.size}"))
         r.publication.contradictions.clear()
+
+    def _publish_due(self) -> None:
+        r = self._r
+        note = r.publication.publish(r.now.mono, r.config.timing.gather)
+        if note is not None:
+            r.persist(note)
+            r.emit(CheckpointPublished(note.size, r.publication.roots[note.size]))

@@ -9,7 +9,7 @@ upon q of those, everybody enters the next view and a later parent may skip this
 Every step does the same two things, so that what a replica does depends on what it knows, not on the order in which it
 came to know it:
 
-1. ``_take_in`` one event. ``_take_message`` has an arm for each message: what is sent is verified, then learnt.
+1. ``_take_in`` each event. ``_take_message`` has an arm for each message: what is sent is verified, then learnt.
 2. ``_drive``: act on the first rule that applies, until none does. In this order:
    ``recall.take_state_for_lost`` when this validator was shown an own vote that it does not know (A20);
    ``recall.stop_listening`` when it has heard since its start whether there is such a vote (A21);
@@ -22,7 +22,7 @@ came to know it:
    ``_sign_notarize`` when the leader's proposal is right in everything it claims (A2);
    ``_sign_nullify`` when the timer ended, or the leader is not there (A4, A6);
    ``ending.close`` when the epoch is to end here, and the log rests (epochs.md, Y5).
-   Then publish what a quorum cosigned (log.md, L9), ask for missing blocks (A9) and say again what got lost (A7).
+   Then publish what a quorum cosigned (log.md, L9), ask for missing blocks (A9) and pass on what got lost (A7).
 
 Validators vote; any other member runs the same code without a vote key and only follows.
 """
@@ -53,6 +53,7 @@ from glasslog.agreement.effects import (
     HeldBlock,
     Misbehaved,
     Now,
+    OwnBlock,
     OwnVote,
     PeerDown,
     PeerUp,
@@ -88,6 +89,7 @@ from glasslog.agreement.messages import (
     Have,
     Message,
     NextMembers,
+    NoteRequest,
     Participation,
     Proposal,
     Published,
@@ -104,9 +106,10 @@ from glasslog.agreement.others import Clocks, Presence
 from glasslog.agreement.publication import Checkpoints, Publication
 from glasslog.agreement.recall import Recall
 from glasslog.agreement.recovery import Healing, Recovery
+from glasslog.agreement.relay import Relay
 from glasslog.agreement.shelf import Shelf, Support
 from glasslog.agreement.tally import Round, Tally
-from glasslog.agreement.wants import Wants
+from glasslog.agreement.wants import Given, Wants
 from glasslog.block import Block, Header, Ref, ref_of, verify_body
 from glasslog.errors import AdmissionError, ProtocolError
 from glasslog.ledger import Admitted, HeightPlan, LedgerState, Place, extend
@@ -115,6 +118,7 @@ from glasslog.limits import CLOCK_SKEW_MS_MAX, HAVES_MAX, REQUEST_BLOCKS_MAX, WA
 HAVES_KEPT = 10_000  # ms; every status repeats them
 PROPOSALS_PER_VIEW_MAX = 2  # a leader that signs more than one is evidence; two sides of it are enough
 VIEWS_GIVEN_UP_MAX = 64  # above the floor; then an empty height is due, so that nobody keeps certificates without end
+_EVERYDAY = (SignedProposal, Vote, Certificate, Have, BlockBody, Cosignature)
 
 
 class Replica:
@@ -160,6 +164,9 @@ class Replica:
         self._said: dict[str, Ref] = {}  # by author: how far its chain is held, as the others were told
         self._status_at = 0
         self._cosignature: Cosignature | None = None
+        self._has_new_blocks = False
+        self.given = Given(config.timing)
+        self.relay = Relay(self, durable.floor.view)
         self.wants = Wants(self)
         self.pursuit = Pursuit(self)
         self.healing = Healing(self)
@@ -211,20 +218,32 @@ class Replica:
 
     def step(self, now: Now, event: Event) -> list[Effect]:
         """Take in one event and return what the caller must now do, in order (effects.py has the contract)."""
-        if self._is_over:
-            return []  # the next replica takes it from here
+        return self.step_all(now, (event,))
+
+    def step_all(self, now: Now, events: Sequence[Event]) -> list[Effect]:
+        """As ``step``, for events that waited together: the rules are applied once after all everyday messages."""
         self.now = now
+        is_news = False
+        for event in events:
+            if is_news and not (isinstance(event, Received) and isinstance(event.message, _EVERYDAY)):
+                self._drive()  # a question is answered by what is known now
+                is_news = False
+            if self._is_over:
+                return self._take()  # the next replica takes it from here
+            is_news |= self._take_or_refuse(event)
+        if is_news or (self._deadline is not None and now.mono >= self._deadline):
+            self._drive()
+        return self._take()
+
+    def _take_or_refuse(self, event: Event) -> bool:
         try:
-            is_news = self._take_in(event)
+            return self._take_in(event)
         except ProtocolError as error:
             if not isinstance(event, Received):
                 self.emit(Misbehaved(self.config.name, error.code, error.fact))
             elif not self._is_of_another_epoch(event.peer, event.message):
                 self.emit(Misbehaved(event.peer, error.code, error.fact))
-            is_news = True
-        if is_news or (self._deadline is not None and now.mono >= self._deadline):
-            self._drive()
-        return self._take()
+            return True
 
     @property
     def deadline(self) -> int | None:
@@ -310,7 +329,7 @@ class Replica:
     def _take_in(self, event: Event) -> bool:
         """Take in one event; say whether anything changed that a rule goes by.
 
-        Most of what arrives repeats what is known: certificates come from every validator, Haves and statuses on time.
+        Most of what arrives changes none: a vote that completes nothing, Haves and statuses that come on time.
 
         Raises:
             ProtocolError: the message in it breaks a rule; nothing of it was used.
@@ -321,6 +340,8 @@ class Replica:
                 if index is not None:
                     self.presence.heard(index, self.now.mono)
                 return self._take_message(peer, message)
+            case OwnBlock(block):
+                return self._take_own_block(block)
             case PeerUp(peer):
                 self._greet(peer)
             case PeerDown(peer):
@@ -348,9 +369,8 @@ class Replica:
                 return self._take_haves(peer, refs)
             case BlockBody():
                 return self._take_block(message)
-            case BlockRequest(_, first_seq, last_seq):
-                if 0 <= last_seq - first_seq < REQUEST_BLOCKS_MAX:
-                    self.emit(Serve(peer, message))
+            case BlockRequest():
+                self._answer_blocks(peer, message)
             case CertificateRequest():
                 self._answer_certificates(peer, message)
             case RunRequest(height):
@@ -368,7 +388,7 @@ class Replica:
                 self.pursuit.take_chain(message)
                 return True
             case Cosignature():
-                return self._take_cosignature(message)
+                return self._take_cosignature(peer, message)
             case Status():
                 return self._take_status(peer, message)
             case RecoveryRequest():
@@ -377,6 +397,8 @@ class Replica:
                 return self.healing.take(peer, message)
             case Published(note):
                 return self._take_published(note)
+            case NoteRequest(size):
+                self.checkpoints.answer(peer, size)
             case Announcement(headers):
                 return self._take_announcement(peer, headers)
         return False
@@ -402,14 +424,14 @@ class Replica:
         if vote.epoch == self.membership.epoch and vote.voter == self.index:
             return self._take_own_vote(vote)
         if vote.epoch == self.membership.epoch and vote.view <= self.tally.floor_view:
-            if self.finalize_certificate is not None and self.catchup.may_answer_stale(peer, self.now.mono):
+            is_stale = vote.view <= self.relay.settled_view  # else it is merely later than a quorum's
+            if is_stale and self.finalize_certificate and self.catchup.may_answer_stale(peer, self.now.mono):
                 self.send(peer, self.finalize_certificate)
             return False
         if not self.tally.is_relevant(vote, self.view) or self.tally.is_known(vote):
             return False
         self.tally.verify_vote(vote)
-        self.count_vote(vote)
-        return True
+        return self.count_vote(vote) or vote.kind is VoteKind.NULLIFY
 
     def _take_own_vote(self, vote: Vote) -> bool:
         """An own vote counts from the store alone; one that is shown tells whether the store is whole (A20)."""
@@ -459,17 +481,40 @@ class Replica:
         self.wants.fetcher.arrived(ref.author, ref.seq, self.now.mono)
         if not self.shelf.may_hold(ref, tip, named=self.wants.fetcher.is_named(ref.author)):
             return False
-        block = verify_body(header, body.header, body.entries, rules=self.membership.term.rules)
+        return self._admit(verify_body(header, body.header, body.entries, rules=self.membership.term.rules))
+
+    def _take_own_block(self, block: Block) -> bool:
+        """Its entries were checked when they were submitted, and hashed just now."""
+        ref = block.ref
+        self._accuse_fork(ref, block.leaf)
+        return self.shelf.may_hold(ref, self.branches.tip(ref.author), named=False) and self._admit(block)
+
+    def _admit(self, block: Block) -> bool:
+        ref, body = block.ref, BlockBody(block.leaf, block.entries)
         member = self.membership.author(ref.author)
         if block.header.count > member.quota_entries or block.body_bytes > member.quota_bytes:
             raise AdmissionError("BLOCK-08", f"block {ref.seq} of {ref.author} is over its quota a height")
+        if block.ref.author == self.config.name:
+            self._hand_out(block.ref, body)  # durable since it was closed (storage.md, S11)
         self.persist(HeldBlock(block.ref, body.header, body.entries))
         self.hold(block)
-        if block.ref.author == self.config.name:
-            self.broadcast(body)
-            self.emit(Gossip(Announcement((body.header,))))
-        self._note_haves()
+        self._has_new_blocks = True
         return True
+
+    def _hand_out(self, ref: Ref, body: BlockBody) -> None:
+        """Send an own block to the validators; those that have no link to here hear of it by gossip (wire.md, W6)."""
+        others = {validator.name for validator in self.membership.validators} - {self.config.name}
+        self.broadcast(body)
+        self.given.note(ref.seq, others & self.connected, self.now.mono)
+        if not others <= self.connected:
+            self.emit(Gossip(Announcement((body.header,))))
+
+    def _answer_blocks(self, peer: str, request: BlockRequest) -> None:
+        if not 0 <= request.last_seq - request.first_seq < REQUEST_BLOCKS_MAX:
+            return
+        wanted = self.given.trim(peer, request, self.now.mono) if request.author == self.config.name else request
+        if wanted is not None:
+            self.emit(Serve(peer, wanted))
 
     def read_header(self, leaf: bytes) -> Header:
         """Return an admitted author's block header; raises as ``block.verify_header``."""
@@ -481,8 +526,9 @@ class Replica:
 
     def _note_haves(self) -> None:
         """Say how far every author's chain is now held without a gap, where that has grown (A9)."""
+        self._has_new_blocks = False
         grown: list[Ref] = []
-        for author in self.shelf.authors():
+        for author in sorted({*self.shelf.authors(), *self._said}):
             chain = self.shelf.forward(author, self.branches.tip(author))
             if not chain:
                 self._said.pop(author, None)  # final, or lost to another side of a fork
@@ -491,7 +537,7 @@ class Replica:
                 grown.append(chain[-1].ref)
                 if self.index is not None:
                     self.shelf.have(self.index, chain[-1].ref, self.now.mono)
-        if grown:
+        if grown and self.index is not None:  # another member's word counts for nothing; its status repeats it
             self.broadcast(Have(tuple(grown[:HAVES_MAX])))
 
     def _own_haves(self) -> tuple[Ref, ...]:
@@ -503,7 +549,7 @@ class Replica:
         for ref in refs:
             if self.membership.author_key(ref.author) is None:
                 raise AdmissionError("HAVE-01", f"{ref.author} is not admitted as an author")
-            if index is not None:
+            if index is not None and ref.seq > self.branches.tip(ref.author).seq:
                 is_news |= self.shelf.have(index, ref, self.now.mono)
             if ref.author == peer:
                 is_news |= self.wants.hint(ref, peer)
@@ -537,6 +583,8 @@ class Replica:
     def _greet(self, peer: str) -> None:
         self.connected.add(peer)
         self.twin_at.discard(peer)
+        self.given.forget(peer)
+        self.relay.forget(peer)
         index = self.membership.index_of(peer)
         if index is not None:
             self.presence.heard(index, self.now.mono)
@@ -581,11 +629,9 @@ class Replica:
             is_news |= self.recall.heard(index)
         if epoch > 1 and (before is None or before.epoch != epoch):
             self._greet(peer)  # what it was told before it took for another epoch's (epochs.md, Y13)
-        if status.floor_view < self.branches.floor.view and self.finalize_certificate is not None:
+        if status.floor_view < self.relay.settled_view and self.finalize_certificate is not None:
             self.send(peer, self.finalize_certificate)
-        published = self.publication.published
-        if published is not None and status.published < published.size:
-            self.send(peer, Published(published.note))
+        is_news |= self.checkpoints.heard(peer, status)
         if status.floor_view == self.branches.floor.view and status.view < self.view:
             for round_ in self.tally.rounds.values():
                 for certificate in round_.certificates.values():
@@ -599,9 +645,13 @@ class Replica:
             is_news |= self.publication.add(cosignature)
         return is_news
 
-    def _take_cosignature(self, cosignature: Cosignature) -> bool:
+    def _take_cosignature(self, peer: str, cosignature: Cosignature) -> bool:
+        if cosignature.epoch == self.membership.epoch:
+            self.relay.cosigned(peer, cosignature.size)
         is_news = self.handover.add(cosignature)
-        return self.publication.add(cosignature) if cosignature.epoch == self.membership.epoch else is_news
+        if cosignature.epoch != self.membership.epoch:
+            return is_news
+        return self.checkpoints.take(peer, cosignature) or is_news
 
     def _take_own_cosignature(self, cosignature: Cosignature) -> None:
         self.handover.add(cosignature)
@@ -629,20 +679,22 @@ class Replica:
                 self.broadcast(self.healing.question())
         self.wake_at(self._status_at)
         self.pursuit.keep_up()
+        self.checkpoints.ask_missed()
         self.checkpoints.prove_life()
         if self.recovery is not None:
             self.healing.tell_tip()
 
     # --- facts ------------------------------------------------------------------------------------
 
-    def count_vote(self, vote: Vote) -> None:
-        """Count a verified or own vote and learn what it completes."""
+    def count_vote(self, vote: Vote) -> bool:
+        """Count a verified or own vote and learn what it completes. False: it completes nothing."""
         self.recall.note(vote)
         certificate, evidence = self.tally.add_vote(vote)
         if evidence is not None:
             self.accuse(evidence)
         if certificate is not None:
             self.learn_certificate(certificate)
+        return certificate is not None
 
     def learn_certificate(self, certificate: Certificate) -> None:
         """Keep a verified certificate; the first time, make it durable and pass it on (A7)."""
@@ -665,7 +717,7 @@ class Replica:
         self.ending.learnt(certificate)
         self._save_proposal(certificate.digest)
         self.persist(SavedCertificate(certificate))
-        self.broadcast(certificate, Audience.MEMBERS if is_final else Audience.VALIDATORS)
+        self.relay.learnt(certificate)
 
     def learn_proposal(self, digest: bytes, signed: SignedProposal) -> None:
         """Keep a proposal with its leader's verified signature."""
@@ -695,6 +747,8 @@ class Replica:
 
     def _drive(self) -> None:
         self._deadline = None
+        if self._has_new_blocks:
+            self._note_haves()
         if self.halted is None:
             while (
                 self.recall.take_state_for_lost()
@@ -711,12 +765,15 @@ class Replica:
                     return
             self.checkpoints.publish()
             self.handover.publish()
+        self.relay.pass_on()  # also what made it halt
         if self.halted is None:
             self.wants.collect()
             self._resend()
             self._keep_in_touch()
 
     def _vote(self) -> bool:
+        if self.index is None:
+            return False
         return self._sign_finalize() or self._propose() or self._sign_notarize() or self._sign_nullify()
 
     def _enter_view(self) -> bool:
@@ -962,7 +1019,9 @@ class Replica:
 
     def final_path(self) -> list[bytes]:
         """Return the digests above the floor, up to the highest final one whose whole chain is here (A18)."""
-        bridged = self.pursuit.bridge.wanted
+        bridged, best = self.pursuit.bridge.wanted, self.finalize_certificate
+        if bridged is None and (best is None or best.view <= self.tally.floor_view):
+            return []
         finals = [certificate.digest for certificate in self.tally.finals()]
         return self.branches.first_path([*finals, *([bridged.digest] if bridged else [])])
 

@@ -44,6 +44,7 @@ class Shelf:
     def __init__(self, support: Support) -> None:
         self._support = support
         self._authors: dict[str, _Author] = {}
+        self._active: dict[str, _Author] = {}  # those with a held block or a Have: most of a network's authors rest
 
     def __contains__(self, ref: object) -> bool:
         return isinstance(ref, Ref) and ref.hash in self._author(ref.author).blocks
@@ -56,7 +57,7 @@ class Shelf:
 
     def authors(self) -> Iterator[str]:
         """Yield every author with a held block or a Have, by name."""
-        return iter(sorted(self._authors))
+        return iter(sorted(self._active))
 
     def siblings(self, ref: Ref) -> list[Admitted]:
         """Return the held blocks with the same author and number but another hash: a fork's other side."""
@@ -76,7 +77,8 @@ class Shelf:
 
     def hold(self, block: Admitted) -> None:
         """Put a durably held block on the shelf."""
-        self._author(block.ref.author).blocks[block.ref.hash] = block
+        author = self._active[block.ref.author] = self._author(block.ref.author)
+        author.blocks[block.ref.hash] = block
 
     # --- chains -----------------------------------------------------------------------------------
 
@@ -115,7 +117,9 @@ class Shelf:
         if seq <= tip.seq:
             return None
         last_hash = chain[-1].prev if chain else ref.hash
-        return BlockRequest(ref.author, max(tip.seq + 1, seq - REQUEST_BLOCKS_MAX + 1), seq, last_hash)
+        held = tip.seq + len(self.forward(ref.author, tip))
+        first = (held if held < seq else tip.seq) + 1  # else what is held is another side of a fork
+        return BlockRequest(ref.author, max(first, seq - REQUEST_BLOCKS_MAX + 1), seq, last_hash)
 
     def forward(self, author: str, tip: Tip) -> list[Admitted]:
         """Return the chain held above *tip* whose numbers follow; where an author forked, the side that came first.
@@ -141,7 +145,8 @@ class Shelf:
             block = state.blocks[wanted]
             state.final[block.ref.seq] = wanted, block.leaf
             wanted = block.prev
-        state.final = dict(sorted(state.final.items())[-FINAL_HEADERS_MAX:])
+        for seq in sorted(state.final)[:-FINAL_HEADERS_MAX]:
+            del state.final[seq]
         lost: list[Ref] = []
         above: dict[bytes, Admitted] = {}
         for hash_, block in state.blocks.items():
@@ -152,23 +157,33 @@ class Shelf:
                 lost.append(block.ref)
         state.blocks = above
         state.supported_since = {hash_: at for hash_, at in state.supported_since.items() if hash_ in above}
+        state.haves = {voter: ref for voter, ref in state.haves.items() if ref.seq > tip.seq}
+        self._note_resting()
         return tuple(lost)
+
+    def _note_resting(self) -> None:
+        self._active = {name: author for name, author in self._active.items() if author.blocks or author.haves}
 
     # --- Haves ------------------------------------------------------------------------------------
 
     def have(self, voter: int, ref: Ref, now: int) -> bool:
-        """Note a validator's word that it holds *ref* and everything before it. False: it is known."""
-        author = self._author(ref.author)
+        """Note a validator's word that it holds *ref* and everything before it. False: no rule goes by it yet."""
+        author = self._active[ref.author] = self._author(ref.author)
         known = author.haves.get(voter)
         if known is not None and ref.seq < known.seq:
             return False
         author.haves[voter], author.said_at[voter] = ref, now
-        return ref != known
+        if known is not None and ref.seq != known.seq + 1:
+            return ref != known
+        beside = [other.hash == ref.hash for other in author.haves.values() if other.seq >= ref.seq]
+        is_plain = all(beside) and (known is not None or len(beside) == len(author.haves))  # one block, one step
+        return not is_plain or len(beside) in (self._support.some, self._support.quorum)
 
     def forget_unrepeated(self, since: int) -> None:
         """Forget each Have that was not repeated *since*: its block is final, or lost to another side of a fork."""
-        for author in self._authors.values():
+        for author in self._active.values():
             author.haves = {voter: ref for voter, ref in author.haves.items() if author.said_at[voter] >= since}
+        self._note_resting()
 
     def forget_haves(self, voter: int) -> None:
         """A validator that restarted may have lost what it held."""
@@ -182,7 +197,7 @@ class Shelf:
 
     def has_work(self, tips: Mapping[str, Tip]) -> bool:
         """Say whether f+1 validators hold blocks of one author above the finalized frontier (A12)."""
-        for name, author in self._authors.items():
+        for name, author in self._active.items():
             tip = tips.get(name)
             above = 0 if tip is None else tip.seq
             if sum(ref.seq > above for ref in author.haves.values()) >= self._support.some:

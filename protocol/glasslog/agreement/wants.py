@@ -1,9 +1,9 @@
-"""Blocks that are missing: which they are, whom to ask, and when to ask the next one (specs/agreement.md, A9)."""
+"""Blocks that are missing: which they are, whom to ask and when, which are on their way (specs/agreement.md, A9)."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
 from glasslog.agreement.config import Timing
@@ -79,6 +79,8 @@ class Fetcher:
 
     def due(self, now: int, connected: Iterable[str]) -> tuple[list[tuple[str, BlockRequest]], int | None]:
         """Return the requests to send now, and when to look again."""
+        if not self._wants:
+            return [], None
         reachable = set(connected)
         self._wants = {key: want for key, want in self._wants.items() if key in self._fresh}
         requests: list[tuple[str, BlockRequest]] = []
@@ -94,6 +96,32 @@ class Fetcher:
                 want.ask_at = now + self._timing.fetch_retry
         waiting = [want.ask_at for want in self._wants.values() if want.ask_at > now]
         return requests, min(waiting, default=None)
+
+
+class Given:
+    """Which of its own blocks an author has sent to whom lately. A link loses nothing while it lasts."""
+
+    def __init__(self, timing: Timing) -> None:
+        self._once = timing.once
+        self._sent: dict[int, tuple[int, set[str]]] = {}  # by block number: when, and to whom
+
+    def note(self, seq: int, peers: Iterable[str], now: int) -> None:
+        """An own block goes to these peers."""
+        self._sent = {number: sent for number, sent in self._sent.items() if now < sent[0] + self._once}
+        self._sent[seq] = now, set(peers)
+
+    def forget(self, peer: str) -> None:
+        """A link has ended, and what was on its way with it."""
+        for _, peers in self._sent.values():
+            peers.discard(peer)
+
+    def trim(self, peer: str, request: BlockRequest, now: int) -> BlockRequest | None:
+        """Return the request for own blocks without those that are on their way; None where all are."""
+        for seq in range(request.first_seq, request.last_seq + 1):
+            at, peers = self._sent.get(seq, (0, ()))
+            if peer not in peers or now >= at + self._once:
+                return replace(request, first_seq=seq)
+        return None
 
 
 class Wants:

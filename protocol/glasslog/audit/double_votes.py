@@ -14,8 +14,9 @@ from typing import TypeAlias
 
 from glasslog import merkle
 from glasslog.agreement.evidence import Evidence, fault_of, of_votes, verify_evidence
-from glasslog.agreement.messages import Certificate, Proposal, VoteKind, decode_certificate, decode_proposal
+from glasslog.agreement.messages import Certificate, Proposal, VoteKind
 from glasslog.agreement.tally import Tally, votes_of
+from glasslog.agreement.wire import decode_certificate, decode_proposal
 from glasslog.audit.conflict import Culprit, SignedCheckpoint, prove_prefix, read_tiles
 from glasslog.audit.source import Archive, Source, read_founding, suppose_tenures
 from glasslog.change.tenure import Tenure, Tenures

@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from glasslog.agreement.evidence import Evidence, decode_evidence, verify_evidence
-from glasslog.agreement.messages import Certificate, Proposal, VoteKind, decode_certificate, decode_proposal
+from glasslog.agreement.messages import Certificate, Proposal, VoteKind
 from glasslog.agreement.tally import Tally
+from glasslog.agreement.wire import decode_certificate, decode_proposal
 from glasslog.audit.listening import ClosedHeight, Listener
 from glasslog.audit.report import Report, Shows
 from glasslog.audit.source import Archive

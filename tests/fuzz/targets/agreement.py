@@ -10,6 +10,7 @@ from fuzz.mutators import mutate_cbor
 from fuzz.target import Target, accepted, fields, texts
 from glasslog import codec
 from glasslog.agreement import messages as m
+from glasslog.agreement import wire
 from glasslog.agreement.config import ReplicaConfig
 from glasslog.agreement.cosigning import Cosigners
 from glasslog.agreement.durable import Durable
@@ -25,21 +26,21 @@ WALL = 10_000_000
 
 
 def run_message(data: bytes, link: int = m.LINK_VERSION) -> None:
-    message = m.decode_message(data, link)
+    message = wire.decode_message(data, link)
     with accepted():
-        assert m.encode_message(message, link) == data, "accepted, and encoded otherwise"
+        assert wire.encode_message(message, link) == data, "accepted, and encoded otherwise"
 
 
 def _link_1_seeds() -> list[bytes]:
-    return [m.encode_message(message, 1) for message in specimens.messages() if m.has_form(message, 1)]
+    return [wire.encode_message(message, 1) for message in specimens.messages() if wire.has_form(message, 1)]
 
 
 def run_certificate(data: bytes) -> None:
-    assert m.encode_certificate(m.decode_certificate(data)) == data, "accepted, and encoded otherwise"
+    assert wire.encode_certificate(wire.decode_certificate(data)) == data, "accepted, and encoded otherwise"
 
 
 def run_proposal(data: bytes) -> None:
-    proposal = m.decode_proposal(data)
+    proposal = wire.decode_proposal(data)
     with accepted():
         assert proposal.encode() == data, "accepted, and encoded otherwise"
         assert len(proposal.digest) == 32
@@ -86,8 +87,8 @@ def _cosigners() -> Cosigners:
 def run_published(data: bytes) -> None:
     for cosignature in _cosigners().read_note(data):
         # What a note holds is as well-formed as what a peer sends: its signatures have their lengths or do not verify.
-        message = m.encode_message(cosignature) if _fits(cosignature) else b""
-        assert not message or m.decode_message(message) == cosignature
+        message = wire.encode_message(cosignature) if _fits(cosignature) else b""
+        assert not message or wire.decode_message(message) == cosignature
 
 
 def _fits(cosignature: m.Cosignature) -> bool:
@@ -123,7 +124,7 @@ def run_replica(data: bytes) -> None:
             assert isinstance(wait, int)
             assert isinstance(encoded, bytes)
             try:
-                message = m.decode_message(encoded)
+                message = wire.decode_message(encoded)
             except ProtocolError:
                 continue
             peer = specimens.CHEAP.names[1 + abs(wait) % (len(specimens.CHEAP.names) - 1)]
@@ -142,8 +143,8 @@ def _list(data: bytes) -> list[codec.Value]:
 def check_effects(effects: list[Effect]) -> None:
     for effect in effects:
         if isinstance(effect, Send | Broadcast):
-            encoded = m.encode_message(effect.message)
-            assert m.decode_message(encoded) == effect.message, "sends what nobody can read"
+            encoded = wire.encode_message(effect.message)
+            assert wire.decode_message(encoded) == effect.message, "sends what nobody can read"
 
 
 def _replica_seeds() -> list[bytes]:
@@ -159,7 +160,7 @@ def _of_type(*types: type) -> list[bytes]:
 
 
 def _certificate_seeds() -> list[bytes]:
-    return [m.encode_certificate(each) for each in specimens.messages() if isinstance(each, m.Certificate)]
+    return [wire.encode_certificate(each) for each in specimens.messages() if isinstance(each, m.Certificate)]
 
 
 def _proposal_seeds() -> list[bytes]:

@@ -38,15 +38,9 @@ MUTANTS = (
     Mutant(
         "passes no certificate on",
         "A7",
-        (
-            Edit(
-                REPLICA,
-                "        self.broadcast(certificate, Audience.MEMBERS if is_final else Audience.VALIDATORS)\n",
-                "",
-            ),
-        ),
+        (Edit(REPLICA, "        self.relay.learnt(certificate)\n", ""),),
         ("failed",),
-        test="tests/mutants/test_rules.py::test_certificate_is_passed_on_when_it_is_first_received",
+        test="tests/protocol/test_sparing.py::test_notarization_goes_to_who_has_not_voted_to_finalize",
         needs="votes go to everybody and statuses repeat: whoever passes nothing on is only late",
     ),
     Mutant(
@@ -209,13 +203,7 @@ MUTANTS = (
     Mutant(
         "takes a vote for no news",
         "A12",
-        (
-            Edit(
-                REPLICA,
-                "        self.tally.verify_vote(vote)\n        self.count_vote(vote)\n        return True",
-                "        self.tally.verify_vote(vote)\n        self.count_vote(vote)\n        return False",
-            ),
-        ),
+        (Edit(REPLICA, "self.count_vote(vote) or vote.kind is VoteKind.NULLIFY", "self.count_vote(vote) and False"),),
         ("failed",),
         test="tests/simulation/test_quiet_steps.py",
         needs="the next status makes up for it within two seconds",

@@ -187,7 +187,7 @@ MUTANTS = (
     Mutant(
         "leaves lines out that come after a quorum's",
         "L15",
-        (Edit(PUBLICATION, "return 0 if self._published_at is None else self._published_at + gather", "return None"),),
+        (Edit(PUBLICATION, "return self.fuller_from(gather)", "return None"),),
         ("L15 ",),
     ),
     Mutant(

@@ -293,7 +293,13 @@ MUTANTS = (
     Mutant(
         "accepts certificates with one signer twice",
         "A15",
-        (Edit(MESSAGES, "any(a >= b for a, b in pairwise(indices))", "any(a > b for a, b in pairwise(indices))"),),
+        (
+            Edit(
+                "agreement/wire.py",
+                "any(a >= b for a, b in pairwise(indices))",
+                "any(a > b for a, b in pairwise(indices))",
+            ),
+        ),
         ("failed",),
         test="tests/protocol/test_messages.py::test_messages_beyond_a_rule_are_refused",
         needs="the simulation hands messages over as objects; this is judged as they are decoded",

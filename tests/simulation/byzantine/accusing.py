@@ -11,7 +11,8 @@ from hashlib import sha256
 from typing import TYPE_CHECKING
 
 from glasslog import codec
-from glasslog.agreement.messages import Message, Vote, VoteKind, encode_message, vote_bytes
+from glasslog.agreement.messages import Message, Vote, VoteKind, vote_bytes
+from glasslog.agreement.wire import encode_message
 from simulation.byzantine.behaviour import Byzantine
 from simulation.suite import make_statement_entry, public_key, sign
 

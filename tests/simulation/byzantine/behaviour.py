@@ -6,16 +6,8 @@ from collections.abc import Iterable, Sequence
 from typing import TYPE_CHECKING
 
 from glasslog.agreement.effects import Received
-from glasslog.agreement.messages import (
-    BlockBody,
-    Message,
-    SignedProposal,
-    Vote,
-    VoteKind,
-    decode_message,
-    encode_message,
-    vote_bytes,
-)
+from glasslog.agreement.messages import BlockBody, Message, SignedProposal, Vote, VoteKind, vote_bytes
+from glasslog.agreement.wire import decode_message, encode_message
 from glasslog.block import Block
 from glasslog.errors import DecodeError
 from simulation.suite import seal_block

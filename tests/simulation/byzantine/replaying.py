@@ -35,6 +35,8 @@ class Replaying(Byzantine):
 
     def received(self, message: Message) -> None:
         self._tape.append(message)
+        if isinstance(message, Certificate) and self.chance(0.2):
+            self._as_another_kind([message])  # while its view is still open
 
     def act(self) -> None:
         self.again(150, 500)

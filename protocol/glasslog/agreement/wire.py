@@ -1,0 +1,337 @@
+"""The bytes that messages are said in (specs/wire.md, W4; specs/wire.cddl).
+
+Every message is one deterministic-CBOR array whose first element is its type. ``encode_message`` and
+``decode_message`` are each other's inverse; ``decode_message`` refuses everything else with
+``DecodeError``. Signatures are *not* checked here: ``Replica.step`` does that, against an epoch.
+
+Two members speak the newest version of the link that both know (W2). Version 1 has fewer fields in four messages, and
+no chains; ``has_form`` says what it can carry.
+"""
+
+from __future__ import annotations
+
+from itertools import pairwise
+
+from glasslog import codec
+from glasslog.agreement.messages import (
+    LINK_VERSION,
+    SIGNATURE_BYTES,
+    Announcement,
+    BlockBody,
+    BlockRequest,
+    Certificate,
+    CertificateRequest,
+    Chain,
+    ChainRequest,
+    Cosignature,
+    EndingRun,
+    FinalizedRun,
+    Have,
+    Message,
+    NextMembers,
+    NoteRequest,
+    Participation,
+    Proposal,
+    Published,
+    RecoveryReply,
+    RecoveryRequest,
+    RunRequest,
+    SignedProposal,
+    Status,
+    Vote,
+    VoteKind,
+)
+from glasslog.block import Ref
+from glasslog.change.decision import read_decision
+from glasslog.codec import ArrayReader
+from glasslog.errors import DecodeError
+from glasslog.limits import (
+    ANNOUNCED_MAX,
+    BLOCK_BYTES_MAX,
+    HAVES_MAX,
+    HEADER_LEAF_BYTES_MAX,
+    LEAF_BYTES_MAX,
+    MEMBERS_MAX,
+    MESSAGE_BYTES_MAX,
+    REQUEST_VIEWS_MAX,
+    RUN_HEIGHTS_MAX,
+    VALIDATORS_MAX,
+)
+
+
+def _vote_value(vote: Vote) -> list[codec.Value]:
+    return [2, vote.epoch, vote.view, int(vote.kind), vote.digest, vote.voter, vote.signature]
+
+
+def certificate_value(certificate: Certificate) -> codec.Value:
+    """Return the six fields as they are encoded."""
+    return [
+        certificate.epoch,
+        certificate.view,
+        int(certificate.kind),
+        certificate.digest,
+        list(certificate.signers),
+        list(certificate.signatures),
+    ]
+
+
+def _refs_value(refs: tuple[Ref, ...]) -> codec.Value:
+    return [[ref.author, ref.seq, ref.hash] for ref in refs]
+
+
+def has_form(message: Message, link: int) -> bool:
+    """Say whether this version of the link can carry the message: version 1 knows no chains, and only epoch 1."""
+    match message:
+        case ChainRequest() | Chain() | EndingRun() | NextMembers() | NoteRequest():
+            return link > 1
+        case Cosignature() | RecoveryRequest() | RecoveryReply():
+            return link > 1 or message.epoch == 1
+        case _:
+            return True
+
+
+# Which of version 2's fields version 1 of the link has, behind the message's type, where it has not all.
+_LINK_1_FIELDS: dict[type[Message], slice] = {
+    Cosignature: slice(2, None),
+    Status: slice(1, 7),
+    RecoveryRequest: slice(2, 4),
+    RecoveryReply: slice(2, 7),
+}
+
+
+def encode_message(message: Message, link: int = LINK_VERSION) -> bytes:
+    """Return the message's one canonical encoding in this version of the link.
+
+    Raises:
+        ValueError: it has none (``has_form``), which is a bug of the caller.
+    """
+    if not has_form(message, link):
+        raise ValueError(f"link version {link} cannot carry this {type(message).__name__}")
+    value = _message_value(message)
+    fields = _LINK_1_FIELDS.get(type(message)) if link == 1 else None
+    return codec.encode(value if fields is None else [value[0], *value[fields]])
+
+
+def _message_value(message: Message) -> list[codec.Value]:  # noqa: C901, PLR0911, PLR0912 - one arm for each message type
+    match message:
+        case SignedProposal(proposal, signature):
+            return [1, proposal.to_value(), signature]
+        case Vote():
+            return _vote_value(message)
+        case Certificate():
+            return [3, certificate_value(message)]
+        case Have(refs):
+            return [4, _refs_value(refs)]
+        case BlockBody(header, entries):
+            return [5, header, entries]
+        case BlockRequest(author, first_seq, last_seq, last_hash):
+            return [6, author, first_seq, last_seq, last_hash]
+        case CertificateRequest(epoch, views):
+            return [7, epoch, list(views)]
+        case RunRequest(height):
+            return [8, height]
+        case FinalizedRun(proposals, certificate):
+            return [9, [proposal.to_value() for proposal in proposals], certificate_value(certificate)]
+        case EndingRun(proposals, decision):
+            return [9, [proposal.to_value() for proposal in proposals], decision.to_value()]
+        case ChainRequest(epoch, view, digest):
+            return [16, epoch, view, digest]
+        case Chain(proposals):
+            return [17, [proposal.to_value() for proposal in proposals]]
+        case NextMembers(epoch, leaves):
+            return [18, epoch, list(leaves)]
+        case Cosignature():
+            return [
+                10, message.epoch, message.size, message.root, message.time,
+                message.log, message.ed25519, message.mldsa44, message.voter,
+            ]  # fmt: skip
+        case Status():
+            return [
+                11, message.epoch, message.view, message.floor_view, message.height, message.size, message.published,
+                message.clock, int(message.standing),
+            ]  # fmt: skip
+        case RecoveryRequest():
+            return [12, message.epoch, message.nonce, message.author, message.goal]
+        case RecoveryReply(nonce, certificate, final, published, tip, epoch, own):
+            values = [None if each is None else certificate_value(each) for each in (certificate, final)]
+            return [13, epoch, nonce, *values, published, tip, None if own is None else _vote_value(own)]
+        case Published(note):
+            return [14, note]
+        case NoteRequest(size):
+            return [19, size]
+        case Announcement(headers):
+            return [15, list(headers)]
+
+
+def decode_message(data: bytes, link: int = LINK_VERSION) -> Message:
+    """Return the message these bytes are the canonical encoding of in this version of the link, and in no other.
+
+    Raises:
+        DecodeError: over MESSAGE_BYTES_MAX, not canonical CBOR, or not one of the messages.
+    """
+    reader = ArrayReader.parse(data, "message", size_max=MESSAGE_BYTES_MAX)
+    message = _read_message(reader.uint("type"), reader, link)
+    reader.end()
+    return message
+
+
+def _read_message(type_: int, r: ArrayReader, link: int) -> Message:  # noqa: C901, PLR0911, PLR0912 - one arm for each message type
+    match type_:
+        case 1:
+            return SignedProposal(read_proposal(r.array("proposal")), r.bytes("signature", exactly=SIGNATURE_BYTES))
+        case 2:
+            return _read_vote(r)
+        case 3:
+            return read_certificate(r.array("certificate"))
+        case 4:
+            return Have(_read_refs(r.array("refs"), HAVES_MAX))
+        case 5:
+            header = r.bytes("header", most=HEADER_LEAF_BYTES_MAX)
+            return BlockBody(header, r.bytes("entries", most=BLOCK_BYTES_MAX))
+        case 6:
+            return BlockRequest(r.name("author"), r.uint("first"), r.uint("last"), r.bytes("hash", exactly=32))
+        case 7:
+            epoch, views = r.uint("epoch"), r.array("views", most=REQUEST_VIEWS_MAX)
+            return CertificateRequest(epoch, tuple(views.uint("view") for _ in range(views.left)))
+        case 8:
+            return RunRequest(r.uint("height"))
+        case 9:
+            return _read_run(_read_proposals(r), r.array("certificate"), link)
+        case 10:
+            epoch = r.uint("epoch") if link > 1 else 1
+            return Cosignature(
+                r.uint("size"), r.bytes("root", exactly=32), r.uint("time"), r.bytes("log", exactly=64),
+                r.bytes("ed25519", exactly=64), r.bytes("mldsa44", exactly=2420), r.uint("voter"), epoch,
+            )  # fmt: skip
+        case 11:
+            epoch, view, floor_view, height = r.uint("epoch"), r.uint("view"), r.uint("floor"), r.uint("height")
+            size, published = r.uint("size"), r.uint("published")
+            clock = None if link == 1 or r.skip_null() else r.uint("clock")
+            standing = Participation.VOTES if link == 1 else _read_standing(r)
+            return Status(epoch, view, floor_view, height, size, published, clock, standing)
+        case 12:
+            epoch = r.uint("epoch") if link > 1 else 1
+            nonce, author = r.bytes("nonce", exactly=16), None if r.skip_null() else r.name("author")
+            return RecoveryRequest(nonce, author, epoch, r.uint("goal") if link > 1 else 0)
+        case 13:
+            epoch, nonce = r.uint("epoch") if link > 1 else 1, r.bytes("nonce", exactly=16)
+            certificate = None if r.skip_null() else read_certificate(r.array("certificate"))
+            final = None if r.skip_null() else read_certificate(r.array("final"))
+            published = r.uint("published")
+            tip = None if r.skip_null() else r.bytes("tip", most=HEADER_LEAF_BYTES_MAX)
+            own = None if link == 1 or r.skip_null() else _read_own(r.array("own"))
+            return RecoveryReply(nonce, certificate, final, published, tip, epoch, own)
+        case 14:
+            return Published(r.bytes("note", most=MESSAGE_BYTES_MAX))
+        case 15:
+            headers = r.array("headers", most=ANNOUNCED_MAX)
+            return Announcement(tuple(headers.bytes("header", most=HEADER_LEAF_BYTES_MAX) for _ in range(headers.left)))
+        case 16 if link > 1:
+            return ChainRequest(r.uint("epoch"), r.uint("view"), r.bytes("digest", exactly=32))
+        case 17 if link > 1:
+            return Chain(_read_proposals(r))
+        case 18 if link > 1:
+            epoch, leaves = r.uint("epoch"), r.array("leaves", most=MEMBERS_MAX)
+            return NextMembers(epoch, tuple(leaves.bytes("leaf", most=LEAF_BYTES_MAX) for _ in range(leaves.left)))
+        case 19 if link > 1:
+            return NoteRequest(r.uint("size"))
+        case _:
+            raise DecodeError("WIRE-02", f"unknown message type {type_}")
+
+
+def _read_vote(r: ArrayReader) -> Vote:
+    epoch, view, kind = r.uint("epoch"), r.uint("view"), _read_kind(r)
+    return Vote(epoch, view, kind, _read_digest(r, kind), r.uint("voter"), r.bytes("signature", exactly=64))
+
+
+def _read_own(r: ArrayReader) -> Vote:
+    if r.uint("type") != 2:
+        raise DecodeError("WIRE-02", "the asker's own vote is no vote")
+    vote = _read_vote(r)
+    r.end()
+    return vote
+
+
+def _read_proposals(r: ArrayReader) -> tuple[Proposal, ...]:
+    proposals = r.array("proposals", most=RUN_HEIGHTS_MAX)
+    return tuple(read_proposal(proposals.array("proposal")) for _ in range(proposals.left))
+
+
+def _read_run(proposals: tuple[Proposal, ...], proof: ArrayReader, link: int) -> FinalizedRun | EndingRun:
+    """Read what makes a run's last height final: a decided change has two fields, a certificate six."""
+    if link > 1 and proof.left == 2:
+        return EndingRun(proposals, read_decision(proof))
+    return FinalizedRun(proposals, read_certificate(proof))
+
+
+def _read_standing(r: ArrayReader) -> Participation:
+    value = r.uint("standing")
+    if value > max(Participation):
+        raise DecodeError("WIRE-08", f"unknown standing {value}")
+    return Participation(value)
+
+
+def read_proposal(r: ArrayReader) -> Proposal:
+    """Read the nine fields of a proposal; ``advance`` must ascend strictly by author (A17)."""
+    proposal = Proposal(
+        r.uint("epoch"), r.uint("view"), r.uint("height"), r.uint("parent view"),
+        r.bytes("parent digest", exactly=32), r.uint("time"),
+        _read_refs(r.array("advance"), MEMBERS_MAX), r.uint("size"), r.bytes("root", exactly=32),
+    )  # fmt: skip
+    r.end()
+    return proposal
+
+
+def read_certificate(r: ArrayReader) -> Certificate:
+    """Read a certificate; signers must ascend strictly and match the signatures one to one."""
+    epoch, view, kind = r.uint("epoch"), r.uint("view"), _read_kind(r)
+    digest = _read_digest(r, kind)
+    signers = r.array("signers", most=VALIDATORS_MAX)
+    indices = tuple(signers.uint("signer") for _ in range(signers.left))
+    signatures = r.array("signatures", most=VALIDATORS_MAX)
+    sigs = tuple(signatures.bytes("signature", exactly=SIGNATURE_BYTES) for _ in range(signatures.left))
+    r.end()
+    if len(indices) != len(sigs) or any(a >= b for a, b in pairwise(indices)):
+        raise DecodeError("WIRE-03", "certificate signers not ascending, or not one signature each")
+    return Certificate(epoch, view, kind, digest, indices, sigs)
+
+
+def decode_proposal(data: bytes) -> Proposal:
+    """Return the proposal these canonical bytes encode (stores keep proposals this way)."""
+    return read_proposal(ArrayReader.parse(data, "proposal", size_max=MESSAGE_BYTES_MAX))
+
+
+def encode_certificate(certificate: Certificate) -> bytes:
+    """Return the certificate's canonical bytes (stores keep certificates this way)."""
+    return codec.encode(certificate_value(certificate))
+
+
+def decode_certificate(data: bytes) -> Certificate:
+    """Return the certificate these canonical bytes encode."""
+    return read_certificate(ArrayReader.parse(data, "certificate", size_max=MESSAGE_BYTES_MAX))
+
+
+def _read_kind(r: ArrayReader) -> VoteKind:
+    value = r.uint("kind")
+    if value not in (1, 2, 3):
+        raise DecodeError("WIRE-04", f"unknown vote kind {value}")
+    return VoteKind(value)
+
+
+def _read_digest(r: ArrayReader, kind: VoteKind) -> bytes:
+    return r.bytes("digest", exactly=0 if kind is VoteKind.NULLIFY else 32)
+
+
+def _read_ref(r: ArrayReader) -> Ref:
+    ref = Ref(r.name("author"), r.uint("seq"), r.bytes("hash", exactly=32))
+    r.end()
+    return ref
+
+
+def _read_refs(r: ArrayReader, most: int) -> tuple[Ref, ...]:
+    if r.left > most:
+        raise DecodeError("WIRE-05", f"{r.left} references, at most {most}")
+    refs = tuple(_read_ref(r.array("reference")) for _ in range(r.left))
+    if any(a.author.encode() >= b.author.encode() for a, b in pairwise(refs)):
+        raise DecodeError("WIRE-06", "references not strictly ascending by author")
+    return refs

@@ -1,0 +1,194 @@
+"""What a replica does not send, and that it sends it after all to whoever needs it (A7, A9; wire.md, W6; L15)."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from glasslog.agreement.effects import (
+    Cosigned,
+    Effect,
+    Gossip,
+    Misbehaved,
+    OwnBlock,
+    PeerDown,
+    PeerUp,
+    PublishedNote,
+    Received,
+    Send,
+    Serve,
+)
+from glasslog.agreement.messages import (
+    BlockRequest,
+    Certificate,
+    Cosignature,
+    Have,
+    NoteRequest,
+    Published,
+    Status,
+    VoteKind,
+)
+from replica_bench import ONE, THREE, TIMING, TWO, WALL, Bench, body, certify, records, sent, vote
+
+
+def receivers(effects: list[Effect], kind: type) -> list[str]:
+    return [effect.peer for effect in effects if isinstance(effect, Send) and isinstance(effect.message, kind)]
+
+
+def served(effects: list[Effect]) -> list[object]:
+    return [effect.request for effect in effects if isinstance(effect, Serve)]
+
+
+def line(bench: Bench, voter: int) -> Cosignature:
+    state = bench.replica.branches.state
+    return bench.notes.cosign(voter, state.size, state.root, WALL // 1_000)
+
+
+def published(bench: Bench) -> Bench:
+    """Height 1 is final, and published with the lines of v0, v1 and v2."""
+    bench.finalize(1, ONE)
+    bench.step(Cosigned(line(bench, 0)))
+    bench.hear("v1", line(bench, 1))
+    bench.hear("v2", line(bench, 2))
+    assert bench.replica.publication.published_size == bench.replica.branches.state.size
+    return bench
+
+
+# --- certificates -----------------------------------------------------------------------------------
+
+
+def test_certificate_is_passed_on_once_a_delay_later_to_who_has_not_gone_on() -> None:
+    bench, certificate = Bench(), certify(1, VoteKind.NULLIFY)
+    early = bench.hear("v1", certificate) + bench.hear("v2", vote(2, 2, VoteKind.NULLIFY))
+    assert receivers(early + bench.wait(TIMING.delay - 1), Certificate) == []
+    assert receivers(bench.wait(1), Certificate) == ["v1", "v3"]
+    assert receivers(bench.hear("v3", certificate) + bench.wait(5 * TIMING.delay), Certificate) == []
+
+
+def test_notarization_goes_to_who_has_not_voted_to_finalize() -> None:
+    bench = Bench()
+    signed = bench.proposal(1, ONE)
+    digest = signed.proposal.digest
+    bench.hear("v1", body(ONE), signed, certify(1, VoteKind.NOTARIZE, digest), vote(1, 1, VoteKind.FINALIZE, digest))
+    assert receivers(bench.wait(TIMING.delay), Certificate) == ["v2", "v3"]
+
+
+def test_last_final_certificate_goes_to_who_has_neither_cosigned_nor_said_that_it_is_there() -> None:
+    bench = Bench()
+    bench.finalize(1, ONE)
+    bench.hear("v3", line(bench, 3))  # one height too early
+    bench.finalize(2, TWO)
+    bench.hear("v1", line(bench, 1))
+    bench.hear("v2", Status(1, 3, 2, 2, 0, 0, clock=WALL))
+    passed = [one for one in bench.wait(TIMING.delay) if receivers([one], Certificate)]
+    assert passed == [Send("v3", certify(2, VoteKind.FINALIZE, bench.replica.branches.floor.digest))]
+
+
+def test_validator_that_connects_anew_has_shown_nothing() -> None:
+    bench = Bench()
+    bench.finalize(1, ONE)
+    for voter in (1, 2, 3):
+        bench.hear(f"v{voter}", line(bench, voter))
+    bench.step(PeerUp("v2"))
+    assert receivers(bench.wait(TIMING.delay), Certificate) == ["v2"]
+
+
+def test_member_without_a_vote_gets_finality_at_once_from_the_leader_and_the_f_after_it() -> None:
+    told = {name: receivers(Bench(name).finalize(3, ONE), Certificate) for name in ("v0", "v1", "v2", "v3", "lab")}
+    assert told == {"v0": ["lab"], "v1": [], "v2": [], "v3": ["lab"], "lab": []}
+
+
+def test_vote_or_status_behind_the_floor_is_answered_only_once_that_is_no_mere_lateness() -> None:
+    bench = Bench()
+    bench.finalize(1, ONE)
+    late, behind = vote(2, 1, VoteKind.NULLIFY), Status(1, 1, 0, 0, 0, 0, clock=WALL)
+    assert receivers(bench.hear("v2", late) + bench.hear("lab", behind), Certificate) == []
+    bench.wait(TIMING.delay)
+    assert receivers(bench.hear("v2", late) + bench.hear("lab", behind), Certificate) == ["v2", "lab"]
+
+
+# --- blocks -----------------------------------------------------------------------------------------
+
+
+def test_author_does_not_send_again_what_is_on_its_way() -> None:
+    bench, request = Bench("lab"), BlockRequest("lab", 1, 2, TWO.hash)
+    bench.step(OwnBlock(ONE))
+    bench.step(OwnBlock(TWO))
+    assert served(bench.hear("v1", request)) == []
+    bench.step(PeerDown("v2"))
+    bench.step(PeerUp("v2"))
+    assert served(bench.hear("v2", request)) == [request], "its link ended, and with it what was in it"
+    bench.wait(TIMING.once)
+    assert served(bench.hear("v1", request)) == [request], "it may have dropped them"
+
+
+def test_author_answers_for_the_part_that_it_has_not_sent() -> None:
+    bench, request = Bench("lab"), BlockRequest("lab", 1, 2, TWO.hash)
+    bench.step(OwnBlock(ONE))
+    assert served(bench.hear("v1", request)) == [replace(request, first_seq=2)]
+
+
+def test_block_is_announced_where_a_validator_has_no_link_to_its_author() -> None:
+    bench = Bench("lab")
+    assert not any(isinstance(effect, Gossip) for effect in bench.step(OwnBlock(ONE)))
+    bench.step(PeerDown("v3"))
+    assert any(isinstance(effect, Gossip) for effect in bench.step(OwnBlock(TWO)))
+
+
+def test_nobody_asks_for_blocks_that_it_holds() -> None:
+    bench = Bench()
+    bench.hear("lab", body(ONE), body(TWO), Have((THREE.ref,)))
+    asked = [message for message in sent(bench.wait(TIMING.have_patience)) if isinstance(message, BlockRequest)]
+    assert set(asked) == {BlockRequest("lab", 3, 3, THREE.hash)}
+
+
+def test_blocks_of_one_step_get_one_have() -> None:
+    bench = Bench()
+    effects = bench.replica.step_all(bench.now, [Received("lab", body(block)) for block in (ONE, TWO, THREE)])
+    assert [message for message in sent(effects) if isinstance(message, Have)] == [Have((THREE.ref,))]
+
+
+# --- notes ------------------------------------------------------------------------------------------
+
+
+def test_note_goes_to_who_asks_and_to_software_that_cannot_ask() -> None:
+    bench = published(Bench())
+    size, behind = bench.replica.publication.published_size, Status(1, 2, 1, 1, 0, 0, clock=WALL)
+    assert receivers(bench.hear("lab", behind, NoteRequest(size)), Published) == []
+    assert receivers(bench.hear("lab", NoteRequest(size - 1)), Published) == ["lab"]
+    assert receivers(bench.hear("lab", replace(behind, clock=None)), Published) == ["lab"]
+
+
+def test_missed_note_is_asked_of_one_peer_and_then_of_another() -> None:
+    bench, asked = Bench("lab"), list[list[str]]()
+    for _ in range(3):
+        for peer in ("v0", "v1", "v2"):
+            assert receivers(bench.hear(peer, Status(1, 1, 0, 0, 0, 99, clock=WALL)), NoteRequest) == []
+        asked.append(receivers(bench.wait(TIMING.status), NoteRequest))
+    assert sorted(asked) == [["v0"], ["v1"], ["v2"]]
+
+
+def test_note_whose_lines_come_by_themselves_is_not_asked_for() -> None:
+    bench, size = Bench(), published(Bench()).replica.publication.published_size
+    bench.hear("v1", Status(1, 1, 0, 0, 0, size, clock=WALL))
+    assert receivers(published(bench).wait(TIMING.status), NoteRequest) == []
+
+
+def test_line_behind_a_quorum_is_verified_before_it_joins_the_note() -> None:
+    for is_true in (True, False):
+        bench = published(Bench())
+        late = line(bench, 3) if is_true else replace(line(bench, 3), log=bytes(64))
+        effects = bench.hear("v3", late) + bench.wait(TIMING.gather)
+        notes = [record.note for record in records(effects) if isinstance(record, PublishedNote)]
+        assert [len(bench.notes.read_note(note)) for note in notes] == [4] * is_true
+        assert [(one.peer, one.code) for one in effects if isinstance(one, Misbehaved)] == (
+            [] if is_true else [("v3", "COSIGN-02")]
+        )
+
+
+def test_line_under_anothers_name_does_not_take_its_place() -> None:
+    bench = published(Bench())
+    refused = bench.hear("v1", replace(line(bench, 3), log=bytes(64)))
+    assert [one.peer for one in refused if isinstance(one, Misbehaved)] == ["v1"]
+    effects = bench.hear("v3", line(bench, 3)) + bench.wait(TIMING.gather)
+    notes = [record.note for record in records(effects) if isinstance(record, PublishedNote)]
+    assert [len(bench.notes.read_note(note)) for note in notes] == [4]
