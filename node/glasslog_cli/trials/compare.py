@@ -18,8 +18,8 @@ import typer
 
 from glasslog_cli.output import EXIT_UNABLE, print_error, print_json, print_line
 from glasslog_host.errors import refuse
+from glasslog_host.processors import count_processors
 from glasslog_host.version import read_version
-from glasslog_reader.auditing.scouting import count_processors
 from glasslog_trials.bench.compare.rows import Result, Row, Unmeasured, Verdict
 from glasslog_trials.bench.compare.setting import Setting, make_environment
 from glasslog_trials.bench.compare.table import TRIALS, choose, measure_rows
@@ -72,7 +72,7 @@ def command(
         setting.data.mkdir()
         for result in measure_rows(rows, setting):
             results.append(result)
-            show(describe(result))
+            show(describe(result, scale))
     for line in ["", *sum_up(results, scale)]:
         show(line)
     if as_json:
@@ -90,14 +90,17 @@ def _list(rows: Sequence[Row], *, as_json: bool) -> None:
         print_line(f"{row.name:<20} {_show_goal(row):<7} {row.what}, beside {row.beside}{' (slow)' * (row in slow)}")
 
 
-def describe(result: Result) -> str:
+def describe(result: Result, scale: float) -> str:
     """Return a row of the table, which is Markdown too."""
     row, outcome = result.row, result.outcome
     if isinstance(outcome, Unmeasured):
         return _line(row.name, "", "", _show_goal(row), result.verdict.value, f"{row.what}: {outcome.why}")
     ratios = outcome.ratios
-    ours, other = (f"{_show(median(pair[side] for pair in outcome.figures))} {row.unit}" for side in (0, 1))
+    unit = row.unit if row.unit.startswith("/") else f" {row.unit}"
+    ours, other = (f"{_show(median(pair[side] for pair in outcome.figures))}{unit}" for side in (0, 1))
     said = [f"{row.what}: {ours}", f"{row.beside}: {other}", outcome.note]
+    if scale != 1:
+        said.append(f"AT SCALE {scale:g}")
     if result.was_quiet is False:
         said.append(f"NOT QUIET: other work kept {result.others:.1f} processors busy")
     spread = f"{_show(min(ratios))} to {_show(max(ratios))}" if len(ratios) > 1 else "one"

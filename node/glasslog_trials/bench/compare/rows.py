@@ -10,6 +10,7 @@ from typing import TypeAlias
 
 from glasslog_trials.bench.compare.setting import Setting
 
+FLAT = 1.25  # what "flat" and "linear" allow where there is ten times as much
 QUIET_PROCESSORS = 0.2  # so much may be busy with other work, on average; the system itself takes a part of that
 
 

@@ -8,12 +8,14 @@ from collections.abc import Iterator, Sequence
 import httpx
 
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_trials.bench.compare import ledger
+from glasslog_trials.bench.compare import datasets, files, ledger, long_log, sameness, start_up
 from glasslog_trials.bench.compare.costs import OtherWork, adopt_orphans
 from glasslog_trials.bench.compare.rows import Outcome, Result, Row, Trial, Unmeasured
 from glasslog_trials.bench.compare.setting import LackingError, Setting
 
-TRIALS: tuple[Trial, ...] = (*ledger.TRIALS,)
+TRIALS: tuple[Trial, ...] = (
+    *ledger.TRIALS, *datasets.TRIALS, *sameness.TRIALS, *files.TRIALS, *start_up.TRIALS, *long_log.TRIALS,
+)  # fmt: skip
 
 
 def choose(names: Sequence[str], *, slow: bool) -> list[Row]:
@@ -50,6 +52,8 @@ def _attempt(trial: Trial, setting: Setting) -> Sequence[Outcome]:
         return trial.measure(setting)
     except* LackingError as errors:
         unmeasured = Unmeasured(str(_first(errors)))
+    except* OSError as errors:  # a full disk, most often
+        unmeasured = Unmeasured(str(_first(errors)), failed=True)
     except* (OperatingError, httpx.HTTPError) as errors:
         error = _first(errors)
         said = (

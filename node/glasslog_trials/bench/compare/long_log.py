@@ -1,0 +1,111 @@
+"""The rows of a long log: a running network with two million attestations, beside one with a tenth of them."""
+
+from __future__ import annotations
+
+import json
+import os
+import time
+from functools import partial
+from statistics import median
+from typing import NamedTuple
+
+import trio
+
+from glasslog.statement import STATEMENT_TYPE
+from glasslog_host.errors import OperatingError
+from glasslog_trials.bench.compare.costs import run
+from glasslog_trials.bench.compare.ledger import ENTRY_BYTES, START_SECONDS, connected, found
+from glasslog_trials.bench.compare.rows import FLAT, Outcome, Pairs, Row, Trial, Unmeasured
+from glasslog_trials.bench.compare.setting import Setting
+from glasslog_trials.bench.gauges import Gauges, anonymous_rss
+from glasslog_trials.bench.load import fill
+from glasslog_trials.fleet import Fleet, open_fleet
+from glasslog_trials.testnet import Testnet
+
+_ATTESTATIONS = 2_000_000
+_SUBMISSIONS = 5
+
+
+class _Restart(NamedTuple):
+    """Of all nodes together: processor seconds until they are ready, and memory after some submissions."""
+
+    start: float
+    start_wall: float
+    memory_mib: float
+    submit: float
+
+
+def _grow(setting: Setting, count: int) -> tuple[Testnet, float]:
+    """Return a network that has published so many attestations, and the most memory of each node meanwhile, summed."""
+    testnet = found(setting.ours, setting.scratch, 4)
+
+    async def drive() -> int:
+        async with connected(testnet, setting.ours) as fleet, trio.open_nursery() as watching:
+            gauges = Gauges(fleet)
+            watching.start_soon(gauges.watch)
+            await fill(fleet, ENTRY_BYTES, count)
+            await fleet.wait_for_size(count, START_SECONDS)
+            watching.cancel_scope.cancel()
+        return sum(gauges.peak_rss.values())
+
+    return testnet, trio.run(drive) / 2**20
+
+
+def _submit(setting: Setting, testnet: Testnet) -> float:
+    """Return the seconds by the clock of a whole ``submit --wait``."""
+    path, subject = setting.scratch / "statement.json", {"name": "step", "digest": {"sha256": os.urandom(32).hex()}}
+    path.write_text(json.dumps({"_type": STATEMENT_TYPE, "subject": [subject], "predicateType": "urn:example:bench"}))
+    return run(setting.ours, "submit", path, "--wait", "--config", testnet.labs[0].config_path).wall
+
+
+async def _wait_until_ready(fleet: Fleet) -> None:
+    await fleet.wait_until_connected(START_SECONDS)
+    with trio.move_on_after(START_SECONDS):
+        for node in fleet.testnet.nodes:
+            while not (await fleet.status(node) or {}).get("ready"):  # noqa: ASYNC110 - another process, which tells nobody
+                await trio.sleep(0.05)
+        return
+    raise OperatingError("BENCH-03", f"not every node was ready within {START_SECONDS:g} s")
+
+
+def _restart(setting: Setting, testnet: Testnet) -> _Restart:
+    async def drive() -> _Restart:
+        begun = time.monotonic()
+        async with open_fleet(testnet, installation=setting.ours) as fleet:
+            await _wait_until_ready(fleet)
+            cpu, wall = sum(Gauges(fleet).cpu().values()), time.monotonic() - begun
+            waits = [await trio.to_thread.run_sync(_submit, setting, testnet) for _ in range(_SUBMISSIONS)]
+            memory = sum(anonymous_rss(process.pid) for process in fleet.processes.values())
+            return _Restart(cpu, wall, memory / 2**20, median(waits))
+
+    return trio.run(drive)
+
+
+def _measure(setting: Setting) -> list[Outcome]:
+    count = setting.scaled(_ATTESTATIONS)
+    (short, short_mib), (long, long_mib) = _grow(setting, count // 10), _grow(setting, count)
+    _restart(setting, short)  # compiles what a start from a log needs, and what submits
+    pairs = setting.in_turn(partial(_restart, setting, long), partial(_restart, setting, short))
+    walls = [median(pair[side].start_wall for pair in pairs) for side in (0, 1)]
+    unknown = Unmeasured("this system does not say what memory a process holds")
+    return [
+        Pairs([(one.submit, other.submit) for one, other in pairs]),
+        Pairs([(one.start, other.start) for one, other in pairs], f"{walls[0]:.1f} and {walls[1]:.1f} s by the clock"),
+        Pairs([(one.memory_mib, other.memory_mib) for one, other in pairs]) if short_mib else unknown,
+        Pairs([(long_mib, short_mib)]) if short_mib else unknown,
+    ]
+
+
+_TENTH = "a tenth as long"
+TRIALS = (
+    Trial(
+        [
+            Row("two-million-submit", "submit --wait to a log of 2 M, by the clock", _TENTH, "s", at_most=FLAT),
+            Row("two-million-start", "start of its five nodes, processor time", _TENTH, "s", at_most=FLAT),
+            Row("two-million-memory", "their anonymous memory after the start", _TENTH, "MiB", at_most=FLAT),
+            Row("two-million-growing", "their most memory while it grew at full load", _TENTH, "MiB", at_most=FLAT),
+        ],
+        _measure,
+        is_slow=True,
+    ),
+)
