@@ -8,6 +8,7 @@ from __future__ import annotations
 import os
 import stat
 from collections.abc import Iterator
+from pathlib import Path
 from typing import NamedTuple
 
 from glasslog_host.files import NOFOLLOW, NONBLOCK, PLAIN
@@ -78,7 +79,7 @@ def _is_utf8(text: str) -> bool:
     return True
 
 
-def look_at(place: str) -> FileKey | None:
+def look_at(place: str | Path) -> FileKey | None:
     """Return the key of a regular file that can be read; None for anything else.
 
     The file is opened, since only that makes a network file system ask its server.
@@ -94,7 +95,7 @@ def look_at(place: str) -> FileKey | None:
     return FileKey.of(status) if stat.S_ISREG(status.st_mode) else None
 
 
-def read_small_file(place: str) -> tuple[FileKey, bytes] | None:
+def read_small_file(place: str | Path) -> tuple[FileKey, bytes] | None:
     """Return the key and all bytes of a small regular file; None for anything else, and where it changed meanwhile."""
     try:
         descriptor = os.open(place, READ_ONLY)

@@ -366,17 +366,19 @@ def test_archives_are_read_as_the_standard_library_reads_them(
 
     reader = TarReader("x", Expanded(chunks()))
     found = list[tuple[str, bytes]]()
-    for member in reader.members():
+    for name, size in reader.members():
         content = b""
         while part := reader.read(rng.randrange(1, 700)):
             content += part
-        assert len(content) == member.size
-        found.append((member.name, content))
+        assert len(content) == size
+        found.append((name, content))
     with tarfile.open(fileobj=io.BytesIO(data)) as archive:
         expected = [(one.name, (archive.extractfile(one) or io.BytesIO()).read()) for one in archive]
     assert found == expected
     digests = [
-        one.digest for listed in read_members("x", Expanded(iter([data])), ReadOptions(), Notes()) for one in listed
+        one.digest
+        for piece in read_members("x", Expanded(iter([data])), ReadOptions(), Notes())
+        for one in piece.records()
     ]
     assert digests == [record_digest("bytes", content) for _, content in members]
 
@@ -395,7 +397,7 @@ def test_member_of_any_size_is_read_in_pieces(reader: Callable[..., Any]) -> Non
         yield bytes(1024)
 
     tracemalloc.start()
-    assert len([one for listed in reader("x", Expanded(chunks()), ReadOptions(), Notes()) for one in listed]) == 1
+    assert [len(piece.records()) for piece in reader("x", Expanded(chunks()), ReadOptions(), Notes())] == [1]
     _, peak = tracemalloc.get_traced_memory()
     tracemalloc.stop()
     assert peak < 12 << 20

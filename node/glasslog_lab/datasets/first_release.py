@@ -14,6 +14,7 @@ _BY_SUFFIX: Mapping[str, RecordFormat] = {
     for suffix, form in BY_SUFFIX.items()
     if form != "arrow"  # which came later
 }
+_KNOWN = {suffix for some in SUFFIXES.values() for suffix in some}
 
 
 def plan(sources: Sequence[FoundFile], form: RecordFormat, *, described: bool) -> Planned:
@@ -59,4 +60,5 @@ def refuses_packed(name: str, form: RecordFormat | None) -> bool:
 
 
 def _suffix(name: str) -> str:
-    return "" if lacks_unpacker(name) else find_suffix(name)
+    suffix = find_suffix(name)
+    return suffix if suffix in _KNOWN and not lacks_unpacker(name) else ""

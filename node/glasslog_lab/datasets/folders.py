@@ -9,6 +9,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable, Sequence
 from enum import Enum, auto
+from functools import lru_cache
 from os.path import commonpath
 from pathlib import PurePosixPath
 from urllib.parse import unquote
@@ -65,6 +66,7 @@ _BESIDE_ROWS = {
     ".bib", ".cff", ".cfg", ".ipynb", ".lock", ".md", ".pdf", ".py", ".rst", ".sh", ".toml", ".yaml", ".yml",
 }  # fmt: skip
 _DESCRIBES_FILES = re.compile(r"metadata\.(?:csv|jsonl|parquet)", re.IGNORECASE)  # as ImageFolder has it
+_FOLDERS_KEPT = 1_024  # what is known of a folder serves the files in it, which follow one another
 _HIVE_NULL = "__HIVE_DEFAULT_PARTITION__"
 _SNAPSHOT = re.compile(r"(?:.*/)?snapshots/[0-9a-f]{40}(?=/)")
 _WRITE_ANEW = "write what it holds now to a folder of its own as Parquet; --format parquet takes deleted rows too"
@@ -79,26 +81,37 @@ def tell_parts(names: Sequence[str]) -> list[FileRole]:
 
 def is_left(name: str) -> bool:
     """Whether some program left a file beside the data, for itself."""
-    *folders, last = name.lower().split("/")
-    return bool(
-        last in _LEFT_FILES or _LEFT.fullmatch(last) or not _LEFT_FOLDERS.isdisjoint(folders) or _HUB.search(name)
-    )
+    folder, _, last = name.rpartition("/")
+    return _is_left_folder(folder) or (last := last.lower()) in _LEFT_FILES or _LEFT.fullmatch(last) is not None
+
+
+@lru_cache(_FOLDERS_KEPT)
+def _list_folders(folder: str) -> frozenset[str]:
+    return frozenset(folder.lower().split("/"))
+
+
+@lru_cache(_FOLDERS_KEPT)
+def _is_left_folder(folder: str) -> bool:
+    return not _LEFT_FOLDERS.isdisjoint(_list_folders(folder)) or _HUB.search(f"{folder}/") is not None
 
 
 def _tell(name: str, below: str) -> FileRole:
-    *folders, last = name.lower().split("/")
-    if (_PARTIAL.fullmatch(last) or "_temporary" in folders) and _LEFT_FOLDERS.isdisjoint(folders):
+    folder, _, last = name.rpartition("/")
+    folders = _list_folders(folder)
+    if (_PARTIAL.fullmatch(last.lower()) or "_temporary" in folders) and _LEFT_FOLDERS.isdisjoint(folders):
         return FileRole.PARTIAL  # of Spark and Hadoop, a job that did not commit
     if is_left(name):
         return FileRole.LEFT
-    if "/" in below or _ROWS.fullmatch(below):
+    if "/" in below or not _DOCUMENT.fullmatch(below) or _ROWS.fullmatch(below):
         return FileRole.DATA
-    return FileRole.DOCUMENT if _DOCUMENT.fullmatch(below) else FileRole.DATA
+    return FileRole.DOCUMENT
 
 
 def find_top(names: Iterable[str]) -> str:
     """Return the folder that all files lie in, with its slash; an archive often holds just one."""
-    folders = {name.rpartition("/")[0] for name in names if _LEFT_FOLDERS.isdisjoint(name.lower().split("/"))}
+    split = (name.rpartition("/") for name in names)
+    folders = {folder for folder, _, last in split if last.lower() not in _LEFT_FOLDERS}
+    folders = {folder for folder in folders if _LEFT_FOLDERS.isdisjoint(_list_folders(folder))}
     top = commonpath(folders) if folders and "" not in folders else ""
     return top + "/" if top else ""
 
@@ -116,8 +129,11 @@ def describes_files(name: str) -> bool:
 
 def find_versioned(names: Iterable[str]) -> tuple[str, str] | None:
     """Return what a folder is whose history says which files count, and what to do about it; None for a plain one."""
+    last_seen = None
     for name in names:
-        folders = name.split("/")[:-1]
+        if (above := name.rpartition("/")[0]) == last_seen and not name.endswith(".metadata.json"):
+            continue
+        folders, last_seen = name.split("/")[:-1], above
         for folder, what in _VERSIONED.items():
             if folder in folders:
                 return what, _WRITE_ANEW

@@ -36,9 +36,9 @@ _SAVED = {"dataset_dict.json", "dataset_info.json", _STATE}  # beside the Arrow 
 
 def select(sources: Sequence[FoundFile], apart: Sequence[Path], described: Croissant | None) -> list[FoundFile]:
     """Return the data set's files: not what we keep beside them, and with a description only those it names."""
-    others = {path.resolve() for path in apart}
+    others = {str(path.resolve()) for path in apart}
     chosen = None if described is None else described.select(source.name for source in sources)
-    return [source for source in sources if source.place not in others and (chosen is None or source.name in chosen)]
+    return [one for one in sources if str(one.place) not in others and (chosen is None or one.name in chosen)]
 
 
 def plan(sources: Sequence[FoundFile], options: ReadOptions, described: Croissant | None, notes: Notes) -> Planned:
@@ -166,7 +166,7 @@ class _Planner:
         if not any(self._has_content(source) for source in data):
             return {name: None if form in _WHOLE else form for name, form in forms.items()}
         rows = [name for name, form in forms.items() if form not in _WHOLE]
-        beside = [source for source in data if forms[source.name] in _WHOLE and not is_beside_rows(source.name)]
+        beside = [one for one in data if rows and forms[one.name] in _WHOLE and not is_beside_rows(one.name)]
         if rows and self._is_described:
             return forms
         if not rows or (beside and all(map(describes_files, rows))):
@@ -232,7 +232,7 @@ def _compare(
         notes.new = True
         return
     now: Forms = {source.name: form for source, form in planned}
-    notes.new = any(first_release.refuses_packed(source.name, form) for source, form in before)
+    notes.new = any(first_release.refuses_packed(source.name, form) for source, form in before if form != "files")
     notes.read_otherwise |= any(
         form != now.get(source.name) or (form == "lines" and first_release.lacks_unpacker(source.name))
         for source, form in before

@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from dataclasses import replace
-from mimetypes import guess_type
 
 from glasslog_host.errors import OperatingError
 from glasslog_host.texts import quote
@@ -17,9 +16,8 @@ from glasslog_lab.datasets.pieces import Piece, ReadPiece
 from glasslog_lab.datasets.planning import plan_members
 from glasslog_lab.datasets.record import Record, read_file
 from glasslog_lab.datasets.rows import read_text_lines
-from glasslog_lab.datasets.signatures import is_text, tell_content, tell_page
+from glasslog_lab.datasets.signatures import tell_content, tell_page
 from glasslog_lab.datasets.sources import (
-    Expanded,
     FoundFile,
     Input,
     Reading,
@@ -29,6 +27,7 @@ from glasslog_lab.datasets.sources import (
 )
 from glasslog_lab.datasets.tables import read_table
 from glasslog_lab.datasets.tar import read_members, read_samples
+from glasslog_lab.datasets.whole_files import note_whole
 from glasslog_lab.datasets.zips import open_archive
 
 _IN_COLUMNS = {"json", "csv", "tsv", "parquet", "arrow"}
@@ -65,8 +64,7 @@ def _read_archive(name: str, reading: Reading, options: ReadOptions, notes: Note
 
 def _read(name: str, form: RecordFormat, reading: Input, options: ReadOptions, notes: Notes) -> Iterator[Piece]:
     if form in {"files", "unzipped"}:
-        if options.format == "auto" and options.reading != 1:
-            notes.add(_describe_whole(name, reading.head), name)
+        note_whole(name, reading.head, options, notes)
         return iter([ReadPiece(name, [read_file(name, iter(reading.read, b""), texts=options.texts)])])
     if options.reading != 1 and form in _IN_COLUMNS and (above := read_partition(name)):
         options = replace(options, above=tuple(above.items()))
@@ -85,7 +83,7 @@ def _read(name: str, form: RecordFormat, reading: Input, options: ReadOptions, n
         return read_table(name, stream, "," if form == "csv" else "\t", options, notes)
     if form in {"json", "lines"}:
         return (read_json if form == "json" else read_text_lines)(name, stream, options, notes)
-    return (ReadPiece(name, records) for records in _TEXT[form](name, stream, options, notes))
+    return (read_samples if form == "samples" else read_members)(name, stream, options, notes)
 
 
 def _check_content(name: str, form: RecordFormat, head: bytes) -> None:
@@ -97,25 +95,3 @@ def _check_content(name: str, form: RecordFormat, head: bytes) -> None:
     found = tell_content(name, head) or (None if form == "lines" else tell_page(name, head))
     if found is not None and not (form in {"samples", "members"} and found.what == "a tar archive"):
         raise OperatingError("DATA-13", f"{quote(name)} is read as {form}, and is {found.what}", found.step)
-
-
-def _describe_whole(name: str, head: bytes) -> str:
-    """Return what there is to know about a file that is one record, because nothing said otherwise."""
-    if not head:
-        return "empty, and one record"
-    if split_compression(name)[1]:
-        return "compressed, and one record as it lies; --format lines takes the lines in it"
-    if (found := tell_content(name, head)) is not None and found.holds_rows:
-        return f"{found.what}, and one record; for what is in it, {found.step}"
-    kind = guess_type(name)[0] or ""
-    if kind and not kind.startswith("text/") and (page := tell_page(name, head)) is not None:
-        return f"{page.what}; it is one record all the same"
-    if is_text(head) and not kind.startswith("image/"):
-        return "the whole file is one record; --format lines makes each of its lines one"
-    return "the whole file is one record"
-
-
-_TEXT: dict[RecordFormat, Callable[[str, Expanded, ReadOptions, Notes], Iterator[list[Record]]]] = {
-    "samples": read_samples,
-    "members": read_members,
-}

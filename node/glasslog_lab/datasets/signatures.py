@@ -7,10 +7,9 @@ means, and taken whole they hide the rows in them.
 from __future__ import annotations
 
 import codecs
-import re
-from pathlib import PurePosixPath
 from typing import NamedTuple
 
+from glasslog_lab.names import split_suffix
 from glasslog_lab.unfetched import recognise
 
 HEAD_BYTES = 4_096
@@ -56,7 +55,8 @@ _KNOWN: tuple[tuple[int, bytes, Content], ...] = (
     (0, b"\xd0\xcf\x11\xe0\xa1\xb1\x1a\xe1", Content("an old Office file, such as an Excel workbook", _SPREADSHEET)),
     (0, b"%PDF-", Content("a PDF file", "attest it as a file, with --format files", holds_rows=False)),
 )
-_CONTROL = re.compile(rb"[\x00-\x08\x0e-\x1a]")  # in no text: a column may well be called ORCID
+_MAGICS = {at: tuple(magic for place, magic, _ in _KNOWN if place == at) for at, _, _ in _KNOWN}
+_CONTROL = bytes([*range(0x09), *range(0x0E, 0x1B)])  # in no text: a column may well be called ORCID
 _PICKLES = tuple(bytes((0x80, version)) for version in (2, 3, 4, 5))
 _BY_NAME = {
     ".br": Content("compressed with Brotli, by its name", "unpack it with `brotli -d` and attest what comes out"),
@@ -74,11 +74,11 @@ _ZIPPED = {
 
 def tell_content(name: str, head: bytes) -> Content | None:
     """Return what a file holds by its first bytes, or by a name that says it; None for what may be anything else."""
-    suffix = PurePosixPath(name).suffix.lower()
+    suffix = split_suffix(name)[1]
     if head.startswith(b"PK\x03\x04"):
         return _ZIPPED.get(suffix) or _tell_zipped(head)
-    for at, magic, content in _KNOWN:
-        if head.startswith(magic, at) and (not magic.isascii() or _CONTROL.search(head)):
+    for at, magic, content in _KNOWN if any(map(head.startswith, _MAGICS.values(), _MAGICS)) else ():
+        if head.startswith(magic, at) and (not magic.isascii() or _has_control(head)):
             return content
     if head.startswith(_PICKLES):
         return Content("a pickle of Python", _LOAD)
@@ -88,9 +88,13 @@ def tell_content(name: str, head: bytes) -> Content | None:
 def is_text(head: bytes) -> bool:
     """Whether a file begins as UTF-8 text, be its last letter cut."""
     try:
-        return codecs.getincrementaldecoder("utf-8")().decode(head) != "" and _CONTROL.search(head) is None
+        return codecs.utf_8_decode(head)[0] != "" and not _has_control(head)
     except UnicodeDecodeError:
         return False
+
+
+def _has_control(head: bytes) -> bool:
+    return len(head.translate(None, _CONTROL)) < len(head)
 
 
 def _tell_zipped(head: bytes) -> Content:

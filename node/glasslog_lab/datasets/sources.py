@@ -11,22 +11,25 @@ import stat
 from collections.abc import Callable, Generator, Iterator
 from contextlib import AbstractContextManager, ExitStack, contextmanager
 from hashlib import md5, sha256
+from operator import attrgetter
 from pathlib import Path
 from tempfile import TemporaryFile
 from typing import BinaryIO, NamedTuple, Protocol, TypeAlias, cast
 
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.files import NOFOLLOW, NONBLOCK, PLAIN, cannot_read, cannot_write
+from glasslog_host.files import cannot_read, cannot_write
 from glasslog_host.texts import quote
 from glasslog_lab.datasets.compressions import CHUNK_BYTES, SHORT_TARS, UNPACKERS, ByteSource
 from glasslog_lab.datasets.folders import is_left
 from glasslog_lab.datasets.signatures import HEAD_BYTES
 from glasslog_lab.names import is_name
 from glasslog_lab.unfetched import recognise_pointer
+from glasslog_lab.walking import READ_ONLY, walk
 
 EXPANSION_MAX = 200  # times what was read; text of real corpora stays below 20
 EXPANSION_FREE_BYTES = 64 << 20
 MAKE_ROOM = "make room, or name another folder with --tmp"
+_PACKED = {*SHORT_TARS, *UNPACKERS}
 
 OnRead: TypeAlias = Callable[[int], None]
 
@@ -35,7 +38,7 @@ class FoundFile(NamedTuple):
     """A file: its POSIX path below what is measured, and where it really is."""
 
     name: str
-    place: Path
+    place: str | Path
 
 
 class Input(ByteSource, Protocol):
@@ -117,18 +120,19 @@ def list_sources(path: Path) -> list[FoundFile]:
         contents = root.parent.parent / "blobs"
         roots = (root, contents) if root.parent.name == "snapshots" and contents.is_dir() else (root,)
         found = list[FoundFile]()
-        for folder, folders, names in os.walk(root, onerror=_raise):
-            for name in names + [name for name in folders if Path(folder, name).is_symlink()]:
-                place = Path(folder, name)
-                below = _check_name(place.relative_to(root).as_posix())
-                try:
-                    found.append(FoundFile(below, _follow(place, *roots)))
-                except (OperatingError, OSError):
-                    if not is_left(below):  # the lock of an editor is a link to nothing, and Git keeps a socket
-                        raise
+        for name, place, is_plain in walk(str(root)):
+            if is_plain:
+                found.append(FoundFile(name, place))
+                continue
+            _check_name(name)
+            try:
+                found.append(FoundFile(name, _follow(Path(place), *roots)))
+            except (OperatingError, OSError):
+                if not is_left(name):  # the lock of an editor is a link to nothing, and Git keeps a socket
+                    raise
     except OSError as error:
         raise cannot_read(quote(error.filename), error) from error
-    return sorted(found, key=lambda source: source.name.encode())
+    return sorted(found, key=attrgetter("name"))  # the order of letters is that of their UTF-8
 
 
 def _tell_nobody(_count: int) -> None:
@@ -143,8 +147,7 @@ def open_source(source: FoundFile, on_read: OnRead = _tell_nobody, *, with_md5: 
         OperatingError: FILE-01 not readable, DATA-12 something else stands in its place.
     """
     try:
-        # A link in its place now has been put there since it was resolved; a pipe must not block.
-        descriptor = os.open(source.place, os.O_RDONLY | NOFOLLOW | NONBLOCK | PLAIN)
+        descriptor = os.open(source.place, READ_ONLY)
         with io.FileIO(descriptor, "rb") as stream:
             if not stat.S_ISREG(os.fstat(descriptor).st_mode):
                 refuse("DATA-12", f"{quote(source.name)} was replaced by something else while it was read")
@@ -182,6 +185,9 @@ def refuse_pointer(name: str, head: bytes) -> None:
 
 def find_suffix(name: str) -> str:
     """Return what a file's name ends in without a compression, in lower case: ``.csv``; nothing for ``.csv`` alone."""
+    stem, dot, last = name.rpartition("/")[2].rpartition(".")
+    if (suffix := dot + last.lower()) not in _PACKED:
+        return suffix if stem else ""
     stem, dot, last = split_compression(name)[0].rpartition("/")[2].rpartition(".")
     return dot + last.lower() if stem else ""
 
@@ -292,7 +298,3 @@ def _follow(place: Path, *roots: Path) -> Path:
     if not stat.S_ISREG(mode):
         refuse("DATA-11", f"{place} is neither a file nor a folder")
     return real
-
-
-def _raise(error: OSError) -> None:
-    raise error

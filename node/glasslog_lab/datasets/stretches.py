@@ -4,15 +4,19 @@ from __future__ import annotations
 
 from collections.abc import Generator, Iterable
 from dataclasses import dataclass, field
+from hashlib import sha256
+from itertools import takewhile
 from typing import NamedTuple
 
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.texts import quote
+from glasslog_lab.datasets.contents import Files
 from glasslog_lab.datasets.options import Notes, Planned, ReadOptions, RecordFormat
 from glasslog_lab.datasets.pieces import Keyed, Keying, Piece
 from glasslog_lab.datasets.reading import read_pieces
 from glasslog_lab.datasets.shapes import SeenShapes
 from glasslog_lab.datasets.sources import FoundFile, OnRead, open_source, read_source
+from glasslog_lab.datasets.whole_files import read_small_files
 
 BATCH_KEYS_BYTES_MAX = 128 << 20  # that one task holds: a small file may expand to very many records
 
@@ -83,7 +87,10 @@ def read_batch(job: Job, files: Planned) -> Stretch:
     found, held = Stretch(), 0
     options, keying, notes = job.options, job.keying, found.notes
     try:
-        for source, form in files:
+        while len(found.ends) < len(files):
+            if _read_small(job, files, found):
+                continue
+            source, form = files[len(found.ends)]
             with read_source(source, with_md5=source.name in job.wants_md5) as reading:
                 if form is not None:
                     for pieces, piece in enumerate(read_pieces(source, form, reading, options, notes), 1):
@@ -101,6 +108,18 @@ def read_batch(job: Job, files: Planned) -> Stretch:
     if len(files) > 1:
         found.keys = ([b"".join(found.keys[0])], [b"".join(found.keys[1])], [b"".join(found.keys[2])])
     return found
+
+
+def _read_small(job: Job, files: Planned, found: Stretch) -> bool:
+    """Read the next files as one piece, as far as they are small and a record each; return whether any were."""
+    rest = (files[at] for at in range(len(found.ends), len(files)))
+    whole = takewhile(lambda one: one[1] == "files" and one[0].name not in job.wants_md5, rest)
+    if not (contents := read_small_files((source for source, _ in whole), job.options, found.notes)):
+        return False
+    ends = enumerate(contents, found.records + 1)
+    found.add(Files(files[len(found.ends)][0].name, contents, job.options.texts).keys(job.keying))
+    found.ends += [FileEnd(records, len(data), sha256(data).digest()) for records, data in ends]
+    return True
 
 
 def cut_file(

@@ -70,5 +70,5 @@ def _list_members(name: str, window: Window) -> Iterator[tuple[str, _Beginning]]
             from glasslog_lab.datasets.tar import TarReader
 
             reader = TarReader(name, expand(name, _COMPRESSIONS.get(head[:2], ""), _Stream(window)))
-            for packed in reader.members():
-                yield packed.name, _Beginning(packed.size, reader.read(HEAD_BYTES))
+            for packed, size in reader.members():
+                yield packed, _Beginning(size, reader.read(HEAD_BYTES))

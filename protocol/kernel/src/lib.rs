@@ -9,6 +9,7 @@ pub mod arrow;
 pub mod blake2b;
 pub mod boundary;
 pub mod canonical;
+pub mod contents;
 pub mod folding;
 pub mod json;
 pub mod lines;
@@ -36,6 +37,7 @@ fn find(name: &str) -> Option<boundary::Function> {
         "sort_keys" => sorting::sort_keys,
         "count_lines" => lines::count_lines,
         "hash_messages" => sha256::hash_messages,
+        "key_contents" => contents::key_contents,
         "key_json_lines" => lines::key_json_lines,
         "key_text_lines" => lines::key_text_lines,
         "name_instructions" => sha256::name_instructions,

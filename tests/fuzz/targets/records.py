@@ -82,8 +82,8 @@ def run_csv(data: bytes) -> None:
 
 
 def run_tar(data: bytes) -> None:
-    for records in read_samples("x", Expanded(iter([data])), ReadOptions(), Notes()):
-        assert len(records) == 1
+    for piece in read_samples("x", Expanded(iter([data])), ReadOptions(), Notes()):
+        assert {record.kind for record in piece.records()} == {"sample"}
 
 
 def run_croissant(data: bytes) -> None:

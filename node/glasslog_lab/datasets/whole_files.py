@@ -1,0 +1,52 @@
+"""Files that are one record each: what is noted about them, and many small ones read as one piece (D18)."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from functools import lru_cache
+from mimetypes import guess_type
+
+from glasslog_lab.datasets.options import Notes, ReadOptions
+from glasslog_lab.datasets.signatures import HEAD_BYTES, is_text, tell_content, tell_page
+from glasslog_lab.datasets.sources import FoundFile, split_compression
+from glasslog_lab.unfetched import recognise_pointer
+from glasslog_lab.walking import read_small_file
+
+
+def read_small_files(sources: Iterable[FoundFile], options: ReadOptions, notes: Notes) -> list[bytes]:
+    """Return the contents of the first files, up to one that is large or that may have to be refused."""
+    contents = list[bytes]()
+    for name, place in sources:
+        if (read := read_small_file(place)) is None or recognise_pointer(data := read[1]) is not None:
+            break
+        note_whole(name, data[:HEAD_BYTES], options, notes)
+        contents.append(data)
+    return contents
+
+
+def note_whole(name: str, head: bytes, options: ReadOptions, notes: Notes) -> None:
+    """Note what there is to know about a file that is one record, because nothing said otherwise."""
+    if options.format == "auto" and options.reading != 1:
+        notes.add(_describe_whole(name, head), name)
+
+
+def _describe_whole(name: str, head: bytes) -> str:
+    if not head:
+        return "empty, and one record"
+    stem, dot, suffixes = name.rpartition("/")[2].partition(".")
+    is_compressed, kind = _tell_name(f"x{dot}{suffixes}" if stem and ":" not in name else name)
+    if is_compressed:
+        return "compressed, and one record as it lies; --format lines takes the lines in it"
+    if (found := tell_content(name, head)) is not None and found.holds_rows:
+        return f"{found.what}, and one record; for what is in it, {found.step}"
+    if kind and not kind.startswith("text/") and (page := tell_page(name, head)) is not None:
+        return f"{page.what}; it is one record all the same"
+    if not kind.startswith("image/") and is_text(head):
+        return "the whole file is one record; --format lines makes each of its lines one"
+    return "the whole file is one record"
+
+
+@lru_cache(1_024)
+def _tell_name(name: str) -> tuple[bool, str]:
+    """Return whether a file is compressed, and its media type: by its suffixes, unless it looks like an address."""
+    return split_compression(name)[1] != "", guess_type(name)[0] or ""

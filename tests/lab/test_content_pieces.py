@@ -1,0 +1,110 @@
+"""Small files and samples are keyed many at once, with the kernel and without, as they are one by one (D2, D15)."""
+
+from __future__ import annotations
+
+import io
+import tarfile
+from pathlib import Path
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from glasslog_host.errors import OperatingError
+from glasslog_lab.datasets import stretches, tar
+from glasslog_lab.datasets.contents import Files, Samples
+from glasslog_lab.datasets.measure import measure_dataset
+from glasslog_lab.datasets.options import Notes, ReadOptions
+from glasslog_lab.datasets.pieces import Keying, ReadPiece
+from glasslog_lab.datasets.record import read_bytes, read_sample
+from glasslog_lab.datasets.sources import Expanded
+from glasslog_lab.walking import SMALL_BYTES
+from keyed_pieces import KEYINGS, PLAIN, TEXTS, key_all
+
+CONTENTS = st.one_of(TEXTS.map(str.encode), st.binary(max_size=8), TEXTS.map(lambda text: text.encode("utf-16")))
+PARTS = st.sampled_from(
+    ["text", "id", "year", "", "TRUE", "true", "1.50", "a b", "a  b", '"', "e\u0301", "\xe9", "\uffff", "\U0001f600",
+     "x" * 24, "y" * 256]
+)  # fmt: skip
+POINTER = b"version https://git-lfs.github.com/spec/v1\noid sha256:00\nsize 1\n"
+
+
+def pack(*members: tuple[str, bytes]) -> bytes:
+    packed = io.BytesIO()
+    with tarfile.open(fileobj=packed, mode="w") as archive:
+        for name, data in members:
+            member = tarfile.TarInfo(name)
+            member.size = len(data)
+            archive.addfile(member, io.BytesIO(data))
+    return packed.getvalue()
+
+
+@given(st.lists(CONTENTS, min_size=1, max_size=6), KEYINGS)
+def test_files_have_the_keys_of_their_records(contents: list[bytes], keying: Keying) -> None:
+    records = [read_bytes([data], texts=True) for data in contents]
+    assert key_all([Files("x", contents, texts=True)], keying) == key_all([ReadPiece("x", records)], keying)
+
+
+@given(st.lists(st.dictionaries(PARTS, CONTENTS, min_size=1, max_size=4), min_size=1, max_size=5), KEYINGS)
+def test_samples_have_the_keys_of_their_records(samples: list[dict[str, bytes]], keying: Keying) -> None:
+    records = [read_sample({part: read_bytes([data], texts=True) for part, data in one.items()}) for one in samples]
+    assert key_all([Samples("x", samples, texts=True)], keying) == key_all([ReadPiece("x", records)], keying)
+
+
+@pytest.mark.parametrize("count", [100, 128, 129, 300])
+def test_samples_of_many_shapes_and_parts(count: int) -> None:
+    piece = Samples("x", [{str(at): b"1"} for at in range(count)] + [{str(at): b"\0" for at in range(count)}], False)
+    assert key_all([piece], PLAIN) == key_all([ReadPiece("x", piece.records())], PLAIN)
+
+
+@pytest.mark.parametrize("most", [0, 3, 6])
+def test_records_of_an_archive_do_not_depend_on_where_it_is_cut(monkeypatch: pytest.MonkeyPatch, most: int) -> None:
+    data = pack(*((f"{at // 2}.{'ab'[at % 2]}", b"x" * (at % 5)) for at in range(20)))
+
+    def key() -> list[object]:
+        readers = (tar.read_samples, tar.read_members)
+        return [key_all(read("x", Expanded(iter([data])), ReadOptions(), Notes()), PLAIN) for read in readers]
+
+    whole = key()
+    monkeypatch.setattr(tar, "_PIECE_BYTES", 3_000)
+    monkeypatch.setattr(tar, "CONTENT_BYTES_MAX", most + 1)
+    assert key() == whole
+
+
+def test_fault_of_an_earlier_sample_comes_before_that_of_the_archive() -> None:
+    data = pack(("0.a", b"1"), ("1.b", b"2"), ("2.b", POINTER))
+    for field, code in (("a", "DATA-22"), ("b", "DATA-27")):
+        pieces = tar.read_samples("x", Expanded(iter([data[:1_024] + data[2_048:]])), ReadOptions(), Notes())
+        assert str(key_all(pieces, Keying(blinding=None, normal=True, normal_fields=(field,)))).startswith(code)
+
+
+@pytest.mark.parametrize("at", [0, 100, 124, 135, 148, 154, 155, 156, 511])
+def test_every_changed_byte_of_a_header_is_seen(at: int) -> None:
+    data = bytearray(pack(("0.a", b"1")))
+    data[at] ^= 1
+    with pytest.raises(OperatingError, match="DATA-19"):
+        list(tar.read_samples("x", Expanded(iter([bytes(data)])), ReadOptions(), Notes()))
+
+
+@pytest.mark.parametrize("last", [b"plain", POINTER])
+def test_small_files_are_taken_as_each_would_be(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, last: bytes) -> None:
+    folder = tmp_path / "data"
+    (folder / "sub").mkdir(parents=True)
+    files = {
+        "a.txt": b"text", "b.gz": b"x", "c.png": b"<html>", "d": b"", "e.bin": bytes(SMALL_BYTES), "README": b"about",
+        "sub/f.dat": b"SQLite format 3\0", "sub/.DS_Store": b"", "sub/g.txt": last,
+    }  # fmt: skip
+    for name, data in files.items():
+        (folder / name).write_bytes(data)
+    (folder / "link").symlink_to("a.txt")
+
+    def measure() -> object:
+        try:
+            return measure_dataset(folder, tmp_path / "index"), (tmp_path / "index").read_bytes()
+        except OperatingError as error:
+            return str(error)
+
+    together = measure()
+    assert str(together).startswith("DATA-22") == (last == POINTER)
+    monkeypatch.setattr(stretches, "read_small_files", lambda *_: [])
+    assert measure() == together
