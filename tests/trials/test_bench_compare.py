@@ -63,7 +63,7 @@ def test_time_of_what_a_command_leaves_behind_is_the_commands() -> None:
 
 def test_verdict_is_that_of_the_median_pair_and_a_busy_machine_is_said() -> None:
     pairs = Pairs([(1, 1), (6, 2), (400, 100)])
-    goals = [{"at_most": 3}, {"at_most": 2.9}, {"at_least": 3}, {"at_least": 3.1}, {}]
+    goals: list[dict[str, float]] = [{"at_most": 3}, {"at_most": 2.9}, {"at_least": 3}, {"at_least": 3.1}, {}]
     results = [Result(Row("a", "b", "c", "s", **goal), pairs, 0.7) for goal in goals]
     assert [one.verdict for one in results] == [*[Verdict.MET, Verdict.MISSED] * 2, Verdict.NO_GOAL]
     assert [cell.strip() for cell in describe(results[0], 1).split("|")[1:-1]] == [

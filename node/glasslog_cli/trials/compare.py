@@ -5,6 +5,7 @@ from __future__ import annotations
 import math
 import platform
 import shutil
+import signal
 import sys
 import tempfile
 from collections import Counter
@@ -63,6 +64,7 @@ def command(
     show(_line(*_COLUMNS))
     show(_line(*("-" * max(width, 3) for width in _COLUMNS.values())))
     results: list[Result] = []
+    signal.signal(signal.SIGTERM, signal.default_int_handler)  # as Ctrl-C: no process stays, and no data
     with tempfile.TemporaryDirectory(prefix="glasslog-bench-") as place:
         folder = Path(place)
         environment = make_environment(folder)

@@ -21,6 +21,7 @@ from glasslog_trials.testnet import TestnetNode
 
 WARM_UP_SECONDS = 3.0
 DRAIN_SECONDS = 60.0
+STALLED_SECONDS = 300.0
 RECENT = 256  # submissions looked at again in the end; more are never under way at once
 BATCH = 2_048  # statements a request, where no rate is asked for
 IN_FLIGHT = 12  # batches a lab has acknowledged and not published, where no rate is asked for: throughput, not queueing
@@ -111,7 +112,7 @@ class Driver:
     async def run(self, nursery: trio.Nursery, rate: float | None) -> None:
         """Submit until cancelled."""
         while rate is None:
-            await self.fill(nursery, BATCH)
+            await self.offer(nursery, BATCH)
         if rate == 0:
             return
         due, every = trio.current_time(), max(1, round(rate / FOLLOWED_PER_SECOND))
@@ -124,11 +125,10 @@ class Driver:
                 await self._slots.acquire_on_behalf_of(token := object())
                 nursery.start_soon(self._one, 1, token)
 
-    async def fill(self, nursery: trio.Nursery, count: int) -> None:
-        """Submit so many statements, as fast as there is room."""
-        for done in range(0, count, BATCH):
-            await self._slots.acquire_on_behalf_of(token := object())
-            nursery.start_soon(self._one, min(BATCH, count - done), token)
+    async def offer(self, nursery: trio.Nursery, size: int) -> None:
+        """Submit one batch as soon as there is room, and follow it."""
+        await self._slots.acquire_on_behalf_of(token := object())
+        nursery.start_soon(self._one, size, token)
 
     async def _one(self, size: int, token: object | None) -> None:
         """Submit one batch; with a token, also wait until its checkpoint is published."""
@@ -221,11 +221,19 @@ async def measure(fleet: Fleet, load: Load, tell: Tell) -> Measured:
 
 
 async def fill(fleet: Fleet, entry_bytes: int, count: int) -> None:
-    """Have so many attestations published through the first lab; raises ``OperatingError`` BENCH-02, it refused."""
+    """Have so many attestations published through the first lab.
+
+    Raises:
+        OperatingError: BENCH-02 it refused, BENCH-03 nothing was published for a long time.
+    """
     driver = Driver(fleet.testnet.labs[0], Load(entry_bytes, None, 0), Traffic())
     async with trio.open_nursery() as following:
-        await driver.fill(following, count)
+        for done in range(0, count, BATCH):
+            await driver.offer(following, min(BATCH, count - done))
+            following.cancel_scope.deadline = trio.current_time() + STALLED_SECONDS
     await driver.close()
+    if following.cancel_scope.cancelled_caught:
+        raise OperatingError("BENCH-03", f"what was submitted was not published within {STALLED_SECONDS:g} s")
 
 
 async def _watch(gauges: Gauges, traffic: Traffic, drivers: list[Driver], seconds: float) -> _Window:

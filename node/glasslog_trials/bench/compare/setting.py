@@ -10,7 +10,8 @@ from typing import TypeVar
 
 from glasslog_trials.fleet import Installation
 
-_One, _Other = TypeVar("_One"), TypeVar("_Other")
+_One = TypeVar("_One")
+_Other = TypeVar("_Other")
 NO_RELEASE = "no release to compare with: name its `glasslog` with --against"
 
 
