@@ -66,13 +66,13 @@ def _show_bar() -> Generator[Steps]:
     with progress.Progress(
         *columns, progress.TimeRemainingColumn(), console=Console(stderr=True), transient=True, redirect_stdout=False
     ) as bar:
-        task, stage = bar.add_task(""), ""
+        task, stage = bar.add_task("", visible=False), ""
 
         def show(what: str, done: int, total: int) -> None:
             nonlocal stage
             if what != stage:
                 stage = what
-                bar.reset(task, description=_describe_stage(what, total), total=total, completed=done)
+                bar.reset(task, description=_describe_stage(what, total), total=total, completed=done, visible=True)
             bar.update(task, completed=done)
 
         yield show
