@@ -113,6 +113,17 @@ def test_worker_with_other_software_is_noticed(
     assert str(measure_all(folder, Means(scheduler="there"), secret=None)).startswith(f"CLUSTER-03 {said}")
 
 
+def test_task_whose_answer_never_comes_is_given_out_again(folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    worker, lost = Worker(monkeypatch), [Future[Any]()]
+    submit = worker.submit
+    monkeypatch.setattr(worker, "submit", lambda *task: lost.pop() if lost else submit(*task))
+    monkeypatch.setattr(cluster, "ASK_SECONDS", 0.01)
+    monkeypatch.setattr(cluster, "AGAIN_SECONDS", 0)
+    path = folder / "a05.jsonl"
+    assert measure_all(path, Means(scheduler="there"), secret=None) == measure_all(path, Means(), secret=None)
+    assert not lost
+
+
 def test_first_fault_is_that_of_one_processor(folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     Worker(monkeypatch)
     lines = (folder / "b.jsonl").read_bytes().splitlines(keepends=True)

@@ -9,7 +9,8 @@ from __future__ import annotations
 import pickle
 import time
 from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
-from concurrent.futures import CancelledError, Executor, Future
+from concurrent import futures
+from concurrent.futures import Executor, Future
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from functools import partial
@@ -44,6 +45,7 @@ _Arguments = TypeVarTuple("_Arguments")
 
 TASK_BYTES = 8 << 20  # a task costs the scheduler milliseconds
 DESERTED_SECONDS = 60.0  # without any worker: a cluster may be about to replace its last
+AGAIN_SECONDS = 600.0  # then a task is given out once more: a worker may hang, and Dask may lose an answer
 ASK_SECONDS = 5.0  # between two questions how many there are
 _AHEAD_MAX = 512
 _BEHIND_BYTES = 4 << 20  # a reader is not further ahead of its piece
@@ -67,11 +69,13 @@ class Cluster:
     def start(self, function: Callable[[*_Arguments], _T], *arguments: *_Arguments) -> Started[_T]:
         """Begin a task. It raises OperatingError CLUSTER-02 nobody is left, CLUSTER-03 a worker cannot do it."""
         task = pickle.dumps((function, arguments), pickle.HIGHEST_PROTOCOL)
+        return partial(self._wait, task, self._submit(task))
+
+    def _submit(self, task: bytes) -> Future[bytes | str]:
         try:
-            future = self._executor.submit(_do_task, self._software, task)
+            return self._executor.submit(_do_task, self._software, task)
         except Exception:  # noqa: BLE001  Dask has many ways to say that it is no more
             _refuse_deserted()
-        return partial(self._wait, future)
 
     def _ask(self) -> None:
         try:
@@ -80,19 +84,19 @@ class Cluster:
             self._threads = 0
         self._asked_at = time.monotonic()
 
-    def _wait(self, future: Future[bytes | str]) -> Any:  # noqa: ANN401  what the task returns
-        seen_at = time.monotonic()
-        while True:
-            try:
-                error = future.exception(ASK_SECONDS)
-                break
-            except CancelledError:
+    def _wait(self, task: bytes, first: Future[bytes | str]) -> Any:  # noqa: ANN401  what the task returns
+        tries, began = [first], time.monotonic()
+        seen_at = began
+        while not (done := futures.wait(tries, ASK_SECONDS, futures.FIRST_COMPLETED).done):
+            self._ask()
+            seen_at = self._asked_at if self._threads else seen_at
+            if self._asked_at - seen_at > DESERTED_SECONDS:
                 _refuse_deserted()
-            except TimeoutError:
-                self._ask()
-                seen_at = self._asked_at if self._threads else seen_at
-                if self._asked_at - seen_at > DESERTED_SECONDS:
-                    _refuse_deserted()
+            if self._asked_at - began > AGAIN_SECONDS * 2 ** (len(tries) - 1):
+                tries.append(self._submit(task))
+        if (future := done.pop()).cancelled():
+            _refuse_deserted()
+        error = future.exception()
         if error is not None:
             refuse("CLUSTER-03", f"a task failed on the cluster: {type(error).__name__}: {str(error)[:300]}")
         if isinstance(answer := future.result(), str):
