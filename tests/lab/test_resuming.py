@@ -28,13 +28,13 @@ class Runs:
 
     def __init__(self, path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
         self.path, self.left = path, path.parent / "index.partial"
-        self.keyed, self.said, self._most = 0, list[str](), float("inf")
+        self.keyed, self.said, self.most = 0, list[str](), float("inf")
         take = resuming.Work.take
 
         def count(work: resuming.Work, stretch: Stretch) -> None:
             take(work, stretch)
             self.keyed += stretch.records
-            if self.keyed >= self._most:
+            if self.keyed >= self.most:
                 raise KeyboardInterrupt
 
         monkeypatch.setattr(resuming.Work, "take", count)
@@ -48,10 +48,10 @@ class Runs:
         return found
 
     def stop(self, after: int, **options: Any) -> int:
-        self._most = after
+        self.most = after
         with pytest.raises(KeyboardInterrupt):
             self.finish(**options)
-        self._most = float("inf")
+        self.most = float("inf")
         assert self.said[-1] == f"what is done is kept in {self.left}: the same command goes on from there"
         return self.keyed
 
@@ -159,13 +159,13 @@ def test_torn_leftovers_are_taken_as_far_as_they_are_whole(runs: Runs, name: str
 def test_leftovers_are_private_and_no_part_of_the_data_set(runs: Runs) -> None:
     index = runs.path / "index"
     expected = measure_dataset(runs.path, index)
-    runs._most, runs.keyed = 100, 0
+    runs.most, runs.keyed = 100, 0
     with pytest.raises(KeyboardInterrupt):
         measure_dataset(runs.path, index)
     left = runs.path / "index.partial"
     assert stat.S_IMODE(left.stat().st_mode) == 0o700
     assert {stat.S_IMODE(one.stat().st_mode) for one in left.iterdir() if one.stat().st_size} == {0o600}
-    runs._most = float("inf")
+    runs.most = float("inf")
     assert measure_dataset(runs.path, index) == expected
 
 
@@ -204,9 +204,9 @@ def test_declared_md5_of_a_file_that_was_done_is_still_checked(runs: Runs) -> No
         (folder / name).write_bytes(data)
     described = folder / "croissant.json"
     described.write_text(json.dumps({"@type": "sc:Dataset", "name": "x", "distribution": files}))
-    runs._most = 400
+    runs.most = 400
     with pytest.raises(KeyboardInterrupt):
         measure_dataset(folder, folder.parent / "index", croissant=described)
-    runs._most = float("inf")
+    runs.most = float("inf")
     measured = measure_dataset(folder, folder.parent / "index", croissant=described)
     assert ([one.checked.name for one in measured.declared], runs.keyed) == (["VERIFIED_MD5"] * 2, 600)

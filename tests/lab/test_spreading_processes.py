@@ -11,8 +11,9 @@ from collections.abc import Iterator
 from contextlib import nullcontext
 from functools import partial
 from pathlib import Path
+from unittest.mock import Mock
 
-import psutil
+import psutil  # type: ignore[import-untyped]  # publishes no types
 import pytest
 
 from glasslog_host import processors
@@ -74,11 +75,9 @@ def test_batch_of_too_many_keys_is_gone_on_with_piece_by_piece(folder: Path, mon
     expected = measure_all(folder, Means(jobs=1), secret=None, normal=False)
     monkeypatch.setattr(spreading, "BATCH_BYTES", 1 << 30)
     monkeypatch.setattr(stretches, "BATCH_KEYS_BYTES_MAX", 12_000)
-    cut, cut_file = list[tuple[str, bool]](), stretches.cut_file
-    monkeypatch.setattr(
-        spreading, "cut_file", lambda *given: cut.append((given[1].name, given[3] is not None)) or cut_file(*given)
-    )
+    monkeypatch.setattr(spreading, "cut_file", cut_file := Mock(wraps=stretches.cut_file))
     assert measure_all(folder, Means(jobs=1), secret=None, normal=False) == expected
+    cut = [(call.args[1].name, call.args[3] is not None) for call in cut_file.call_args_list]
     assert cut[:2] == [("b.jsonl", True), ("c.csv", False)]
 
 
@@ -195,7 +194,7 @@ def test_killed_command_leaves_nobody_and_the_same_goes_on(tmp_path: Path, how: 
 
 def _is_working(process: psutil.Process) -> bool:
     try:
-        return process.is_running() and process.status() != psutil.STATUS_ZOMBIE
+        return bool(process.is_running() and process.status() != psutil.STATUS_ZOMBIE)
     except psutil.NoSuchProcess:
         return False
 

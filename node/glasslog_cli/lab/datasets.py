@@ -224,9 +224,13 @@ def _measure(
         maker = None if wanted is None else wanted.prepare(path, index, blinding)
         measured = measure_dataset(
             path, index, options=options, blinding=blinding, croissant=croissant, apart=beside, sequences=maker,
-            means=replace(means, on_steps=on_steps, tell=lambda line: sys.stderr.write(f"{line}\n")),
+            means=replace(means, on_steps=on_steps, tell=_say),
         )  # fmt: skip
     return measured, blinding, None if maker is None else maker.made
+
+
+def _say(line: str) -> None:
+    sys.stderr.write(f"{line}\n")  # as it is by now: a bar takes it over
 
 
 def _refuse_beside(path: Path | None, index: Path | None, options: ReadOptions, *, plain: bool) -> None:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from hashlib import sha256
 from itertools import chain, islice
-from operator import xor
 
 from glasslog import merkle
 from glasslog.records import BUCKETS, Blinding
@@ -48,7 +47,7 @@ def fold_entries(entries: bytes, bits: int) -> bytes:
         return folding.fold_entries(entries, bits)
     listed = cut(entries, ENTRY_BYTES)
     numbers = [*map(int.from_bytes, listed)]
-    between = chain(map(int.bit_length, map(xor, numbers, islice(numbers, 1, None))), [_ENTRY_BITS + 1])
+    between = chain(map(int.bit_length, map(int.__xor__, numbers, islice(numbers, 1, None))), [_ENTRY_BITS + 1])
     highest, found, first = _ENTRY_BITS - bits, list[bytes](), 0
     lefts, heights, lowest = list[bytes](), list[int](), _ENTRY_BITS + 1  # of the nodes that wait for their right side
     for end, (leaf, height) in enumerate(zip(cut(merkle.hash_leaves(listed), 32), between, strict=False), 1):
