@@ -131,6 +131,7 @@ def test_usual_columns_are_the_kernel_s() -> None:
         "day": arrow.array(days, arrow.date32()),
         "moment": arrow.array([day * 86_400_000 + draw.randrange(86_400_000) for day in days], arrow.timestamp("ms")),
         "double": [struct.unpack("d", draw.randbytes(8))[0] for _ in days],
+        "few digits": [float(f"{draw.randrange(10 ** draw.randint(1, 17))}e{draw.randint(-26, 3)}") for _ in days],
         "tags": [[{"n": day, "word": "\xe9 " * (day % 9)}] * (day % 3) if day % 7 else None for day in days],
         "language": arrow.array(draw.choices(["en", "de", None], k=len(days))).dictionary_encode(),
         "picture": [{"bytes": draw.randbytes(day % 5), "path": None} for day in days],
