@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import pickle
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from typing import Any
 from unittest.mock import patch
@@ -53,7 +53,7 @@ def odd_tables(draw: st.DrawFn) -> tuple[bytes, ReadOptions]:
     names = draw(st.lists(st.sampled_from(NAMES), min_size=1, max_size=4, unique=True))
     void = draw(st.sampled_from([0, 0, 0, 1]))
 
-    def write(row: list[str]) -> str:
+    def write(row: Sequence[str]) -> str:
         if not mark:
             row = ["".join(one for one in text if one not in f"{between}\r\n") for text in row]
         marked = [mark and (always or any(one in text for one in f"{between}{mark}\r\n")) for text in row]
