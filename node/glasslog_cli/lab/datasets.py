@@ -36,6 +36,7 @@ from glasslog_cli.lab.references import References
 from glasslog_host.commands import spell_command
 from glasslog_host.errors import as_operating, refuse
 from glasslog_host.files import write_whole
+from glasslog_lab.cache import Cache, find_cache_folder
 from glasslog_lab.datasets.croissant import open_croissant
 from glasslog_lab.datasets.facts import Facts, read_croissant_facts, read_facts, read_size
 from glasslog_lab.datasets.measure import DatasetMeasured, Means, measure_dataset, open_blinding, read_measured
@@ -79,6 +80,9 @@ Jobs = Annotated[int | None, typer.Option(min=1, max=1_024, help="How many proce
 Scheduler = Annotated[
     str | None, typer.Option(metavar="tcp://HOST:PORT", help="A Dask cluster whose workers see the same files.")
 ]
+UseCache = Annotated[
+    bool, typer.Option("--cache/--no-cache", help="Keep the index, and read no file, where nothing has changed.")
+]
 OneIn = Annotated[int, typer.Option(min=1, max=1 << 32, help="With --overlap: keep one in so many sequences.")]
 
 
@@ -118,6 +122,7 @@ def attest_dataset(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an a
     expansion: Expansion = EXPANSION_MAX,
     jobs: Jobs = None,
     scheduler: Scheduler = None,
+    cache: UseCache = True,
     overlap: Overlap = False,
     one_in: OneIn = ONE_IN,
     case: CaseBeside = None,
@@ -143,8 +148,8 @@ def attest_dataset(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an a
     kept = from_index or index or Path(f"{(path or Path()).resolve().name}.records")
     key = secret or Path(f"{kept}.secret")
     if from_index is None:
-        apart, means = (facts, to.output, *list_files(case)), Means(jobs=jobs, scheduler=scheduler)
-        blinded_by = None if plain else key
+        apart, blinded_by = (facts, to.output, *list_files(case)), None if plain else key
+        means = Means(jobs=jobs, scheduler=scheduler, cache=Cache(find_cache_folder()) if cache else None)
         measured, blinding, made = _measure(path, kept, blinded_by, options, croissant, apart, wanted, means)
     else:
         _refuse_beside(path, index, options, plain=plain)

@@ -32,6 +32,7 @@ MAGIC = b"glasslog-records-index/v2\n"
 _DOMAIN = "glasslog/records-index/v2"
 _ABOUT_BYTES_MAX = 1 << 20
 _FILE_BYTES_MAX = 8_192
+_FILES_AT_ONCE = 4_096
 
 
 @dataclass(frozen=True, slots=True)
@@ -71,13 +72,22 @@ def write_index(
     ends = [file.tell()]
     normal_roots = None if normal is None else writer.write(file, normal, order=False)
     ends.append(file.tell())
-    file.writelines(codec.encode([one.name, one.size, one.sha256, one.records]) for one in files)
+    _write_files(file, files)
     ends.append(file.tell())
     file.write(_encode_about(about))
     ends.append(file.tell())
     trailer = codec.encode([_DOMAIN, *ends])
     file.write(trailer + len(trailer).to_bytes(4, "big"))
     return roots, normal_roots
+
+
+def _write_files(file: BinaryIO, files: Sequence[DatasetFile]) -> None:
+    """Write an array for each file. Of such plain values the library writes what ``codec`` does, and much sooner."""
+    import cbor2
+
+    for at in range(0, len(files), _FILES_AT_ONCE):
+        rows = [(one.name, one.size, one.sha256, one.records) for one in files[at : at + _FILES_AT_ONCE]]
+        file.write(cbor2.dumps(rows)[len(codec.encode(len(rows))) :])  # without the head of their list
 
 
 class RecordsIndex:
@@ -139,6 +149,13 @@ class RecordsIndex:
         except DecodeError as error:
             raise OperatingError("DATA-26", f"{self._path} is damaged: {error.fact}") from error
         return found
+
+    def own_files(self) -> list[DatasetFile]:
+        """Return what ``files`` does, unchecked and sooner: of an index that is known to be as glasslog wrote it."""
+        import cbor2
+
+        data = b"" if self._files is None else self._files.read(0, self._files.size)
+        return [DatasetFile(*row) for row in cbor2.loads(b"\x9f" + data + b"\xff")]  # as one list
 
 
 def _read_file(item: codec.Value) -> DatasetFile:

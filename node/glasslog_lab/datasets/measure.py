@@ -14,6 +14,7 @@ from glasslog.records import SECRET_BYTES, Blinding
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.files import HAS_MODES, read_small, write_whole
 from glasslog_host.texts import in_utf8, quote
+from glasslog_lab.cache import Cache
 from glasslog_lab.datasets.croissant import Croissant, DeclaredFile, DigestCheck, open_croissant
 from glasslog_lab.datasets.folding import hash_bucket_keys
 from glasslog_lab.datasets.index import DatasetFile, MeasuredAs, RecordsIndex, write_index
@@ -25,6 +26,7 @@ from glasslog_lab.datasets.resuming import Found, Work, list_leftovers, open_wor
 from glasslog_lab.datasets.sources import OnRead, list_sources
 from glasslog_lab.datasets.spreading import OnRecords, Pass, open_pass
 from glasslog_lab.datasets.stretches import Job
+from glasslog_lab.datasets.unchanged import LastPass
 from glasslog_lab.overlap.texts import SequenceKeying
 from glasslog_lab.progress import READING_BYTES, Steps, count_steps, tell_nobody
 
@@ -67,10 +69,12 @@ class Means:
 
     ``jobs`` is how many processors of this machine work, None for all that this process may use. ``scheduler`` is the
     address of a Dask cluster (D26). ``tell`` gets a sentence where work is taken up again, or kept for that.
+    With a ``cache``, a data set that has not changed since its index was written is not read again (D27).
     """
 
     jobs: int | None = None
     scheduler: str | None = None
+    cache: Cache | None = None
     on_steps: Steps = tell_nobody
     tell: Callable[[str], object] = lambda _line: None
 
@@ -118,15 +122,23 @@ def measure_dataset(  # noqa: PLR0913  all but two are named, and may be left ou
         if described is not None:
             refuse("DATA-35", f"{path} holds none of the files that its description names")
         refuse("DATA-35", f"{path} holds no file")
+    job, name, last = _make_job(options, blinding, described, sequences), path.name or path.resolve().name, None
+    if means.cache is not None and on_records is None and sequences is None and not job.wants_md5:
+        last = LastPass(means.cache, index, sources, job, (name, None if described is None else described.data))
+        if (known := last.find()) is not None:
+            means.tell(f"no file has changed since {index} was written, so none was read; --no-cache reads them")
+            declared = _check_declared(described, known.files, {})
+            return replace(
+                _describe(known.about, known.files, known.exact, known.normal, declared, described), notes=known.notes
+            )
     planned = plan(sources, options, described, notes)
-    job = _make_job(options, blinding, described, sequences)
     with _open_pass(job, planned, means, on_records) as reader, open_work(index, job, planned, means.tell) as work:
         found = _read(reader, work, means, on_read)
         if not found.records and not options.empty and options.reading != 1:
             refuse("DATA-35", f"{path} holds no records")
         declared = _check_declared(described, found.files, found.md5)
         about = MeasuredAs(
-            name=path.name or path.resolve().name,
+            name=name,
             reading=options.reading,
             record_form=name_forms(planned) + (f" field {options.field}" if options.field is not None else ""),
             normal_fields=options.normal_fields,
@@ -145,7 +157,9 @@ def measure_dataset(  # noqa: PLR0913  all but two are named, and may be left ou
             )
         if sequences is not None:
             sequences.take(exact.records, work.keys[2], found, writer)
-    notes.merge(found.notes)
+        notes.merge(found.notes)
+        if last is not None:
+            last.keep(notes.lines())
     return replace(_describe(about, found.files, exact, normal, declared, described), notes=tuple(notes.lines()))
 
 

@@ -59,6 +59,16 @@ def list_leftovers(index: Path) -> list[Path]:
     return [find_folder(index) / name for name in _NAMES]
 
 
+def identify(job: Job) -> bytes:
+    """Return a digest of all that keys depend on, but for the files."""
+    keying = job.keying
+    secret = None if keying.blinding is None else hmac.digest(keying.blinding.secret, _SECRET, "sha256")
+    sequences = None if keying.sequences is None else (keying.sequences.epoch, keying.sequences.one_in)
+    software = describe_software(with_arrow=True)
+    told = replace(job.options, tmp=None), sorted(job.wants_md5), sequences, secret, software
+    return sha256(ascii(told).encode()).digest()
+
+
 @dataclass(slots=True)
 class Found:
     """All but the keys of what was found: in ``files``, and up to ``mark`` in the next."""
@@ -187,7 +197,7 @@ class Work:
             line["shapes"] = found.shapes.as_plain()
             self._saved.shapes.merge(found.shapes)
         text = json.dumps(line, separators=(",", ":")).encode() + b"\n"
-        self._check = _chain(self._check or self._identify(), text)
+        self._check = _chain(self._check or identify(self._job), text)
         with self.writing():
             for file in self.keys:
                 file.flush()
@@ -199,18 +209,9 @@ class Work:
         """Return the name of a file of this pass and what it is read as; nothing behind the last."""
         return [part for source, form in self._planned[at : at + 1] for part in (source.name, form)]
 
-    def _identify(self) -> bytes:
-        """Return a digest of all that keys depend on, but for the files."""
-        keying = self._job.keying
-        secret = None if keying.blinding is None else hmac.digest(keying.blinding.secret, _SECRET, "sha256")
-        sequences = None if keying.sequences is None else (keying.sequences.epoch, keying.sequences.one_in)
-        software = describe_software(with_arrow=True)
-        told = replace(self._job.options, tmp=None), sorted(self._job.wants_md5), sequences, secret, software
-        return sha256(ascii(told).encode()).digest()
-
     def _read_journal(self) -> list[_Line]:
         """Return the lines up to the first that is not as this pass would have written it."""
-        lines, check, end = list[_Line](), self._identify(), self._journal.seek(0)
+        lines, check, end = list[_Line](), identify(self._job), self._journal.seek(0)
         for written in self._journal:
             said, _, text = written.partition(b" ")
             if said != (check := _chain(check, text)):

@@ -97,8 +97,8 @@ def make_manifest(files: Sequence[DatasetFile], blinding: Blinding | None) -> by
 
 def needs_manifest(measured: DatasetMeasured) -> bool:
     """Whether the files are listed outside the statement: they are too many, or their digests would tell too much."""
-    names = sum(len(file.name.encode()) for file in measured.files)
-    return measured.blinded or len(measured.files) > FILES_MAX or names > _FILE_NAMES_BYTES_MAX
+    names = (len(file.name.encode()) for file in measured.files)
+    return measured.blinded or len(measured.files) > FILES_MAX or sum(names) > _FILE_NAMES_BYTES_MAX
 
 
 def _describe(measured: DatasetMeasured, blinding: Blinding | None) -> Facts:
