@@ -15,6 +15,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from functools import partial
 from hashlib import sha256
+from pathlib import Path
 from typing import Any, NamedTuple, NoReturn, TypeVar, TypeVarTuple
 
 from glasslog_host.errors import OperatingError, refuse
@@ -142,7 +143,7 @@ def _key_ranges(job: Job, source: FoundFile, ranges: Sequence[_Range]) -> tuple[
 
 def _read_range(source: FoundFile, start: int, size: int) -> bytes:
     try:
-        with open_plain(source.place, follow=False) as file:
+        with open_plain(Path(source.place), follow=False) as file:
             file.seek(start)
             return file.read(size)
     except OSError as error:
