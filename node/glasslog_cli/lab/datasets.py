@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gc
 import sys
 from collections.abc import Generator, Sequence
 from contextlib import contextmanager
@@ -225,7 +226,7 @@ def _measure(
     blinding = None if key is None else open_blinding(key, create=True)
     beside = [one for one in (Path(f"{index}.files"), key, *apart) if one is not None]
     beside += list_indexes(index)
-    with _dropping(new, index), show_stages() as on_steps:
+    with _dropping(new, index), _collecting_seldom(), show_stages() as on_steps:
         maker = None if wanted is None else wanted.prepare(path, index, blinding)
         measured = measure_dataset(
             path, index, options=options, blinding=blinding, croissant=croissant, apart=beside, sequences=maker,
@@ -305,6 +306,17 @@ def _read_options(**said: str | list[str] | None) -> Facts:
     if "consent" in found:
         found["consent"] = {"basis": found["consent"]}
     return found
+
+
+@contextmanager
+def _collecting_seldom() -> Generator[None]:
+    """Look for cycles less often meanwhile: the lists of files have none, and to look takes a tenth of the time."""
+    before = gc.get_threshold()
+    gc.set_threshold(100_000)
+    try:
+        yield
+    finally:
+        gc.set_threshold(*before)
 
 
 @contextmanager
