@@ -28,6 +28,8 @@ KINDS = ("bytes", "json", "typed", "sample", "normal")
 _RECORD_DOMAIN = b"glasslog/record/v1\x00"
 _BUCKET_DOMAIN = b"glasslog/record-bucket/v1\x00"
 _BUCKET_PATH_HASHES = 16
+_REST_OF_BLOCK = bytes(64 - SECRET_BYTES)
+_INNER, _OUTER = (bytes(byte ^ pad for byte in range(256)) for pad in (0x36, 0x5C))  # of HMAC
 _STARTED = {kind: sha256(_RECORD_DOMAIN + kind.encode() + b"\x00") for kind in KINDS}  # a copy costs less than a new one
 
 
@@ -103,7 +105,9 @@ class Blinding:
 
     def blind(self, digest: bytes) -> bytes:
         """Return the key in the tree of a record: HMAC-SHA-256 of its digest under its bucket's key."""
-        return hmac.digest((self._keys or self.keys)[digest[0] << 8 | digest[1]], digest, "sha256")
+        block = (self._keys or self.keys)[digest[0] << 8 | digest[1]] + _REST_OF_BLOCK
+        # As RFC 2104 defines it: ``hmac.digest`` takes twice as long.
+        return sha256(block.translate(_OUTER) + sha256(block.translate(_INNER) + digest).digest()).digest()
 
     def keys_root(self) -> bytes:
         """Return the RFC 9162 root over the buckets' keys."""
@@ -129,7 +133,7 @@ class Blinding:
 
 def _make_bucket_keys(secret: bytes) -> list[bytes]:
     """Return HMAC-SHA-256 (RFC 2104) of each bucket's number, with the secret's two blocks hashed once for all."""
-    inner, outer = (sha256(bytes(byte ^ pad for byte in secret.ljust(64, b"\0"))) for pad in (0x36, 0x5C))
+    inner, outer = (sha256((secret + _REST_OF_BLOCK).translate(pad)) for pad in (_INNER, _OUTER))
     inner.update(_BUCKET_DOMAIN)
     keys: list[bytes] = []
     for bucket in range(BUCKETS):
