@@ -2,7 +2,8 @@
 
 A wheel, the list by which pip installs it with everything it needs, each file by its SHA-256, the explorer's page as it
 is before a network is filled in, and ``SHA256SUMS`` over all three, which ``sha256sum -c`` reads. One commit makes the
-same bytes on any machine, whatever else lies in the tree.
+same bytes on any machine, whatever else lies in the tree. The kernel's wheel depends on machine and compiler, so it is
+made where it can be, and its digest stands in a file of its own.
 """
 
 from __future__ import annotations
@@ -36,13 +37,28 @@ def main(folder: Path) -> None:
     with tempfile.TemporaryDirectory() as scratch:
         with tarfile.open(fileobj=io.BytesIO(_ask_git("archive", "HEAD"))) as archive:
             archive.extractall(scratch, filter="data")
-        wheel = build_wheel(Path(scratch), folder, int(_ask_git("log", "-1", "--format=%ct")))
+        time = int(_ask_git("log", "-1", "--format=%ct"))
+        wheel = build_wheel(Path(scratch), folder, time)
         lock = write_list(wheel, Path(scratch) / "deploy")
-    sums = "".join(
-        f"{sha256(path.read_bytes()).hexdigest()}  {path.name}\n" for path in (wheel, lock, write_page(wheel))
-    )
+        kernel = write_kernel(Path(scratch), folder, time)
+    sums = "".join(map(_write_sum, (wheel, lock, write_page(wheel))))
     (folder / "SHA256SUMS").write_text(sums)
-    sys.stdout.write(f"{folder}, of commit {_ask_git('rev-parse', 'HEAD').decode().strip()}:\n{sums}")
+    sys.stdout.write(f"{folder}, of commit {_ask_git('rev-parse', 'HEAD').decode().strip()}:\n{sums}{kernel}")
+
+
+def write_kernel(source: Path, folder: Path, time: int) -> str:
+    """Write the kernel's wheel and its digest into a folder; return that line, or one that says why there is none."""
+    try:
+        wheel = build_wheel(source / "protocol" / "kernel", folder, time)
+    except SystemExit as stop:
+        sys.stderr.write(str(stop))
+        return "skipped the kernel's wheel: it cannot be compiled here\n"
+    wheel.with_name(f"{wheel.name}.sha256").write_text(line := _write_sum(wheel))
+    return line
+
+
+def _write_sum(path: Path) -> str:
+    return f"{sha256(path.read_bytes()).hexdigest()}  {path.name}\n"
 
 
 def build_wheel(source: Path, folder: Path, time: int) -> Path:

@@ -57,7 +57,9 @@ def _print_version(*, as_json: bool) -> None:
     from glasslog_host.version import NAME, read_version
 
     if as_json:
-        print_json({"name": NAME, "version": read_version()})
+        from glasslog_lab.datasets.kernel import describe_kernel
+
+        print_json({"name": NAME, "version": read_version(), "kernel": describe_kernel()})
     else:
         print_line(f"{NAME} {read_version()}")
 

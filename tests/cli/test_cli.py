@@ -23,6 +23,7 @@ from glasslog_cli.__main__ import run
 from glasslog_cli.app import COMMANDS, build_app
 from glasslog_cli.output import EXIT_BROKEN, EXIT_BUG, EXIT_INTERRUPTED, EXIT_UNABLE, EXIT_UNREAD
 from glasslog_host.errors import StoreError
+from glasslog_lab.datasets.kernel import describe_kernel
 from glasslog_node.condition import Cause
 from glasslog_node.store import Store
 from glasslog_trials import testnet as testnets
@@ -72,7 +73,7 @@ def test_version_is_one_line_or_one_object_and_loads_no_command_line() -> None:
     ]
     number = version("glasslog")
     assert said[0].stdout == f"glasslog {number}\n"
-    assert json.loads(said[1].stdout) == {"name": "glasslog", "version": number}
+    assert json.loads(said[1].stdout) == {"name": "glasslog", "version": number, "kernel": describe_kernel()}
 
 
 @pytest.mark.parametrize("arguments", [["verify", "--help"], ["trust", "show", "--help"]])

@@ -40,6 +40,7 @@ from glasslog_host.files import write_whole
 from glasslog_lab.cache import Cache, find_cache_folder
 from glasslog_lab.datasets.croissant import open_croissant
 from glasslog_lab.datasets.facts import Facts, read_croissant_facts, read_facts, read_size
+from glasslog_lab.datasets.kernel import describe_kernel
 from glasslog_lab.datasets.measure import DatasetMeasured, Means, measure_dataset, open_blinding, read_measured
 from glasslog_lab.datasets.options import READING, ReadOptions, Table
 from glasslog_lab.datasets.resuming import find_folder
@@ -50,6 +51,8 @@ from glasslog_lab.progress import show_stages
 
 if TYPE_CHECKING:
     from glasslog.detection.overlap.case import Case
+
+_MANY_RECORDS = 100_000
 
 IndexFile = Annotated[
     Path | None, typer.Option(help="Where to write its index, for proofs later. [default: NAME.records here]")
@@ -152,6 +155,7 @@ def attest_dataset(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an a
         apart, blinded_by = (facts, to.output, *list_files(case)), None if plain else key
         means = Means(jobs=jobs, scheduler=scheduler, cache=Cache(find_cache_folder()) if cache else None)
         measured, blinding, made = _measure(path, kept, blinded_by, options, croissant, apart, wanted, means)
+        _tell_kernel(measured)
     else:
         _refuse_beside(path, index, options, plain=plain)
         (measured, blinding), made = read_measured(from_index, key, croissant=croissant), None
@@ -267,6 +271,12 @@ def _tell(
     secrecy = "" if blinding is None else f"its secret is {key}: keep it, and to yourself\n"
     step = spell_command("prove-record", kept, "RECORD", secret=secret, **{"as": _tell_kind(measured.record_form)})
     typer.echo(f"{secrecy}Next, to prove that a record is in it, or is not: {step}, where RECORD is its file", err=True)
+
+
+def _tell_kernel(measured: DatasetMeasured) -> None:
+    """Say whether the kernel worked, where it makes a difference that somebody would feel."""
+    if measured.records >= _MANY_RECORDS:
+        typer.echo(f"the native kernel, which is faster, is {describe_kernel()}", err=True)
 
 
 def _tell_index(made: IndexMade | None) -> None:
