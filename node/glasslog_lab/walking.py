@@ -30,9 +30,7 @@ class FileKey(NamedTuple):
     @classmethod
     def of(cls, status: os.stat_result) -> FileKey:
         """Return the key of what ``stat`` told."""
-        return tuple.__new__(
-            cls, (status.st_dev, status.st_ino, status.st_size, status.st_mtime_ns, status.st_ctime_ns)
-        )
+        return cls(status.st_dev, status.st_ino, status.st_size, status.st_mtime_ns, status.st_ctime_ns)
 
 
 def walk(root: str, ignored: str | None = None) -> Iterator[tuple[str, str, bool]]:
