@@ -62,7 +62,7 @@ def _normalise(value: Json) -> Json:
     if isinstance(value, str):
         return _normalise_text(value)
     if isinstance(value, dict):
-        said = {name: item for name, given in value.items() if (item := _normalise(given))}
+        said: dict[str, Json] = {name: item for name, given in value.items() if (item := _normalise(given))}
         names = [*map(_normalise_name, said)]
         if names == [*said] or len(set(names)) != len(names):
             return said  # in order as the value was
