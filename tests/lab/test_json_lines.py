@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from itertools import product
 from random import Random
 
 import pytest
@@ -12,9 +13,10 @@ from glasslog_lab.datasets.canonical_json import JsonError
 from glasslog_lab.datasets.json_texts import _JsonReader
 from glasslog_lab.datasets.record import TEXT_BYTES_MAX
 from glasslog_lab.datasets.rows import LineReader, _TextReader
+from glasslog_lab.datasets.shapes import SeenShapes
 from odd_json import draw_line
 
-READERS = [
+READERS: list[LineReader] = [
     _JsonReader(None, (), strict=False),
     _JsonReader("text", (("text", "of a folder"),), strict=True),
     _TextReader(texts=True),
@@ -41,3 +43,14 @@ def test_values_are_written_alike_where_python_has_no_encoder_in_c(monkeypatch: 
     assert canonical_json.write([True, "\xe9"]) == '[true,"\xe9"]'.encode()
     with pytest.raises(JsonError, match="half of a surrogate pair"):
         canonical_json.write(["\ud800"])
+
+
+def test_shapes_are_the_same_wherever_a_file_is_cut() -> None:
+    records = [READERS[0].read(line) for line in (b"{}", b"1", b'{"a":1}')] + [READERS[2].read(b"text")]
+    for some, cut in product(product(records, repeat=3), range(4)):
+        whole, first, second = SeenShapes(), SeenShapes(), SeenShapes()
+        whole.add(some)
+        first.add(some[:cut])
+        second.add(some[cut:])
+        first.merge(second)
+        assert first.result() == whole.result()

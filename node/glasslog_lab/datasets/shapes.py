@@ -40,6 +40,14 @@ def _normal(members: Members) -> RecordShape:
     return _NORMAL, members and tuple((name, "") for name, _ in members)
 
 
+def _join(earlier: set[RecordShape], later: set[RecordShape]) -> set[RecordShape]:
+    """Return what ``add`` makes of all their records: of an empty object and what is no object, it knows the first."""
+    bare = {kind for kind, members in earlier if not members} - {_NORMAL}
+    passed = {(kind, members) for kind, members in later if not members and kind in bare}
+    kept = {members for kind, members in later - passed if kind != _NORMAL}
+    return earlier | (later - passed - {_normal(members) for _, members in passed if members not in kept})
+
+
 class SeenShapes:
     """Collects the shapes of records; with too many different ones it knows none."""
 
@@ -63,8 +71,8 @@ class SeenShapes:
                 return
 
     def merge(self, other: SeenShapes) -> None:
-        """Take note of what another has seen."""
-        both = None if self._shapes is None or other._shapes is None else self._shapes | other._shapes
+        """Take note of what another has seen in later records."""
+        both = None if self._shapes is None or other._shapes is None else _join(self._shapes, other._shapes)
         self._shapes = both if both is None or len(both) <= SHAPES_MAX else None
 
     def as_plain(self) -> list[RecordShape] | None:
