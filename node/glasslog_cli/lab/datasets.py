@@ -155,7 +155,6 @@ def attest_dataset(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an a
         apart, blinded_by = (facts, to.output, *list_files(case)), None if plain else key
         means = Means(jobs=jobs, scheduler=scheduler, cache=Cache(find_cache_folder()) if cache else None)
         measured, blinding, made = _measure(path, kept, blinded_by, options, croissant, apart, wanted, means)
-        _tell_kernel(measured)
     else:
         _refuse_beside(path, index, options, plain=plain)
         (measured, blinding), made = read_measured(from_index, key, croissant=croissant), None
@@ -264,6 +263,8 @@ def _tell(
     checks = [f"{one.name}: {one.checked}" + (f" ({one.why})" if one.why else "") for one in measured.declared]
     for note in (*measured.notes, *notes, *checks):
         typer.echo(note, err=True)
+    if measured.records >= _MANY_RECORDS:
+        typer.echo(f"the native kernel, which measures faster, is {describe_kernel()}", err=True)
     if needs_manifest(measured):
         listed = Path(f"{kept}.files")
         write_whole(listed, make_manifest(measured.files, blinding))
@@ -271,12 +272,6 @@ def _tell(
     secrecy = "" if blinding is None else f"its secret is {key}: keep it, and to yourself\n"
     step = spell_command("prove-record", kept, "RECORD", secret=secret, **{"as": _tell_kind(measured.record_form)})
     typer.echo(f"{secrecy}Next, to prove that a record is in it, or is not: {step}, where RECORD is its file", err=True)
-
-
-def _tell_kernel(measured: DatasetMeasured) -> None:
-    """Say whether the kernel worked, where it makes a difference that somebody would feel."""
-    if measured.records >= _MANY_RECORDS:
-        typer.echo(f"the native kernel, which is faster, is {describe_kernel()}", err=True)
 
 
 def _tell_index(made: IndexMade | None) -> None:
