@@ -27,6 +27,7 @@ PURE = {
 }  # fmt: skip
 # The tables of codes and of sentences are files beside their modules, and read as these are.
 OWN_FILES = {f"protocol/glasslog/{name}/__init__.py": ["import importlib.resources"] for name in ("codes", "sentences")}
+OWN_FILES["protocol/glasslog/predicates/vocabulary.py"] = ["import importlib"]  # its own modules, when they are needed
 IMPURE_NAMES = {"open", "print", "input", "exec", "eval", "__import__", "breakpoint"}
 
 

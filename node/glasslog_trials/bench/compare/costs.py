@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import ctypes
 import os
-import resource
 import shlex
 import signal
 import subprocess
@@ -54,14 +53,14 @@ def run(
     command = [*program.command, *map(str, words)]
     peak = [0]
     with tempfile.TemporaryFile() as output, tempfile.TemporaryFile() as errors:
-        cpu, begun = _read_cpu(resource.RUSAGE_CHILDREN), time.monotonic()
+        cpu, begun = _read_cpu(children=True), time.monotonic()
         with (
             started(command, {**(program.environment or os.environ), **(environment or {})}, output, errors) as process,
             _watch_memory(process.pid, peak) if watch else nullcontext(),
         ):
             status = process.wait()
             wall = time.monotonic() - begun
-        cpu = _read_cpu(resource.RUSAGE_CHILDREN) - cpu
+        cpu = _read_cpu(children=True) - cpu
         output.seek(0)
         errors.seek(0)
         if status:
@@ -118,8 +117,10 @@ def _watch_memory(pid: int, peak: list[int]) -> Generator[None]:
         watcher.join()
 
 
-def _read_cpu(whose: int) -> float:
-    usage = resource.getrusage(whose)
+def _read_cpu(*, children: bool) -> float:
+    import resource  # Unix alone has it, and `--help` works anywhere
+
+    usage = resource.getrusage(resource.RUSAGE_CHILDREN if children else resource.RUSAGE_SELF)
     return usage.ru_utime + usage.ru_stime
 
 
@@ -146,5 +147,5 @@ class OtherWork:
         ours = {f"cpu{number}" for number in os.sched_getaffinity(0)}
         rows = [words for line in lines if (words := line.split()) and words[0] in ours]
         ticks = sum(int(words[column]) for words in rows for column in (1, 2, 3, 6, 7, 8))  # but idle and iowait
-        own = _read_cpu(resource.RUSAGE_SELF) + _read_cpu(resource.RUSAGE_CHILDREN)
+        own = _read_cpu(children=False) + _read_cpu(children=True)
         return ticks / os.sysconf("SC_CLK_TCK") - own if ticks else None
