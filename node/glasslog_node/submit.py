@@ -50,7 +50,7 @@ class AuthorLimits:
     quota_entries: int
     quota_bytes: int
     spool_entries_max: int = 1_000_000
-    close_gap: float = 0.06
+    close_gap: float = 0.08
     close_interval: float = 0.1
     republish: float = 2.0
 
