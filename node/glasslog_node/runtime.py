@@ -11,7 +11,6 @@ import time
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from hashlib import sha256
-from itertools import chain, islice
 
 import structlog
 import trio
@@ -77,6 +76,7 @@ from glasslog_node.submit import Author
 from glasslog_node.telemetry import Metrics, release_memory
 
 STEP_EVENTS_MAX = 64
+STEP_BYTES = 2 << 20  # of messages, after which a step takes no more: some 50 ms of bodies
 INDEX_SECONDS = 2.0
 INDEX_LEAVES = 20_000  # at a time at rest: about a quarter of a second
 INDEX_LEAVES_BUSY = 1_000  # at a time otherwise
@@ -106,10 +106,16 @@ def now() -> Now:
     return Now(int(trio.current_time() * 1000), time.time_ns() // 1_000_000)
 
 
-def _take_waiting(events: trio.MemoryReceiveChannel[TransportEvent]) -> Iterator[TransportEvent]:
-    while True:
+def take_waiting(first: TransportEvent, events: trio.MemoryReceiveChannel[TransportEvent]) -> Iterator[TransportEvent]:
+    """Yield an event and those that wait behind it, as many as one step takes: nothing else runs meanwhile."""
+    event, size = first, 0
+    for count in range(1, STEP_EVENTS_MAX + 1):
+        yield event
+        size += len(event.data) if isinstance(event, MessageReceived) else 0
+        if count == STEP_EVENTS_MAX or size >= STEP_BYTES:
+            return
         try:
-            yield events.receive_nowait()
+            event = events.receive_nowait()
         except (trio.WouldBlock, trio.EndOfChannel):
             return
 
@@ -269,7 +275,7 @@ class Runtime:
         async for first in self.transport.events:
             await self.outbox.room()
             received: list[Event] = []
-            for event in chain((first,), islice(_take_waiting(self.transport.events), STEP_EVENTS_MAX - 1)):
+            for event in take_waiting(first, self.transport.events):
                 match event:
                     case MessageReceived(peer, data, link):
                         received += self._receive(peer, data, link)

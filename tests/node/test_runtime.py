@@ -33,10 +33,10 @@ from glasslog.cose import sign1
 from glasslog.ledger import Tip
 from glasslog_host.errors import StoreError
 from glasslog_node.batches import read_cose_batch, read_json_batch
-from glasslog_node.network.transport import Lane
+from glasslog_node.network.transport import Lane, MessageReceived, TransportEvent
 from glasslog_node.node import assemble
 from glasslog_node.outbox import Outbox
-from glasslog_node.runtime import Runtime
+from glasslog_node.runtime import Runtime, take_waiting
 from glasslog_node.store.spool import AdoptTip, Stage
 from glasslog_node.store.store import Store
 from glasslog_node.store.wishes import Wishes
@@ -353,3 +353,16 @@ async def test_a_third_party_s_signed_statement_is_logged_byte_for_byte_and_prov
         policy = read_policy(testnet.policy_path.read_bytes())
         verified = verify_bundle(make_bundle(lab.store, index), policy)
         assert verified.number == 1
+
+
+@pytest.mark.parametrize(("size", "steps"), [(100, [64, 6]), (1 << 20, [2] * 35)])
+async def test_step_takes_many_small_messages_or_few_bodies_and_loses_none(size: int, steps: list[int]) -> None:
+    send, events = trio.open_memory_channel[TransportEvent](100)
+    data = bytes(size)
+    waiting = [MessageReceived(str(number), data) for number in range(70)]
+    with send:
+        for event in waiting:
+            send.send_nowait(event)
+    taken = [list(take_waiting(first, events)) async for first in events]
+    assert [len(step) for step in taken] == steps
+    assert [event for step in taken for event in step] == waiting

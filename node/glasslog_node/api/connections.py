@@ -19,7 +19,7 @@ from hypercorn.trio.worker_context import WorkerContext
 from hypercorn.typing import AppWrapper, ConnectionState
 from hypercorn.utils import parse_socket_addr  # pyright: ignore[reportUnknownVariableType] - half typed there
 
-from glasslog_node.network.sockets import read_into, write_all
+from glasslog_node.network.sockets import read_some, write_all
 
 _READ_BYTES = 64 << 10
 _ENDING_SECONDS = 0.05  # between two looks at a busy connection, once the server stops
@@ -73,13 +73,14 @@ class _Connection:
         await self._close()
 
     async def _read(self) -> None:
-        room, size = memoryview(bytearray(_READ_BYTES)), 1
-        while size:
+        while True:
             try:
-                size = await read_into(self._stream, room)
+                data = await read_some(self._stream, _READ_BYTES)
             except _GONE:
                 break
-            await self._protocol.handle(RawData(bytes(room[:size])))
+            await self._protocol.handle(RawData(data))
+            if not data:
+                break
         await self._protocol.handle(Closed())
 
     async def _send(self, event: Event) -> None:

@@ -30,9 +30,7 @@ _BUCKET_DOMAIN = b"glasslog/record-bucket/v1\x00"
 _BUCKET_PATH_HASHES = 16
 _REST_OF_BLOCK = bytes(64 - SECRET_BYTES)
 _INNER, _OUTER = (bytes(byte ^ pad for byte in range(256)) for pad in (0x36, 0x5C))  # of HMAC
-_STARTED = {
-    kind: sha256(_RECORD_DOMAIN + kind.encode() + b"\x00") for kind in KINDS
-}  # a copy costs less
+_STARTED = {kind: sha256(_RECORD_DOMAIN + kind.encode() + b"\x00") for kind in KINDS}  # a copy costs less
 
 
 def start_record(kind: str) -> HASH:
