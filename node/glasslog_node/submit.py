@@ -96,7 +96,7 @@ class Author(Desk):
         self._progressed = {stage: trio.Event() for stage in Stage}
         self._open: dict[int, float] = {}  # own block number -> when it was last offered
         self._surveyed = False
-        self._closed_at = float("-inf")
+        self._closed_at = -inf
         self._is_gathering = False  # entries wait, and the press knows when it closes their block
         self._unpublished: dict[int, float] = {}  # last entry's number of an own block -> when it was closed
         # What is in blocks cannot be told from what waits by its size; the over-estimate only closes one block early.
@@ -211,6 +211,7 @@ class Author(Desk):
         Raises:
             StoreError: a block could not be made durable.
         """
+        self._closed_at = -inf
         final = self._store.tip(self._signer.name)
         if not self._lost and final is not None and final.seq > self._store.own_tip().seq:
             # A change gave this store the author's place, and none of its blocks was closed here (Y10, Y14).

@@ -57,6 +57,7 @@ def tab_to(reader: Reader, name: str) -> None:
 
 def test_the_keyboard_alone_leads_from_a_name_to_a_proof(reader: Reader, site: Host, told: Story) -> None:
     keyboard, index = reader.page.keyboard, told.indices["evaluation"]
+    reader.page.on("filechooser", lambda _: None)  # early: Chromium takes a moment to begin to report them
     reader.open(site.address)
     tab_to(reader, "Choose or drop")
     with reader.page.expect_file_chooser():

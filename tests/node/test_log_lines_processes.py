@@ -24,6 +24,7 @@ from stranger_policy import holds
 
 CHECKPOINTS = 100
 RATE = 100.0  # statements a second
+UNDER_WAY = 8  # requests: on a busy machine, more would only pile up in the client
 REST_SECONDS = 2.0
 
 
@@ -70,12 +71,19 @@ async def collect(network: testnets.Testnet, rate: float | None) -> list[Watch]:
         watches = [Watch(node, await reach(node)) for node in network.validators]
         for watch in watches:
             watching.start_soon(watch.run)
+        room = trio.Semaphore(UNDER_WAY)
+
+        async def submit_one() -> None:
+            await lab.submit(follow=False)
+            room.release()
+
         async with trio.open_nursery() as submitting:
             while min(len(watch.notes) for watch in watches) < CHECKPOINTS:
                 if rate is None:
                     await lab.submit(follow=True)
                 else:
-                    submitting.start_soon(lambda: lab.submit(follow=False))
+                    await room.acquire()
+                    submitting.start_soon(submit_one)
                     await trio.sleep(1 / rate)
         await lab.submit(follow=True)
         watching.cancel_scope.cancel()

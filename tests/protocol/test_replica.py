@@ -145,6 +145,7 @@ def test_own_nullify_is_counted_again_after_a_restart() -> None:
     assert own_kinds(bench.wait(TIMING.timeout + 1)) == [VoteKind.NULLIFY]
     bench.boot()
     effects = bench.hear("v2", vote(2, 1, VoteKind.NULLIFY)) + bench.hear("v3", vote(3, 1, VoteKind.NULLIFY))
+    effects += bench.wait(TIMING.delay)
     assert any(isinstance(message, Certificate) and message.kind is VoteKind.NULLIFY for message in sent(effects))
     assert bench.replica.view == 2
 
@@ -158,7 +159,7 @@ def test_late_notarization_after_an_own_nullify_is_kept_and_not_finalized() -> N
     certificate = certify(1, VoteKind.NOTARIZE, signed.proposal.digest)
     effects = bench.hear("v1", body(ONE), signed, certificate)
     assert own_kinds(effects) == []
-    assert certificate in sent(effects)
+    assert certificate in sent(bench.wait(TIMING.delay))
 
 
 def test_own_notarize_in_a_nullified_view_is_no_work() -> None:

@@ -48,10 +48,10 @@ def test_forward_is_the_gapless_start_of_the_chain(order: list[Block], left_out:
 
 
 @given(st.sets(st.integers(0, 4), min_size=1))
-def test_missing_asks_for_the_last_gap_only(left_out: set[int]) -> None:
+def test_missing_asks_from_the_first_gap_to_the_last(left_out: set[int]) -> None:
     shelf = shelf_of(*[block for number, block in enumerate(CHAIN) if number not in left_out])
     last = max(left_out)
-    assert shelf.missing(ROOT, CHAIN[-1].ref) == BlockRequest("lab", 1, last + 1, CHAIN[last].hash)
+    assert shelf.missing(ROOT, CHAIN[-1].ref) == BlockRequest("lab", min(left_out) + 1, last + 1, CHAIN[last].hash)
     assert shelf.chain_of(ROOT, CHAIN[-1].ref) is None
 
 

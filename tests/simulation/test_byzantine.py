@@ -24,7 +24,7 @@ from simulation.replay import find_violation
 from simulation.suite import make_network, public_key, sign
 from simulation.swarm import Swarm, draw
 
-SEEDS_MAX = 8
+SEEDS_MAX = 24
 DAMAGE = ("A15", "A3", "I5", "AGREE-01")
 DEEDS = {
     "silent": ("silent: messages kept back",),

@@ -147,7 +147,7 @@ MUTANTS = (
                 "",
             ),
         ),
-        ("A8 ", "A5 "),
+        ("A8 ", "A5 ", "AGREE-02"),  # after a restart it executes a height again, and halts
     ),
     Mutant(
         "shows a height before it is durable",

@@ -27,7 +27,7 @@ MUTANTS = (
             Edit(
                 REPLICA,
                 "if digest in round_.refused or not round_.may_notarize(digest):",
-                "if digest in round_.refused or digest in self._saved:",
+                "if digest in round_.refused or digest in self._saved or VoteKind.NULLIFY in round_.own:",
             ),
             Edit(REPLICA, "        assert kind not in round_.own, ", "        assert True, "),
             Edit(REPLICA, "assert kind is not VoteKind.NOTARIZE or round_.may_notarize(digest)", "pass"),
