@@ -16,7 +16,7 @@ from release import write_kernel
 from glasslog.records import Blinding
 from glasslog_lab.datasets import kernel
 from glasslog_lab.datasets.measure import measure_dataset
-from kernels import needs_kernel, without_kernel
+from kernel_switch import needs_kernel, without_kernel
 
 ROOT = Path(__file__).parents[2]
 

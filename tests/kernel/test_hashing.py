@@ -9,7 +9,7 @@ import pytest
 
 from glasslog.records import Blinding
 from glasslog_lab.datasets.folding import hash_bucket_keys
-from kernels import needs_kernel
+from kernel_switch import needs_kernel
 
 pytestmark = needs_kernel
 

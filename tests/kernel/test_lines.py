@@ -21,7 +21,7 @@ from glasslog_lab.datasets.pieces import Keying, Piece
 from glasslog_lab.datasets.record import RECORD_BYTES_MAX, TEXT_BYTES_MAX
 from glasslog_lab.datasets.rows import LineReader, Lines, _TextReader, _want, read_text_lines
 from glasslog_lab.datasets.sources import Expanded
-from kernels import needs_kernel, without_kernel
+from kernel_switch import needs_kernel, without_kernel
 from keyed_pieces import KEYINGS, PLAIN, TEXTS, key_all
 from odd_json import draw_line, draw_number
 

@@ -11,7 +11,7 @@ import pytest
 
 from glasslog_lab.datasets.canonical_json import write
 from glasslog_lab.datasets.normal import _normalise_text
-from kernels import needs_kernel
+from kernel_switch import needs_kernel
 
 pytestmark = needs_kernel
 

@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 from example_counts import few
 from glasslog.detection.overlap.sequences import WORDS, cut_words, hash_sequence, largest_kept
 from glasslog_lab.overlap.hashing import Hasher
-from kernels import needs_kernel, without_kernel
+from kernel_switch import needs_kernel, without_kernel
 
 pytestmark = needs_kernel
 

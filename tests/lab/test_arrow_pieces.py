@@ -23,7 +23,7 @@ from glasslog_lab.datasets import arrow_pieces
 from glasslog_lab.datasets.arrow_rows import Rows
 from glasslog_lab.datasets.options import Notes, ReadOptions
 from glasslog_lab.datasets.pieces import Piece
-from kernels import needs_kernel, without_kernel
+from kernel_switch import needs_kernel, without_kernel
 from keyed_pieces import KEYINGS, PLAIN, TEXTS, key_all
 
 arrow: Any = import_module("pyarrow")

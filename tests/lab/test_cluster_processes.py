@@ -15,7 +15,7 @@ import pytest
 from glasslog_lab.datasets import cluster, spreading
 from glasslog_lab.datasets.measure import Means
 from glasslog_trials.local_cluster import open_local_cluster
-from kernels import without_kernel
+from kernel_switch import without_kernel
 from spread_data import blind, measure_all, shrink, write_folder
 
 

@@ -22,7 +22,7 @@ from glasslog_lab.datasets import spreading, stretches, workers
 from glasslog_lab.datasets.measure import Means, measure_dataset, open_blinding
 from glasslog_lab.datasets.options import ReadOptions
 from glasslog_lab.datasets.workers import in_order, open_machine
-from kernels import needs_kernel, without_kernel
+from kernel_switch import needs_kernel, without_kernel
 from spread_data import make_lines, measure_all, shrink, write_folder
 
 

@@ -21,7 +21,7 @@ from glasslog_lab.datasets.record import read_value
 from glasslog_lab.datasets.regular_rows import Regular
 from glasslog_lab.datasets.sources import Expanded
 from glasslog_lab.datasets.table_pieces import RegularRows
-from kernels import needs_kernel, without_kernel
+from kernel_switch import needs_kernel, without_kernel
 from keyed_pieces import KEYINGS, PLAIN, TEXTS, key_all
 
 LOOKED_AT = 48  # bytes of a table that tell how it is written: few, so that odd rows stand behind them
