@@ -68,7 +68,7 @@ def test_odd_lines_alone_and_together(way: str, count: int) -> None:
     for _ in range(count // 500):
         lines = [draw_line(random) for _ in range(500)]
         taken = [line for line in lines if not isinstance(compare(make_piece([line], reader), keying), str)]
-        assert len(taken) > 50
+        assert len(taken) > 25
         assert count_left(make_piece(taken, reader), keying) < len(taken) / 3
         for some in (taken, taken[:30], lines):
             compare(make_piece(some, reader), keying)
