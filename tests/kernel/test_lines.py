@@ -65,13 +65,15 @@ def count_left(piece: Lines, keying: Keying = PLAIN) -> int:
 @pytest.mark.parametrize("count", [500, pytest.param(100_000, marks=pytest.mark.soak)])
 def test_odd_lines_alone_and_together(way: str, count: int) -> None:
     (reader, keying), random = WAYS[way], Random(f"{way} {count}")
+    all_taken = 0
     for _ in range(count // 500):
         lines = [draw_line(random) for _ in range(500)]
         taken = [line for line in lines if not isinstance(compare(make_piece([line], reader), keying), str)]
-        assert len(taken) > 25
+        all_taken += len(taken)
         assert count_left(make_piece(taken, reader), keying) < len(taken) / 3
         for some in (taken, taken[:30], lines):
             compare(make_piece(some, reader), keying)
+    assert all_taken > count / 10
 
 
 VALUES = st.recursive(

@@ -22,7 +22,7 @@ from glasslog_trials.fleet import open_client
 from running_testnet import COMMAND, run_testnet
 from stranger_policy import holds
 
-CHECKPOINTS = 40
+CHECKPOINTS = 100
 RATE = 100.0  # statements a second
 UNDER_WAY = 8  # requests: on a busy machine, more would only pile up in the client
 REST_SECONDS = 2.0
