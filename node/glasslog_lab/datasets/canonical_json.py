@@ -17,7 +17,7 @@ from typing import TypeAlias
 
 DEPTH_MAX = 128
 ITEMS_MAX = 1_000_000
-_LARGE_BYTES = 1 << 20  # below, there cannot be too many items
+LARGE_BYTES = 1 << 20  # below, there cannot be too many items
 
 Json: TypeAlias = "bool | int | float | str | Literal | list[Json] | dict[str, Json] | None"
 
@@ -55,7 +55,7 @@ def parse(data: bytes) -> Json:
         text = data.decode()
     except UnicodeDecodeError as error:
         raise JsonError("DATA-17", f"is not UTF-8 at byte {error.start}") from None
-    if len(data) > _LARGE_BYTES:
+    if len(data) > LARGE_BYTES:
         _check_items(text, 0, len(text))
     try:
         value: Json = _DECODER.decode(text)
@@ -68,7 +68,7 @@ def parse(data: bytes) -> Json:
 
 def parse_usual(texts: Sequence[bytes]) -> Sequence[Json] | None:
     """Return what ``parse`` makes of each text, at less cost; None where one is large, faulty, or has space around."""
-    if max(map(len, texts), default=_LARGE_BYTES) >= _LARGE_BYTES:
+    if max(map(len, texts), default=LARGE_BYTES) >= LARGE_BYTES:
         return None
     try:
         decoded = [*map(bytes.decode, texts)]
@@ -81,6 +81,12 @@ def parse_usual(texts: Sequence[bytes]) -> Sequence[Json] | None:
     return values if ends == tuple(map(len, decoded)) else None
 
 
+def parse_written(texts: Sequence[bytes]) -> list[Json]:
+    """Return the values of texts that are canonical, at less cost: nothing in them is faulty or out of order."""
+    values: list[Json] = _WRITTEN_DECODER.decode((b"[%s]" % b",".join(texts)).decode())
+    return values
+
+
 def parse_next(text: str, at: int) -> tuple[Json, int]:
     """Return the JSON value that begins at a place in a text, and where it ends.
 
@@ -91,7 +97,7 @@ def parse_next(text: str, at: int) -> tuple[Json, int]:
         value, end = _DECODER.raw_decode(text, at)
     except (json.JSONDecodeError, RecursionError) as error:
         raise _explain(error, where=False) from None
-    if end - at > _LARGE_BYTES:
+    if end - at > LARGE_BYTES:
         _check_items(text, at, end)
     if end - at > DEPTH_MAX:
         _check_depth(value, 0)
@@ -223,6 +229,7 @@ def _refuse_constant(word: str) -> Json:
 _DECODER = json.JSONDecoder(
     object_pairs_hook=order_members, parse_float=_read_float, parse_int=_read_integer, parse_constant=_refuse_constant
 )
+_WRITTEN_DECODER = json.JSONDecoder(parse_float=_read_float, parse_int=_read_integer)
 
 
 _ENCODER = json.JSONEncoder(ensure_ascii=False, separators=(",", ":"), allow_nan=False, check_circular=False)

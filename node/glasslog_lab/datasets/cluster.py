@@ -166,7 +166,7 @@ def _blind(job: Job, level: int, digests: bytes) -> bytes:
         from glasslog_kernel.records import blind
 
         return blind(digests, blinding.secret)
-    return b"".join(map(blinding.blind, cut(digests, 32)))
+    return blinding.blind_all(cut(digests, 32))
 
 
 def _refuse_other(source: FoundFile, why: str | None = None) -> NoReturn:

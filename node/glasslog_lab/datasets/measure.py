@@ -133,6 +133,7 @@ def measure_dataset(  # noqa: PLR0913  all but two are named, and may be left ou
             )
     planned = plan(sources, options, described, notes)
     with _open_pass(job, planned, means, on_records) as reader, open_work(index, job, planned, means.tell) as work:
+        keys_root = reader.machine.keying.start(_hash_bucket_keys, job)  # beside the reading, and never on a cluster
         found = _read(reader, work, means, on_read)
         if not found.records and not options.empty and options.reading != 1:
             refuse("DATA-35", f"{path} holds no records")
@@ -145,7 +146,7 @@ def measure_dataset(  # noqa: PLR0913  all but two are named, and may be left ou
             shapes=found.shapes.result(one_line=all(form in {None, "lines"} for _, form in planned)),
         )
         writer = KeysWriter(
-            keys_root=hash_bucket_keys(blinding),
+            keys_root=keys_root(),
             tmp=options.tmp,
             workers=reader.sorters,
             on_sorted=count_steps(means.on_steps, "sorting", 2 * sum(file.tell() // 32 for file in work.keys)),
@@ -170,6 +171,10 @@ def _make_job(
     keying = Keying(blinding=blinding, normal=options.normal, normal_fields=options.normal_fields, sequences=wanted)
     options = options if sequences is None else replace(options, texts=True)
     return Job(options, keying, frozenset() if described is None else described.wants_md5)
+
+
+def _hash_bucket_keys(job: Job) -> bytes | None:
+    return hash_bucket_keys(job.keying.blinding)
 
 
 def _open_pass(job: Job, planned: Planned, means: Means, on_records: OnRecords | None) -> AbstractContextManager[Pass]:

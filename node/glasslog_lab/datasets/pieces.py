@@ -4,13 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass
-from itertools import pairwise
+from itertools import pairwise, repeat
 from typing import Protocol
 
-from glasslog.records import Blinding
+from glasslog.records import Blinding, record_digests
 from glasslog_host.errors import OperatingError
 from glasslog_host.texts import quote
-from glasslog_lab.datasets.canonical_json import JsonError
+from glasslog_lab.datasets.alike_lines import Written
+from glasslog_lab.datasets.canonical_json import JsonError, parse_written
 from glasslog_lab.datasets.kernel import has_kernel
 from glasslog_lab.datasets.normal import digest_normal
 from glasslog_lab.datasets.record import Record
@@ -83,12 +84,21 @@ def key_records(name: str, records: Sequence[Record], keying: Keying) -> Keyed:
     return Keyed(_blind(exact, keying.blinding), _blind(normal, keying.blinding), shapes, sequences)
 
 
+def key_written(name: str, written: Written, keying: Keying) -> Keyed:
+    """Return what ``key_records`` makes of JSON values that are in canonical form already, and raise as that."""
+    digests, shapes = record_digests("json", written.lines), SeenShapes()
+    if keying.normal or keying.sequences is not None:
+        return key_records(name, [*map(Record, digests, repeat("json"), parse_written(written.lines))], keying)
+    shapes.add(Record(b"", "json", example) for example in written.examples)
+    return Keyed(_blind(digests, keying.blinding), b"", shapes)
+
+
 def _blind(digests: Sequence[bytes], blinding: Blinding | None) -> bytes:
     if blinding is not None and digests and has_kernel():
         from glasslog_kernel.records import blind
 
         return blind(b"".join(digests), blinding.secret)
-    return b"".join(digests if blinding is None else map(blinding.blind, digests))
+    return b"".join(digests) if blinding is None else blinding.blind_all(digests)
 
 
 def join_keyed(parts: Sequence[Keyed]) -> Keyed:

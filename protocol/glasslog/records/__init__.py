@@ -7,6 +7,7 @@ from glasslog.records.digests import (
     Blinding,
     BucketOpening,
     record_digest,
+    record_digests,
     sample_content,
     start_record,
 )
@@ -44,6 +45,7 @@ __all__ = [
     "hash_entry",
     "order_root",
     "record_digest",
+    "record_digests",
     "records_root",
     "sample_content",
     "start_record",

@@ -8,9 +8,10 @@ change a key afterwards nor has to hand over more than one to prove one record.
 from __future__ import annotations
 
 import hmac
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from hashlib import sha256
+from struct import iter_unpack
 from typing import TYPE_CHECKING
 
 from glasslog import codec, merkle
@@ -49,6 +50,16 @@ def record_digest(kind: str, content: bytes) -> bytes:
     state = start_record(kind)
     state.update(content)
     return state.digest()
+
+
+def record_digests(kind: str, contents: Iterable[bytes]) -> list[bytes]:
+    """Return ``record_digest`` of each, at less cost."""
+    start, digests = start_record(kind).copy, list[bytes]()
+    for content in contents:
+        state = start()
+        state.update(content)
+        digests.append(state.digest())
+    return digests
 
 
 def sample_content(members: Mapping[str, bytes]) -> bytes:
@@ -108,6 +119,19 @@ class Blinding:
         block = (self._keys or self.keys)[digest[0] << 8 | digest[1]] + _REST_OF_BLOCK
         # As RFC 2104 defines it: ``hmac.digest`` takes twice as long.
         return sha256(block.translate(_OUTER) + sha256(block.translate(_INNER) + digest).digest()).digest()
+
+    def blind_all(self, digests: Sequence[bytes]) -> bytes:
+        """Return what ``blind`` makes of each, one after another, at less cost."""
+        of_bucket = self.keys if digests else ()
+        blocks = _REST_OF_BLOCK.join([*(of_bucket[digest[0] << 8 | digest[1]] for digest in digests), b""])
+        inners, outers = (iter_unpack("64s", blocks.translate(pad)) for pad in (_INNER, _OUTER))
+        start, keys = sha256().copy, list[bytes]()
+        for (inner,), (outer,), digest in zip(inners, outers, digests, strict=True):
+            first, second = start(), start()
+            first.update(inner + digest)
+            second.update(outer + first.digest())
+            keys.append(second.digest())
+        return b"".join(keys)
 
     def keys_root(self) -> bytes:
         """Return the RFC 9162 root over the buckets' keys."""
