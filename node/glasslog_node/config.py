@@ -167,7 +167,8 @@ class Pacing(_Section):
 
     height_interval_ms: Millis = Field(default=125, description="under load, at least this between own proposals")
     seal_interval_ms: Millis = Field(
-        default=100, description="the next block is closed when full, or after this for each open one"
+        default=100,
+        description="a block that is not full is closed after twice this at most, or after this for each open one",
     )
     republish_ms: Millis = Field(default=2_000, description="announce an unfinalized own block again after this")
 

@@ -9,8 +9,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Iterable, Mapping, Sequence
-from concurrent.futures import Future
-from typing import Protocol, TypeVar
+from typing import Protocol
 
 import structlog
 import trio
@@ -38,13 +37,12 @@ from glasslog.agreement.effects import (
     Serve,
 )
 from glasslog.agreement.wire import encode_message
+from glasslog_node.durably import durably
 from glasslog_node.network.transport import Transport
 from glasslog_node.serving import send_message
 from glasslog_node.store.spool import AdoptTip, SpoolRecord
 from glasslog_node.store.store import Store
 from glasslog_node.telemetry import Metrics
-
-T = TypeVar("T")
 
 DEPTH_MAX = 4_096  # effects waiting: above it the node stops reading from its peers until the disk keeps up
 
@@ -146,13 +144,16 @@ class Outbox:
             records = [record for effect in effects for record in self._records(effect)]
             for effect in effects:
                 if records and isinstance(effect, Persist | AuthorRecovered):
+                    self._transport.flush()
                     begun = time.perf_counter()
                     await durably(self._store.submit(records))
                     self._metrics.commit_seconds.observe(time.perf_counter() - begun)
                     records = []
                 self._carry_out(effect)
                 if isinstance(effect, EpochEnded | Forgot):
+                    self._transport.flush()
                     return
+            self._transport.flush()
             self._emptied.set()
             self._emptied = trio.Event()
 
@@ -206,19 +207,3 @@ class Outbox:
                 self._shell.epoch_ended()
             case Refused():
                 self._shell.refused(effect)
-
-
-async def durably(future: Future[T]) -> T:
-    """Wait until a write is on stable storage and return its result, or raise what it raised."""
-    done = trio.Event()
-    token = trio.lowlevel.current_trio_token()
-
-    def tell(_future: Future[T]) -> None:
-        try:
-            token.run_sync_soon(done.set)
-        except trio.RunFinishedError:
-            return  # the node ended first; nobody waits any more
-
-    future.add_done_callback(tell)
-    await done.wait()
-    return future.result()

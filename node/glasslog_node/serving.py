@@ -71,6 +71,7 @@ class Serving:
             while (message := await self._read_next(answer, request, thread)) is not None:
                 await self._patience(request.peer)
                 send_message(self._transport, (request.peer,), message)
+                self._transport.flush()
                 await trio.lowlevel.checkpoint()
 
     async def _read_next(self, answer: Iterator[Message], asked: Serve, thread: trio.CapacityLimiter) -> Message | None:
@@ -107,12 +108,12 @@ class Serving:
 
 
 def send_message(transport: Transport, peers: Collection[str], message: Message) -> None:
-    """Send to those of the members that are connected and whose link can carry the message."""
+    """Queue a message for those of the members that are connected and whose link can carry it."""
     links = transport.links
     for version in LINK_VERSIONS:
         speakers = [peer for peer in peers if links.get(peer) == version]
         if speakers and has_form(message, version):
-            transport.send(speakers, encode_message(message, version), lane_of(message))
+            transport.queue(speakers, encode_message(message, version), lane_of(message))
 
 
 def lane_of(message: Message) -> Lane:

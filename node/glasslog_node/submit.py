@@ -1,7 +1,7 @@
 """The author's pipeline: validate, spool, close blocks, publish until final (specs/storage.md, S10 to S12).
 
-What is acknowledged is durable. A block is closed at once after a pause; else entries gather, the longer the more
-blocks are open, so that blocks grow with the load and heights stay few. A closed block is offered to the replica until
+What is acknowledged is durable. A block is closed at once after a pause; else entries gather, the longer the slower
+the network is, so that blocks grow with the load and heights stay few. A closed block is offered to the replica until
 it is final: at once, again after a restart, and again whenever it takes long.
 """
 
@@ -32,13 +32,14 @@ from glasslog.shapes import SHAPES, Shapes
 from glasslog_host.errors import RequestError, StoreError
 from glasslog_node.batches import Batch, HeldBackError, StatementRefusedError
 from glasslog_node.desk import Acknowledgement, Desk, Run, SubmissionState
-from glasslog_node.outbox import durably
+from glasslog_node.durably import durably
 from glasslog_node.store.spool import AdoptTip, CloseBlock, SpoolBatch, Stage
 from glasslog_node.store.store import Store
 from glasslog_node.telemetry import Metrics
 
 Offer = Callable[[Block | HeldBlock], None]
 _HELD_AT_ONCE = 512  # items that the gate judges before the rest of the node has a turn
+_PAUSES = 2  # times what a block takes, from one to the next: the network rests half of the time
 _HEADER_BYTES = 2 + HEADER_LEAF_BYTES_MAX
 _SEALED = SEALED_ITEM[:1]
 
@@ -50,7 +51,6 @@ class AuthorLimits:
     quota_entries: int
     quota_bytes: int
     spool_entries_max: int = 1_000_000
-    close_gap: float = 0.08
     close_interval: float = 0.1
     republish: float = 2.0
 
@@ -97,6 +97,7 @@ class Author(Desk):
         self._open: dict[int, float] = {}  # own block number -> when it was last offered
         self._surveyed = False
         self._closed_at = -inf
+        self._took = 0.0  # the last block, until it was published; 0 where nothing else was waiting by then
         self._is_gathering = False  # entries wait, and the press knows when it closes their block
         self._unpublished: dict[int, float] = {}  # last entry's number of an own block -> when it was closed
         # What is in blocks cannot be told from what waits by its size; the over-estimate only closes one block early.
@@ -186,7 +187,7 @@ class Author(Desk):
             self._measure()
             self._tell(Stage.PUBLISHED)
         self._tell(Stage.FINAL)
-        if self._open or not self._is_gathering:
+        if self._open:
             self._wake()
 
     def _measure(self) -> None:
@@ -197,6 +198,9 @@ class Author(Desk):
                 return
             del self._unpublished[number]
             self._metrics.publish_seconds.observe(trio.current_time() - closed_at)
+            if not self._unpublished:
+                self._took = trio.current_time() - self._closed_at if self._is_gathering else 0.0
+                self._wake()
 
     def take_up(self) -> None:
         """After lost state, n-f validators reported where this author's chain ends: go on from there (A10)."""
@@ -253,7 +257,7 @@ class Author(Desk):
         if self._is_full(waiting):
             return -inf
         interval = self._limits.close_interval
-        return self._closed_at + (len(self._open) * interval or min(self._limits.close_gap, interval))
+        return self._closed_at + max(len(self._open) * interval, _PAUSES * min(self._took, interval))
 
     def _is_full(self, waiting: int) -> bool:
         return waiting >= self._entries_max or self._waiting_bytes >= self._bytes_max
@@ -272,7 +276,7 @@ class Author(Desk):
             return
         record = CloseBlock(block.ref, last.hash, last.next_entry, len(items), block.leaf, block.entries)
         await durably(self._store.submit((record,)))
-        self._closed_at = begun
+        self._closed_at, self._took = begun, inf
         self._unpublished[last.next_entry + len(items) - 1] = trio.current_time()
         self._waiting_bytes = max(0, self._waiting_bytes - self._weigh(items))
         self._metrics.blocks.inc()

@@ -22,6 +22,7 @@ from glasslog_node.network.transport import (
     PeerConnected,
     PeerLost,
     PeerState,
+    Transport,
     TransportEvent,
 )
 
@@ -145,7 +146,7 @@ class MemoryHub:
         return {link.other(name): self._running[link.other(name)] for link in live}
 
 
-class MemoryTransport:
+class MemoryTransport(Transport):
     """``Transport`` over a ``MemoryHub``."""
 
     def __init__(self, hub: MemoryHub, name: str, *, events_max: int = EVENTS_MAX, newest: int = LINK_VERSION) -> None:
@@ -159,6 +160,7 @@ class MemoryTransport:
         self._counts: dict[str, list[int]] = {}
         self._last_errors: dict[str, str] = {}
         self._gossip = _Inbox()
+        self._unflushed = deque[tuple[tuple[str, ...], bytes, Lane]]()
         self._gossip_from: deque[str] = deque()
 
     @property
@@ -214,10 +216,18 @@ class MemoryTransport:
             data = await self._gossip.pop()
             await self._send_event.send(GossipReceived(self._gossip_from.popleft(), data))
 
-    def send(self, peers: Iterable[str], data: bytes, lane: Lane = Lane.CONTROL) -> None:
-        """See ``Transport.send``."""
+    def queue(self, peers: Iterable[str], data: bytes, lane: Lane = Lane.CONTROL) -> None:
+        """See ``Transport.queue``. Nothing leaves without a flush, so that a forgotten one shows."""
         if not 0 < len(data) <= MESSAGE_BYTES_MAX:
             raise ValueError(f"message of {len(data)} bytes, 1..{MESSAGE_BYTES_MAX} allowed")
+        self._unflushed.append((tuple(peers), data, lane))
+
+    def flush(self) -> None:
+        """See ``Transport.flush``."""
+        while self._unflushed:
+            self._pass_on(*self._unflushed.popleft())
+
+    def _pass_on(self, peers: Iterable[str], data: bytes, lane: Lane) -> None:
         for name in peers:
             link = self._links.get(name)
             if link is None or link.reason is not None:

@@ -228,9 +228,14 @@ class RecordingTransport:
     def __init__(self) -> None:
         self.sent: list[tuple[tuple[str, ...], object]] = []
         self.links = {"a": 2, "b": 2, "lab": 2}
+        self._queued: list[tuple[tuple[str, ...], object]] = []
 
-    def send(self, peers: Iterable[str], data: bytes, lane: Lane = Lane.CONTROL) -> None:
-        self.sent.append((tuple(peers), decode_message(data, self.links[next(iter(peers))])))
+    def queue(self, peers: Iterable[str], data: bytes, lane: Lane = Lane.CONTROL) -> None:
+        self._queued.append((tuple(peers), decode_message(data, self.links[next(iter(peers))])))
+
+    def flush(self) -> None:
+        self.sent += self._queued
+        self._queued.clear()
 
 
 class RecordingShell:

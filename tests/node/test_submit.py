@@ -137,7 +137,7 @@ def test_gathering_ends_after_the_interval(tmp_path: Path) -> None:
 
 def test_entries_gather_the_longer_the_more_blocks_are_open(tmp_path: Path) -> None:
     """S11."""
-    limits = AuthorLimits(100, 1 << 20, close_gap=0.03, close_interval=0.05)
+    limits = AuthorLimits(100, 1 << 20, close_interval=0.05)
     office, waits = Office.new(tmp_path / "store", limits), list[float]()
 
     async def work() -> None:
@@ -150,7 +150,43 @@ def test_entries_gather_the_longer_the_more_blocks_are_open(tmp_path: Path) -> N
             waits.append(office.author._closed_at - before)
 
     run(office, work)
-    assert [wait >= least - 1e-6 for wait, least in zip(waits[1:], (0.05, 0.1, 0.15, 0.03), strict=True)] == [True] * 4
+    assert [wait >= least - 1e-6 for wait, least in zip(waits[1:], (0.1, 0.1, 0.15, 0.1), strict=True)] == [True] * 4
+    office.close()
+
+
+def test_a_client_that_waits_for_each_proof_is_never_kept_waiting(tmp_path: Path) -> None:
+    """S11."""
+    office = Office.new(tmp_path / "store", AuthorLimits(100, 1 << 20, close_interval=1000))
+
+    async def work() -> None:
+        for number in range(3):
+            await office.author.wait(await submit(office, number), Stage.SEALED)
+            office.finalize()
+            office.publish()
+            await trio.testing.wait_all_tasks_blocked()
+            assert office.author._took == 0
+
+    run(office, work)
+    assert len(office.offered) == 3
+    office.close()
+
+
+def test_entries_that_came_meanwhile_gather_for_twice_as_long_as_the_last_block_took(tmp_path: Path) -> None:
+    """S11."""
+    office = Office.new(tmp_path / "store", AuthorLimits(100, 1 << 20, close_interval=1000))
+
+    async def work() -> None:
+        begun = trio.current_time()
+        await office.author.wait(await submit(office, 0), Stage.SEALED)
+        second = await submit(office, 1)
+        office.finalize()
+        await trio.sleep(0.1)
+        assert len(office.offered) == 1, "final is not yet published"
+        office.publish()
+        await office.author.wait(second, Stage.SEALED)
+        assert trio.current_time() - begun >= 0.2
+
+    run(office, work)
     office.close()
 
 

@@ -36,6 +36,7 @@ from glasslog_node.network.transport import (
     PeerConnected,
     PeerLost,
     PeerState,
+    Transport,
     TransportEvent,
     TwinReported,
 )
@@ -110,7 +111,7 @@ class _Peer:
         )
 
 
-class Libp2pTransport:
+class Libp2pTransport(Transport):
     """``Transport`` over libp2p."""
 
     def __init__(
@@ -151,7 +152,6 @@ class Libp2pTransport:
         }
         self._by_id = {peer_id: peer for peer in self._peers.values() for peer_id in peer.peer_ids}
         self._unflushed: set[Link] = set()
-        self._has_unflushed = trio.Event()
         self._host: MemberHost | None = None
         self._gossip: Gossip | None = None
 
@@ -178,29 +178,24 @@ class Libp2pTransport:
         listeners = await host.listen(self._listen)
         async with trio.open_nursery() as nursery:
             nursery.start_soon(trio.serve_listeners, partial(host.accept, serve=self._serve), listeners)
-            nursery.start_soon(self._flush)
             nursery.start_soon(gossip.run, self._deliver_gossip)
             for peer in self._peers.values():
                 if peer.address.endpoint is not None:
                     nursery.start_soon(self._keep_dialling, peer, peer.address.endpoint)
             task_status.started()
 
-    def send(self, peers: Iterable[str], data: bytes, lane: Lane = Lane.CONTROL) -> None:
-        """See ``Transport.send``."""
+    def queue(self, peers: Iterable[str], data: bytes, lane: Lane = Lane.CONTROL) -> None:
+        """See ``Transport.queue``."""
         for name in peers:
             peer = self._peers.get(name)
             if peer is not None and peer.session is not None and peer.session.carries:
                 peer.session.link.send(data, lane)
                 self._unflushed.add(peer.session.link)
-        self._has_unflushed.set()
 
-    async def _flush(self) -> None:
-        """Write in a turn of its own, so that what one step says to a peer leaves together."""
-        while True:
-            await self._has_unflushed.wait()
-            links, self._unflushed, self._has_unflushed = self._unflushed, set(), trio.Event()
-            for link in links:
-                link.flush()
+    def flush(self) -> None:
+        """See ``Transport.flush``."""
+        while self._unflushed:
+            self._unflushed.pop().flush()
 
     def gossip(self, data: bytes) -> None:
         """See ``Transport.gossip``. Before ``run`` there is nobody to tell, and nothing is kept."""

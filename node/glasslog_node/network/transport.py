@@ -143,9 +143,18 @@ class Transport(Protocol):
         """
         ...
 
-    def send(self, peers: Iterable[str], data: bytes, lane: Lane = Lane.CONTROL) -> None:
-        """Queue one message for each of these members that is connected."""
+    def queue(self, peers: Iterable[str], data: bytes, lane: Lane = Lane.CONTROL) -> None:
+        """Queue one message for each of these members that is connected. It may wait for the next ``flush``."""
         ...
+
+    def flush(self) -> None:
+        """Let what is queued leave, together: a write costs more than a small message. Never waits."""
+        ...
+
+    def send(self, peers: Iterable[str], data: bytes, lane: Lane = Lane.CONTROL) -> None:
+        """Queue one message, and flush."""
+        self.queue(peers, data, lane)
+        self.flush()
 
     def gossip(self, data: bytes) -> None:
         """Announce a small payload to every member; best effort, coalesced under load."""
