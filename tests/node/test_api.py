@@ -6,6 +6,7 @@ import json
 from collections.abc import Iterator
 from pathlib import Path
 
+import httpx
 import pytest
 import trio
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
@@ -313,6 +314,39 @@ def test_oversized_chunked_body_is_refused_while_it_comes(office: Office) -> Non
         chunk = b"10000\r\n" + b"x" * 65_536 + b"\r\n"
         answer = await api.raw(request_head("transfer-encoding: chunked") + chunk * 4)
         check_problem(int(answer.split()[1]), answer.partition(b"\r\n\r\n")[2], 413, "HTTP-04")
+
+    with_api(office, work)
+
+
+def test_requests_sent_ahead_are_answered_whole_and_in_order(office: Office) -> None:
+    """A body in more pieces than wait for the application, then an answer without a body, then one with."""
+
+    async def work(api: Api) -> None:
+        pieces = b"".join(b"1\r\n%c\r\n" % byte for byte in statement(0)) + b"0\r\n\r\n"
+        reads = b"HEAD /health HTTP/1.1\r\nhost: n\r\n\r\nGET /health HTTP/1.1\r\nhost: n\r\nconnection: close\r\n\r\n"
+        answers = (await api.raw(request_head("transfer-encoding: chunked") + pieces + reads)).split(b"HTTP/1.1 ")[1:]
+        assert [answer[:3] for answer in answers] == [b"202", b"200", b"200"]
+        taken, head, health = (answer.partition(b"\r\n\r\n")[2] for answer in answers)
+        assert (json.loads(taken)["count"], head, json.loads(health)) == (1, b"", {"health": "ok"})
+
+    with_api(office, work)
+
+
+def test_a_client_of_http_2_is_answered_beside_its_own_long_poll(office: Office) -> None:
+    async def work(api: Api) -> None:
+        async with httpx.AsyncClient(base_url=api.client.base_url, http1=False, http2=True, trust_env=False) as client:
+            api.client, states = client, list[str]()
+            taken = await api.post(statement(0), CBOR)
+            assert (taken.status_code, taken.http_version) == (202, "HTTP/2")
+
+            async def follow() -> None:
+                states.append((await client.get(taken.headers["location"] + "?wait=published")).json()["state"])
+
+            async with trio.open_nursery() as nursery:
+                nursery.start_soon(follow)
+                assert (await client.get(taken.headers["location"] + "?wait=sealed")).json()["state"] == "sealed"
+                api.publish()
+            assert states == ["published"]
 
     with_api(office, work)
 

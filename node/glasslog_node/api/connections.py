@@ -9,21 +9,26 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from functools import partial
+from typing import TypeAlias
 
+import h11
 import trio
 from hypercorn.config import Config
 from hypercorn.events import Closed, Event, RawData, Updated
 from hypercorn.protocol import ProtocolWrapper
-from hypercorn.trio.task_group import TaskGroup
+from hypercorn.protocol.h11 import H11Protocol
+from hypercorn.trio.task_group import TaskGroup, _handle  # pyright: ignore[reportPrivateUsage, reportUnknownVariableType] - runs an application
 from hypercorn.trio.worker_context import WorkerContext
-from hypercorn.typing import AppWrapper, ConnectionState
+from hypercorn.typing import AppWrapper, ASGIReceiveEvent, ASGISendEvent, ConnectionState, Scope
 from hypercorn.utils import parse_socket_addr  # pyright: ignore[reportUnknownVariableType] - half typed there
 
-from glasslog_node.network.sockets import read_some, write_all
+from glasslog_node.network.sockets import acquire, read_some, write_all
 
 _READ_BYTES = 64 << 10
+_GATHERED_BYTES = 16 << 10  # of an answer, before any of it is written
 _ENDING_SECONDS = 0.05  # between two looks at a busy connection, once the server stops
 _GONE = (trio.BrokenResourceError, trio.ClosedResourceError)
+_Channel: TypeAlias = tuple[trio.MemorySendChannel[ASGIReceiveEvent], trio.MemoryReceiveChannel[ASGIReceiveEvent]]
 
 
 async def serve_connections(
@@ -44,6 +49,31 @@ async def serve_connections(
         clients.cancel_scope.deadline = trio.current_time() + config.graceful_timeout
 
 
+class _Requests(TaskGroup):
+    """The tasks of one connection's requests. Handing over what is there already costs nobody a turn."""
+
+    async def spawn_app(
+        self, app: AppWrapper, config: Config, scope: Scope, send: Callable[[ASGISendEvent | None], Awaitable[None]]
+    ) -> Callable[[ASGIReceiveEvent], Awaitable[None]]:
+        channel: _Channel = trio.open_memory_channel(config.max_app_queue_size)
+        inlet, outlet = channel
+
+        async def put(event: ASGIReceiveEvent) -> None:
+            try:
+                return inlet.send_nowait(event)
+            except trio.WouldBlock:
+                return await inlet.send(event)
+
+        async def take() -> ASGIReceiveEvent:
+            try:
+                return outlet.receive_nowait()
+            except trio.WouldBlock:
+                return await outlet.receive()
+
+        self.spawn(_handle, app, config, scope, take, send, trio.to_thread.run_sync, trio.from_thread.run)  # pyright: ignore[reportUnknownMemberType] - half typed there
+        return put
+
+
 class _Connection:
     def __init__(self, stream: trio.SocketStream, app: AppWrapper, config: Config, context: WorkerContext) -> None:
         self._stream = stream
@@ -52,6 +82,7 @@ class _Connection:
         self._context = context
         self._writing = trio.Lock()
         self._idle_since: float | None = trio.current_time()  # None: a request is in progress
+        self._unwritten = b""
         self._protocol: ProtocolWrapper
 
     async def run(self) -> None:
@@ -62,7 +93,7 @@ class _Connection:
             return  # it has left already
         ends = parse_socket_addr(socket.family, client), parse_socket_addr(socket.family, server)
         async with trio.open_nursery() as watching:
-            async with TaskGroup() as requests:
+            async with _Requests() as requests:
                 self._protocol = ProtocolWrapper(
                     self._app, self._config, self._context, requests, ConnectionState({}), False, *ends, self._send
                 )
@@ -89,14 +120,21 @@ class _Connection:
         elif isinstance(event, Closed):
             await self._close()
             await self._protocol.handle(Closed())
-        elif isinstance(event, RawData) and event.data and not await self._write(event.data):
-            await self._protocol.handle(Closed())
+        elif isinstance(event, RawData):
+            self._unwritten += event.data
+            if self._unwritten and not self._may_gather():
+                data, self._unwritten = self._unwritten, b""
+                if not await self._write(data):
+                    await self._protocol.handle(Closed())
+
+    def _may_gather(self) -> bool:
+        """Whether more of a short answer is about to come: head and body leave in one write. No route trickles."""
+        spoken = self._protocol.protocol
+        is_unfinished = isinstance(spoken, H11Protocol) and spoken.connection.our_state is h11.SEND_BODY
+        return is_unfinished and len(self._unwritten) < _GATHERED_BYTES
 
     async def _write(self, data: bytes) -> bool:
-        try:
-            self._writing.acquire_nowait()
-        except trio.WouldBlock:
-            await self._writing.acquire()
+        await acquire(self._writing)
         try:
             await write_all(self._stream, data)
         except _GONE:

@@ -26,6 +26,7 @@ from glasslog_node.api.requests import (
 from glasslog_node.batches import read_batch
 from glasslog_node.condition import NodeStatus, cause_value, status_value
 from glasslog_node.desk import Desk, SubmissionState, state_value
+from glasslog_node.network.sockets import acquire
 from glasslog_node.reader import StoreReader
 from glasslog_node.store.spool import Stage
 from glasslog_node.telemetry import METRICS_CONTENT_TYPE, Metrics
@@ -48,19 +49,22 @@ class Writes:
 
 def node_routes(writes: Writes, reader: StoreReader) -> list[Route]:
     """Return the routes that only this institute's own clients may reach."""
-    slots = trio.CapacityLimiter(BODIES_AT_ONCE)
+    slots = trio.Semaphore(BODIES_AT_ONCE)
 
     async def submit(request: Request) -> Response:
         # Everything that costs nothing is refused before a byte of the body is read.
         check_token(request, writes.token)
         media_type = read_media_type(request)
         key, as_is = read_idempotency_key(request), read_as_is(request)
-        async with slots:
+        await acquire(slots)
+        try:
             body = await read_body(request, writes.limits)
             if not as_is and (key is None or writes.desk.state(key) is None):
                 refuse_token(body, writes.token)
             batch = read_batch(body, media_type, writes.desk.rules)
             receipt = await writes.desk.submit(replace(batch, as_is=as_is), key=key)
+        finally:
+            slots.release()
         if not receipt.repeated:
             writes.metrics.accepted.inc(receipt.count)
         value = {"submission": receipt.submission, "count": receipt.count, "repeated": receipt.repeated}

@@ -11,6 +11,14 @@ import trio
 T = TypeVar("T")
 
 
+async def acquire(lock: trio.Lock | trio.Semaphore) -> None:
+    """Take a lock; one that is free, without giving up the turn."""
+    try:
+        lock.acquire_nowait()
+    except trio.WouldBlock:
+        await lock.acquire()
+
+
 def write_some(stream: trio.SocketStream, data: bytes) -> int:
     """Write what the socket takes at once, and return how much that was."""
     try:

@@ -18,6 +18,8 @@ from typing import Final, Protocol
 
 import trio
 
+from glasslog_node.network.sockets import acquire
+
 HEADER = struct.Struct("!BBHII")
 DATA, WINDOW_UPDATE, PING, GO_AWAY = range(4)
 SYN, ACK, FIN, RST = 1, 2, 4, 8
@@ -338,10 +340,7 @@ class YamuxConnection:
             await self._write(b"")
 
     async def _write(self, frame: bytes) -> None:
-        try:
-            self._writing.acquire_nowait()  # nearly always: a turn of the scheduler costs as much as the write
-        except trio.WouldBlock:
-            await self._writing.acquire()
+        await acquire(self._writing)
         whole = False
         try:
             if self._ended is not None:
