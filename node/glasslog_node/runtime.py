@@ -147,6 +147,8 @@ class Runtime:
         self.over = trio.Event()  # the replica is finished, and this runtime with it
         self.forgotten: Forgotten | None = None
         self._has_listened = trio.Event()
+        self.acted = trio.Event()  # set, and made anew, when the replica does anything
+        self._grown = trio.Event()
         self.author: Author | None = None
         self.index: Index | None = None
         self._keys = keys
@@ -197,6 +199,7 @@ class Runtime:
             await nursery.start(self._serving.run)
             await nursery.start(self.transport.run)
             self._put(self.replica.start(now(), self.wishes))
+            self._note_listened()
             if self.last_line is not None:
                 self.step(self.last_line)
             nursery.start_soon(self._keep_time)
@@ -224,9 +227,15 @@ class Runtime:
 
     def _step_all(self, events: Sequence[Event]) -> Sequence[Effect]:
         effects = self.replica.step_all(now(), events)
-        self._put(effects)
+        if effects:
+            self._put(effects)
+        self._note_listened()
         self._set_alarm()
         return effects
+
+    def _note_listened(self) -> None:
+        if not self.replica.recall.is_listening:
+            self._has_listened.set()
 
     def _put(self, effects: Sequence[Effect]) -> None:
         for effect in effects:
@@ -235,9 +244,9 @@ class Runtime:
                 self.author.leave()  # before the record is queued: no block is closed behind it
         if (intent := find_last_line(effects)) is not None:
             self.keep_line(self._sign(intent))  # only the next epoch's replica tells it, once the intent is durable
-        if not self.replica.recall.is_listening:
-            self._has_listened.set()
         self.outbox.put(effects)
+        self.acted.set()
+        self.acted = trio.Event()
 
     def ask(self, wish: Wish) -> None:
         """Ask the replica to end its epoch, or for a part of that (specs/epochs.md).
@@ -328,6 +337,9 @@ class Runtime:
         A node that never rests goes on at a slow pace, so that light load is followed and heavy load not slowed.
         """
         while True:
+            if index.size >= self.store.size:
+                self._grown = trio.Event()
+                await self._grown.wait()
             await trio.sleep(INDEX_SECONDS)
             leaves = INDEX_LEAVES_BUSY
             while index.size < self.store.size and leaves:
@@ -385,6 +397,7 @@ class Runtime:
     def finalized(self, height: Finalized) -> None:
         """Tell readers and the author."""
         self._log.debug("finalized", height=height.height, size=height.size)
+        self._grown.set()
         if self.author is not None:
             self.author.on_progress(self._published)
 

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Iterator, Sequence
+from math import inf
 from pathlib import Path
 
 import trio
@@ -42,16 +43,19 @@ class RuntimeView:
     def __init__(self, runtime: Runtime) -> None:
         self._runtime = runtime
         self._version = read_version()
-        self._began_at = self._moved_at = trio.current_time()
+        self._began_at = trio.current_time()
+        self._moved_at = inf  # while there is nothing to do
 
     async def watch(self) -> None:
-        """Note once a second whether the node moves on, or has nothing to do."""
-        height = -1
+        """Note once a second whether the node moves on, while it has something to do."""
         while True:
-            now_at = self._replica.branches.state.height
-            if now_at != height or not (self._replica.has_work() or self._lag()):
-                height, self._moved_at = now_at, trio.current_time()
-            await trio.sleep(1)
+            height = -1
+            while self._replica.has_work() or self._lag():
+                if height != self._replica.branches.state.height:
+                    height, self._moved_at = self._replica.branches.state.height, trio.current_time()
+                await trio.sleep(1)
+            self._moved_at = inf
+            await self._runtime.acted.wait()
 
     @property
     def _replica(self) -> Replica:
@@ -309,7 +313,7 @@ class RuntimeView:
         """Return for how many seconds there has been something to do and no height became final here."""
         if not (self._replica.has_work() or self._lag()):
             return 0.0
-        return trio.current_time() - self._moved_at
+        return max(0.0, trio.current_time() - self._moved_at)
 
     def _stalled(self) -> Iterator[Cause]:
         """Name whose votes are missing where enough validators are there and still nothing moves."""

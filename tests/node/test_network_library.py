@@ -66,6 +66,41 @@ def test_other_version_of_libp2p_is_refused(monkeypatch: pytest.MonkeyPatch, fou
         no_fastecdsa.check_version()
 
 
+def test_heart_of_gossip_beats_only_for_a_while_after_something_happened() -> None:
+    from libp2p.peer.id import ID
+
+    from glasslog_node.network.gossip import QUIET_SECONDS, SafeGossipSub
+
+    beats: list[float] = []
+
+    class Counted(SafeGossipSub):
+        def fanout_heartbeat(self) -> None:
+            beats.append(trio.current_time())
+
+        async def _emit_control_msgs(self, *_: Any) -> None:  # there is nobody to tell
+            return
+
+        def mesh_heartbeat(self) -> Any:
+            return {}, {}
+
+        def gossip_heartbeat(self) -> Any:
+            return {}
+
+    async def test() -> None:
+        router = Counted()
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(router.heartbeat)
+            await trio.sleep(100)
+            router.remove_peer(ID(b"gone"))
+            await trio.sleep(5)
+            router.stir()
+            await trio.sleep(100)
+            nursery.cancel_scope.cancel()
+
+    trio.run(test, clock=MockClock(autojump_threshold=0))
+    assert [int(at) for at in beats] == [*range(int(QUIET_SECONDS)), *range(100, 105 + int(QUIET_SECONDS))]
+
+
 class Recorder:
     """Stands where Pubsub stands: notes when which payloads left together."""
 

@@ -44,6 +44,7 @@ RPC_BYTES_MAX = 1 << 20
 QUEUE_MESSAGES = 1_024
 WAITING_PAYLOADS_MAX = 4_096
 RPCS_PER_SECOND = 200
+QUIET_SECONDS = 10.0  # twice as long as the library remembers a message
 _MESH = (6, 4, 12)  # degree, low, high
 
 
@@ -64,7 +65,10 @@ def read_varint(data: bytearray) -> tuple[int, int] | None:
 
 
 class SafeGossipSub(GossipSub):
-    """Gossipsub without scores, spam limits, peer exchange, and per-message state that is never freed."""
+    """Gossipsub without scores, spam limits, peer exchange, and per-message state that is never freed.
+
+    Its heart beats only for a while after something happened: a network whose links all stand gossips nothing.
+    """
 
     def __init__(self) -> None:
         super().__init__(
@@ -80,6 +84,31 @@ class SafeGossipSub(GossipSub):
         self.scorer = None
         # One float per message for ever, where adaptive gossip does not trim it.
         self.recent_message_deliveries = cast("Any", defaultdict(lambda: deque[float](maxlen=1)))
+        self._beating = trio.CancelScope()
+        self._stirred = trio.Event()
+
+    async def heartbeat(self) -> None:
+        """Mend the mesh and tell of recent messages once a second, until all has been quiet for a while."""
+        while True:
+            with trio.move_on_after(QUIET_SECONDS) as self._beating:
+                await super().heartbeat()
+            self._stirred = trio.Event()
+            await self._stirred.wait()
+
+    def stir(self) -> None:
+        """Note that something was said or heard, or that a peer has gone."""
+        self._beating.deadline = trio.current_time() + QUIET_SECONDS
+        self._stirred.set()
+
+    async def publish(self, msg_forwarder: ID, pubsub_msg: rpc_pb2.Message) -> None:
+        """As the library does; whoever is outside the mesh hears of it by the next heartbeats."""
+        self.stir()
+        await super().publish(msg_forwarder, pubsub_msg)
+
+    def remove_peer(self, peer_id: ID) -> None:
+        """As the library does; the mesh may need another."""
+        super().remove_peer(peer_id)
+        self.stir()
 
     async def handle_rpc(self, rpc: rpc_pb2.RPC, sender_peer_id: ID) -> None:
         """Without the sender's address record and exchanged peers: addresses come from the membership."""
@@ -130,6 +159,7 @@ class SafePubsub(Pubsub):
             yield data
 
     async def _on_rpc(self, peer_id: ID, rpc: rpc_pb2.RPC) -> None:
+        cast("SafeGossipSub", self.router).stir()
         for message in rpc.publish:
             if self._is_subscribed_to_msg(message):
                 await self.push_msg(peer_id, message)

@@ -35,6 +35,7 @@ from glasslog_node.network.yamux import FRAME_DATA_MAX, StreamEnded, YamuxStream
 LINK_PROTOCOLS = {f"/glasslog/link/{version}": version for version in LINK_VERSIONS}  # the preferred one first
 TWIN = "TWIN-01"  # why a link is refused: another process with the same keys has one
 _PING_PARTS = 4
+_SILENCE_PARTS = 10  # a ping may come one of them early
 LINK_WINDOW = 1 << 20  # what a peer may have sent that we have not read: bounds memory, and bytes per round trip
 
 WRITE_BYTES = FRAME_DATA_MAX  # of control per write, and of bulk per piece: what one Noise message holds
@@ -285,7 +286,7 @@ class Link:
         self._wake_writer = trio.Event()
         self._writing_since = inf
         self._silence = trio.CancelScope()  # ends when it is time to ping
-        self._measure_at = -inf
+        self._measure_at = self._ping_at = -inf
         self._scope = trio.CancelScope()
         self._reason: str | None = None
         self.fault: str | None = None  # the code of the rule that the peer broke on the link itself
@@ -339,7 +340,9 @@ class Link:
         """Pass on the messages that these bytes complete; False where some have to wait."""
         if self._reason is not None:
             return True
-        self._silence.deadline = min(self._measure_at, trio.current_time() + self._waits.silence)
+        ping_at = min(self._measure_at, trio.current_time() + self._waits.silence)
+        if ping_at > self._ping_at + self._waits.silence / _SILENCE_PARTS:  # moving a timer costs as much as a vote
+            self._silence.deadline = self._ping_at = ping_at
         try:
             for data in self._frames.feed(chunk):
                 self._pass_on(MessageReceived(self._hello.name, data, self._hello.link))
@@ -380,7 +383,8 @@ class Link:
             latest, before = (now - sent_at) * 1000, self.round_trip_ms
             self.round_trip_ms = latest if before is None else (before + latest) / 2
             self._measure_at = now + waits.ping_every
-            with trio.move_on_at(min(self._measure_at, now + waits.silence)) as self._silence:
+            self._ping_at = min(self._measure_at, now + waits.silence)
+            with trio.move_on_at(self._ping_at) as self._silence:
                 await trio.sleep_forever()
 
     async def _answered(self) -> bool:
