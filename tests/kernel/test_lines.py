@@ -134,7 +134,7 @@ def test_shapes_are_known_up_to_as_many_as_python_knows(count: int) -> None:
 
 
 @pytest.mark.parametrize("lines", [[b"{}", b"1"], [b"1", b"{}"], [b"1" + b"0" * 20, b"{}"], [b"{}", b"1" + b"0" * 20]])
-def test_shapes_of_lines_that_are_left_count_at_their_places(lines: list[bytes]) -> None:
+def test_shapes_of_lines_that_are_left_count_too(lines: list[bytes]) -> None:
     compare(make_piece(lines))
 
 

@@ -7,6 +7,7 @@ import pickle
 import random
 import struct
 from collections.abc import Iterator
+from dataclasses import replace
 from decimal import Decimal
 from importlib import import_module
 from types import SimpleNamespace
@@ -142,6 +143,20 @@ def test_usual_columns_are_the_kernel_s() -> None:
     with patch.object(Rows, "read", autospec=True, side_effect=Rows.read) as read:
         assert key_all(cut(data), PLAIN) == expected
     assert 0 < sum(call.args[1].num_rows for call in read.call_args_list) < 20  # one of each shape
+
+
+@pytest.mark.parametrize("normal", [False, True])
+@pytest.mark.parametrize("days", [[3_000_000, *range(20)], [*range(20), 3_000_000], [*range(20), -800_000]])
+@pytest.mark.parametrize("kind", ["date32", "timestamp[s]"])
+def test_times_in_and_outside_of_the_calendar_both_have_their_shapes(kind: str, days: list[int], normal: bool) -> None:
+    """Their records look alike, but one means a text and the other an object (D1)."""
+    column = arrow.array([day * (1 if kind == "date32" else 86_400) for day in days], arrow.type_for_alias(kind))
+    [piece] = cut(write(arrow.table({"at": column}), "arrow"), ReadOptions(field="at"))
+    keying = replace(PLAIN, normal=normal)
+    with without_kernel():
+        shapes = piece.keys(keying).shapes.result()
+    assert [shapes.why_never(record, normal=True) for record in piece.records()] == [None] * len(days)
+    assert piece.keys(keying).shapes.result() == shapes
 
 
 def test_a_slice_travels_without_what_it_was_cut_from() -> None:

@@ -54,3 +54,4 @@ def test_shapes_are_the_same_wherever_a_file_is_cut() -> None:
         second.add(some[cut:])
         first.merge(second)
         assert first.result() == whole.result()
+        assert not any(whole.result().why_never(one, normal=normal) for one in some for normal in (False, True))

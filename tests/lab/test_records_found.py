@@ -133,6 +133,15 @@ def test_absence_is_proved_only_of_what_could_be_there(tmp_path: Path, asked: li
     assert "is not in the data set of 1 records, as exactly this record" in said
 
 
+@pytest.mark.parametrize("lines", ['{"a":1}\n{}\n1\n', '{"a":1}\n1\n{}\n', '{"a":1}\n{}\n1\n' * 40], ids=range(3))
+def test_empty_object_and_what_is_no_object_are_two_shapes(tmp_path: Path, lines: str) -> None:
+    (tmp_path / "a.jsonl").write_text(lines)
+    attest(tmp_path / "a.jsonl")
+    for how in ([], ["--normal"]):
+        said = run("prove", tmp_path / "index", "--as", "json", "--value", "2", *how, "-o", tmp_path / "proof")
+        assert "is not in the data set" in said
+
+
 def test_line_with_its_end_is_no_record_of_lines(tmp_path: Path) -> None:
     (tmp_path / "a.txt").write_text("yes\nno\n")
     attest(tmp_path / "a.txt", "--format", "lines")

@@ -91,9 +91,6 @@ class Batches:
             place = bisect_right(starts, number) - 1
             return self._read(self.batches[place].slice(number - starts[place], 1))[0]
 
-        # What a time by itself means has the shape of the first in its batch, also where it is outside of the calendar.
-        if field is not None and any(read(number).kind == "typed" for number in made.left):
-            return None
         return complete_rows(self.file.name, made, keying, read)
 
     def _read(self, batch: ArrowObject) -> list[Record]:

@@ -41,5 +41,4 @@ def complete_rows(name: str, made: KeyedRows, keying: Keying, read: Callable[[in
     shapes.add(map(read, made.examples))
     sequences = None if keying.sequences is None else keying.sequences.key_packed(made.texts, made.without_text)
     left = key_records(name, [*map(read, made.left)], keying)
-    shapes.merge(left.shapes)
     return insert_keyed(Keyed(made.exact, made.normal, shapes, sequences), [*made.left.values()], left)

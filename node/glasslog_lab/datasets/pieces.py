@@ -103,25 +103,26 @@ def _blind(digests: Sequence[bytes], blinding: Blinding | None) -> bytes:
 
 def join_keyed(parts: Sequence[Keyed]) -> Keyed:
     """Return the keys of pieces that follow one another as those of one."""
-    shapes = SeenShapes()
-    for part in parts:
-        shapes.merge(part.shapes)
     exact, normal = b"".join(part.exact for part in parts), b"".join(part.normal for part in parts)
-    return Keyed(exact, normal, shapes, _join_sequences(parts))
+    return Keyed(exact, normal, _join_shapes(parts), _join_sequences(parts))
 
 
 def insert_keyed(keyed: Keyed, places: Sequence[int], more: Keyed) -> Keyed:
-    """Return keys with each of ``more`` behind as many of them as its place says.
-
-    Its sequences come last, and its shapes are among those of ``keyed`` already.
-    """
+    """Return keys with each of ``more`` behind as many of them as its place says. Its sequences come last."""
 
     def insert(keys: bytes, others: bytes) -> bytes:
         between = (keys[32 * start : 32 * end] for start, end in pairwise([0, *places, len(keys) // 32]))
         return b"".join(some + others[32 * at : 32 * at + 32] for at, some in enumerate(between)) if others else keys
 
-    sequences = _join_sequences([keyed, more])
-    return Keyed(insert(keyed.exact, more.exact), insert(keyed.normal, more.normal), keyed.shapes, sequences)
+    exact, normal = insert(keyed.exact, more.exact), insert(keyed.normal, more.normal)
+    return Keyed(exact, normal, _join_shapes([keyed, more]), _join_sequences([keyed, more]))
+
+
+def _join_shapes(parts: Sequence[Keyed]) -> SeenShapes:
+    shapes = SeenShapes()
+    for part in parts:
+        shapes.merge(part.shapes)
+    return shapes
 
 
 def _join_sequences(parts: Sequence[Keyed]) -> SequenceKeys | None:

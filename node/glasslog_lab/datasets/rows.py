@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from itertools import chain
 from typing import TYPE_CHECKING, NoReturn, Protocol
 
@@ -78,14 +78,12 @@ class Lines:
             if (written := self.reader.write_alike(lines)) is not None:
                 return key_written(self.name, written, keying)
             return key_records(self.name, self._read_all(lines), keying)
-        left = {one.lines: self._read(self.first + one.lines, self.data[one.start : one.end]) for one in made.left}
-        keyed, places = key_records(self.name, [*left.values()], keying), [one.keys for one in made.left]
+        left = [self._read(self.first + one.lines, self.data[one.start : one.end]) for one in made.left]
+        keyed, places = key_records(self.name, left, keying), [one.keys for one in made.left]
         shapes = SeenShapes()
-        shapes.add(left.get(line) or _read_outline(made.outlines[line]) for line in sorted([*left, *made.outlines]))
+        shapes.add(map(_read_outline, made.outlines))
         sequences = None if keying.sequences is None else keying.sequences.key_packed(made.texts, made.without_text)
-        return insert_keyed(
-            Keyed(made.exact, made.normal, shapes, sequences), places, replace(keyed, shapes=SeenShapes())
-        )
+        return insert_keyed(Keyed(made.exact, made.normal, shapes, sequences), places, keyed)
 
     def _list_filled(self) -> list[bytes]:
         """Return the lines that are not blank, each without its end."""

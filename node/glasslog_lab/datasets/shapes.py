@@ -40,12 +40,9 @@ def _normal(members: Members) -> RecordShape:
     return _NORMAL, members and tuple((name, "") for name, _ in members)
 
 
-def _join(earlier: set[RecordShape], later: set[RecordShape]) -> set[RecordShape]:
-    """Return what ``add`` makes of all their records: of an empty object and what is no object, it knows the first."""
-    bare = {kind for kind, members in earlier if not members} - {_NORMAL}
-    passed = {(kind, members) for kind, members in later if not members and kind in bare}
-    kept = {members for kind, members in later - passed if kind != _NORMAL}
-    return earlier | (later - passed - {_normal(members) for _, members in passed if members not in kept})
+def _outline(value: Meaning) -> tuple[object, ...] | None:
+    """Return what ``_members`` depends on, at less cost."""
+    return (*value, *map(type, value.values())) if isinstance(value, dict) else None
 
 
 class SeenShapes:
@@ -60,8 +57,8 @@ class SeenShapes:
         if self._shapes is None:
             return
         for record in records:
-            value = record.meaning if record.row is None else record.row
-            key = (record.kind, *value, *map(type, value.values())) if isinstance(value, dict) else (record.kind,)
+            # All that both shapes depend on, so that the order of records makes no difference.
+            key = record.kind, _outline(record.meaning), record.row is None or _outline(record.row)
             if key in self._known:
                 continue
             self._known.add(key)
@@ -71,8 +68,8 @@ class SeenShapes:
                 return
 
     def merge(self, other: SeenShapes) -> None:
-        """Take note of what another has seen in later records."""
-        both = None if self._shapes is None or other._shapes is None else _join(self._shapes, other._shapes)
+        """Take note of what another has seen."""
+        both = None if self._shapes is None or other._shapes is None else self._shapes | other._shapes
         self._shapes = both if both is None or len(both) <= SHAPES_MAX else None
 
     def as_plain(self) -> list[RecordShape] | None:

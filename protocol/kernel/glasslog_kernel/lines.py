@@ -32,7 +32,7 @@ class KeyedLines(NamedTuple):
     """What is made of the lines that are neither blank nor ``left``.
 
     ``texts`` are packed, where they are wanted. ``outlines`` has for each shape of a record a small JSON text of that
-    shape, or nothing for a record of bytes, by the number of lines before the first such record.
+    shape, or nothing for a record of bytes.
     """
 
     exact: bytes
@@ -40,7 +40,7 @@ class KeyedLines(NamedTuple):
     texts: bytes
     without_text: int
     left: list[Left]
-    outlines: dict[int, bytes]
+    outlines: list[bytes]
 
 
 def count_lines(data: Bytes) -> tuple[int, int]:
@@ -65,9 +65,9 @@ def key_json_lines(data: Bytes, wanted: Wanted, *, field: str | None, above: byt
 def _key(name: str, data: Bytes, wanted: Wanted, *more: bytes | int) -> KeyedLines:
     unicode, fields = describe_unicode() if wanted.normal else b"", _pack_names(wanted.normal_fields)
     parts = call(name, data, wanted.secret, unicode, fields, wanted.texts, wanted.outlines, *more)
-    [without_text], left, firsts = map(unpack_numbers, parts[3:6])
+    [without_text], left = map(unpack_numbers, parts[3:5])
     lines = [Left(*left[at : at + 4]) for at in range(0, len(left), 4)]
-    return KeyedLines(parts[0], parts[1], parts[2], without_text, lines, dict(zip(firsts, parts[6:], strict=True)))
+    return KeyedLines(parts[0], parts[1], parts[2], without_text, lines, parts[5:])
 
 
 def _pack_names(names: Sequence[str]) -> bytes:

@@ -6,7 +6,7 @@ use crate::normal::Normaliser;
 use crate::records::{Keys, Kind};
 use crate::scan::{find, mark, window, WIDTH};
 use crate::utf8;
-use std::collections::HashMap;
+use std::collections::HashSet;
 
 const RECORD_BYTES_MAX: usize = 16 << 20;
 const TEXT_BYTES_MAX: usize = 1 << 20; // of a line that says its text, and not only its digest
@@ -195,15 +195,14 @@ impl Record {
 /// Gives each line that is not blank to `take`, which returns None to leave it to Python.
 ///
 /// Answers with the exact keys; the normal ones; the texts; how many records have none; for each line that is left how
-/// many keys stand before it, how many lines, where it starts and where it ends; how many lines stand before the first
-/// record of each outline; and a part for each outline.
+/// many keys stand before it, how many lines, where it starts and where it ends; and a part for each outline.
 fn key_lines<'a>(
     data: &'a [u8],
     mut wanted: Wanted,
     mut take: impl FnMut(&mut Wanted, &'a [u8], &mut Record) -> Option<()>,
 ) -> Parts {
     let (mut record, mut left, mut texts, mut without_text) = (Record::default(), Vec::new(), Vec::new(), 0);
-    let (mut outlines, mut last_outline) = (HashMap::new(), Vec::new());
+    let (mut outlines, mut last_outline) = (HashSet::new(), Vec::new());
     let mut next = 0;
     for (number, whole) in split(data).enumerate() {
         let (start, line) = (next, whole.strip_suffix(b"\r").unwrap_or(whole));
@@ -224,12 +223,11 @@ fn key_lines<'a>(
         without_text += usize::from(record.texts.is_empty());
         if (outlines.is_empty() || record.outline != last_outline) && outlines.len() < wanted.outlines {
             last_outline.clone_from(&record.outline);
-            if !outlines.contains_key(&last_outline) {
-                outlines.insert(last_outline.clone(), number);
+            if !outlines.contains(&last_outline) {
+                outlines.insert(last_outline.clone());
             }
         }
     }
-    let (outlines, firsts): (Vec<_>, Vec<_>) = outlines.into_iter().unzip();
-    let counts = [pack_numbers([without_text]), pack_numbers(left), pack_numbers(firsts)];
+    let counts = [pack_numbers([without_text]), pack_numbers(left)];
     [wanted.exact.finish(), wanted.normal.finish(), texts].into_iter().chain(counts).chain(outlines).collect()
 }

@@ -43,6 +43,15 @@ impl Time {
         out.push(b'"');
     }
 
+    /// Whether it lies outside of the calendar, and so means an object and no text.
+    pub fn is_far(self) -> bool {
+        match self {
+            Self::Day(days) => !DAYS.contains(&days),
+            Self::Local(steps) | Self::Instant(steps) => !DAYS.contains(&steps.part().0),
+            Self::OfDay(_) | Self::Duration(_) => false,
+        }
+    }
+
     /// Writes its normal form. None: it lies outside of the calendar or the day, or has too many digits to keep them.
     pub fn write_normal(self, out: &mut Vec<u8>) -> Option<()> {
         if let Self::Duration(steps) = self {

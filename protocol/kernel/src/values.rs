@@ -161,10 +161,14 @@ impl Value<'_> {
     /// Writes what tells the shapes of records apart that are values of one column.
     pub fn describe_alone(self, shape: &mut Vec<u8>) -> Option<()> {
         shape.push(self.describe());
-        if let Self::Object(members, at) = self {
-            for (_, column) in members {
-                shape.push(column.get(at)?.describe());
+        match self {
+            Self::Object(members, at) => {
+                for (_, column) in members {
+                    shape.push(column.get(at)?.describe());
+                }
             }
+            Self::Time(time) => shape.push(time.is_far().into()),
+            _ => (),
         }
         Some(())
     }
