@@ -146,7 +146,7 @@ class Outbox:
                 if records and isinstance(effect, Persist | AuthorRecovered):
                     self._transport.flush()
                     begun = time.perf_counter()
-                    await durably(self._store.submit(records))
+                    await durably(self._store.submit, records)
                     self._metrics.commit_seconds.observe(time.perf_counter() - begun)
                     records = []
                 self._carry_out(effect)

@@ -138,7 +138,7 @@ class Author(Desk):
         weight = self._weigh(items)
         self._waiting_bytes += weight  # before it is spooled: the press may take it before this task runs again
         try:
-            spooled = await durably(self._store.spool_submit(SpoolBatch(name.encode(), batch.digest, items)))
+            spooled = await durably(self._store.spool_submit, SpoolBatch(name.encode(), batch.digest, items))
         except (StoreError, RequestError) as error:
             self._waiting_bytes -= weight
             if isinstance(error, StoreError):
@@ -219,7 +219,7 @@ class Author(Desk):
         final = self._store.tip(self._signer.name)
         if not self._lost and final is not None and final.seq > self._store.own_tip().seq:
             # A change gave this store the author's place, and none of its blocks was closed here (Y10, Y14).
-            await durably(self._store.submit((AdoptTip(self._signer.name, final),)))
+            await durably(self._store.submit, (AdoptTip(self._signer.name, final),))
         while True:
             changed = self._changed
             self._is_gathering, due = False, inf
@@ -275,7 +275,7 @@ class Author(Desk):
             structlog.get_logger("author").error(fact, author=self._signer.name, entries=self._entries_max)
             return
         record = CloseBlock(block.ref, last.hash, last.next_entry, len(items), block.leaf, block.entries)
-        await durably(self._store.submit((record,)))
+        await durably(self._store.submit, (record,))
         self._closed_at, self._took = begun, inf
         self._unpublished[last.next_entry + len(items) - 1] = trio.current_time()
         self._waiting_bytes = max(0, self._waiting_bytes - self._weigh(items))
