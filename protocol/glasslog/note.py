@@ -8,7 +8,6 @@ the key's type; type 0x01 covers the text itself, the others are ``glasslog.chec
 
 from __future__ import annotations
 
-import re
 from base64 import b64encode
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
@@ -22,7 +21,7 @@ NOTE_LINES_MAX = 100
 _DASH = "\N{EM DASH} "
 _KEY_ID_BYTES = 4
 TIME_BYTES = 8  # before the signature of a cosignature
-_CONTROL = re.compile(r"[\x00-\x09\x0b-\x1f]")
+_CONTROL = bytes([*range(0x0A), *range(0x0B, 0x20)])
 
 SignatureCheck: TypeAlias = Callable[[VerifierKey, str, bytes], bool]
 """``(key, text, signature)`` to whether the signature, without its key id, holds for the note's text."""
@@ -84,7 +83,7 @@ class Note:
             whole = data.decode()
         except UnicodeDecodeError as error:
             raise DecodeError("NOTE-01", f"not UTF-8 at byte {error.start}") from error
-        if _CONTROL.search(whole):
+        if len(data.translate(None, _CONTROL)) < len(data):  # a pattern would take longer than all the rest
             raise DecodeError("NOTE-01", "a control character in the note")
         # The last blank line divides: the text may have blank lines of its own.
         text, blank, block = whole.rpartition("\n\n")
