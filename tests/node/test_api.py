@@ -9,6 +9,7 @@ from pathlib import Path
 import httpx
 import pytest
 import trio
+import trio.testing
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 
@@ -23,7 +24,7 @@ from glasslog_host.errors import OperatingError
 from glasslog_lab.formats.dsse import dump_json, make_envelope
 from glasslog_node.api.app import open_listener
 from glasslog_node.condition import Cause
-from node.api_world import BODY_MAX, TOKEN, Api, open_api, with_api
+from node.api_world import BODY_MAX, TOKEN, Api, open_api, open_stream, with_api
 from node.author_world import AUTHOR, Office, until
 from node.store_world import statement
 from surface.outputs import run_command
@@ -347,6 +348,31 @@ def test_a_client_of_http_2_is_answered_beside_its_own_long_poll(office: Office)
                 assert (await client.get(taken.headers["location"] + "?wait=sealed")).json()["state"] == "sealed"
                 api.publish()
             assert states == ["published"]
+
+    with_api(office, work)
+
+
+def test_a_node_that_ends_under_a_request_hangs_up_and_claims_no_bug(office: Office) -> None:
+    async def main() -> bytes:
+        async with open_api(office) as api:
+            stream = await open_stream(api.address)
+            await stream.send_all(request_head("content-length: 1000\r\nexpect: 100-continue"))
+            assert (await stream.receive_some()).startswith(b"HTTP/1.1 100")
+            await trio.testing.wait_all_tasks_blocked()
+        with trio.fail_after(10):
+            async with stream:
+                return b"".join([part async for part in stream])
+
+    assert trio.run(main) == b""
+
+
+def test_a_websocket_is_refused_and_is_no_bug(office: Office) -> None:
+    async def work(api: Api) -> None:
+        head = b"GET /health HTTP/1.1\r\nhost: n\r\nconnection: upgrade\r\nupgrade: websocket\r\n"
+        head += b"sec-websocket-version: 13\r\nsec-websocket-key: %s==\r\n\r\n" % (b"A" * 22)
+        async with await open_stream(api.address) as stream:
+            await stream.send_all(head)
+            assert (await stream.receive_some()).startswith(b"HTTP/1.1 403")
 
     with_api(office, work)
 

@@ -12,12 +12,13 @@ from functools import partial
 from typing import TypeAlias
 
 import h11
+import structlog
 import trio
 from hypercorn.config import Config
 from hypercorn.events import Closed, Event, RawData, Updated
 from hypercorn.protocol import ProtocolWrapper
 from hypercorn.protocol.h11 import H11Protocol
-from hypercorn.trio.task_group import TaskGroup, _handle  # pyright: ignore[reportPrivateUsage, reportUnknownVariableType] - runs an application
+from hypercorn.trio.task_group import TaskGroup
 from hypercorn.trio.worker_context import WorkerContext
 from hypercorn.typing import AppWrapper, ASGIReceiveEvent, ASGISendEvent, ConnectionState, Scope
 from hypercorn.utils import parse_socket_addr  # pyright: ignore[reportUnknownVariableType] - half typed there
@@ -70,7 +71,15 @@ class _Requests(TaskGroup):
             except trio.WouldBlock:
                 return await outlet.receive()
 
-        self.spawn(_handle, app, config, scope, take, send, trio.to_thread.run_sync, trio.from_thread.run)  # pyright: ignore[reportUnknownMemberType] - half typed there
+        async def answer() -> None:
+            """Who is cancelled says nothing: Hypercorn would make up a 500, where the node has merely ended."""
+            try:
+                await app(scope, take, send, trio.to_thread.run_sync, trio.from_thread.run)
+            except Exception:  # noqa: BLE001 - the boundary: a client's request must not end the node
+                structlog.get_logger().exception("bug: request failed")
+            await send(None)
+
+        self.spawn(answer)  # pyright: ignore[reportUnknownMemberType] - half typed there
         return put
 
 

@@ -101,7 +101,7 @@ class Guard:
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         """Run the application for one request (ASGI)."""
         if scope["type"] != "http":
-            await self._app(scope, receive, send)
+            await send({"type": "websocket.close"})  # 403: no route takes one
             return
         scope["app"] = self._app  # so that the router raises what it refuses, instead of answering in plain text
         started = False
