@@ -12,7 +12,7 @@ import sys
 from functools import cache
 from pathlib import Path
 
-INTERFACE = 2  # a kernel of another one may make other keys, and is left alone
+INTERFACE = 3  # a kernel of another one may make other keys, and is left alone
 SWITCH = "GLASSLOG_KERNEL"
 _SOURCES = Path(__file__).parents[3] / "protocol" / "kernel"  # where glasslog runs from a checkout
 

@@ -8,16 +8,20 @@ a file.
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Generator, Iterable, Mapping, Sequence
 from hashlib import sha256
 from itertools import cycle
-from typing import Any, Literal, NamedTuple, TypeAlias
+from typing import TYPE_CHECKING, Any, Literal, NamedTuple, TypeAlias, TypeVar
 
 from blake3 import blake3
 
 from glasslog_lab.weights.files import OpenFile, Progress
 from glasslog_lab.weights.layout import ByteRun
 
+if TYPE_CHECKING:
+    from glasslog_kernel.files import Lane
+
+_T = TypeVar("_T")
 Digest: TypeAlias = Literal["sha256", "blake3", "tensors"]
 DIGESTS: frozenset[Digest] = frozenset({"sha256", "blake3", "tensors"})
 
@@ -93,29 +97,54 @@ def hash_file(
     Raises:
         OSError: it cannot be read. Bytes that are missing at the end are noticed when it is closed.
     """
+    return take_steps(hash_in_steps(file, runs, digests, on_read, has_spare_core, watchers or {}, None))
+
+
+def take_steps(steps: Generator[memoryview, None, _T]) -> _T:
+    """Return what comes of a reading that has no lane."""
+    try:
+        while True:
+            next(steps)
+    except StopIteration as end:
+        found: _T = end.value
+        return found
+
+
+def hash_in_steps(
+    file: OpenFile,
+    runs: Iterable[ByteRun],
+    digests: Collection[Digest],
+    on_read: Progress,
+    has_spare_core: Callable[[], bool],
+    watchers: Mapping[ByteRun, Sink],
+    lane: Lane | None,
+) -> Generator[memoryview, None, Digests]:
+    """Do what ``hash_file`` does. With a ``lane``, that is the SHA-256, and has to be fed each window that is yielded.
+
+    All is done in this thread while all cores work, since handing over costs a fifth more.
+    """
     whole: dict[str, Any] = {name: make() for name, make in _WHOLE.items() if name in digests}
+    if lane is not None:
+        whole["sha256"] = lane
     by_run = RunHasher(runs, watchers)
     sinks: list[Sink] = [state.update for state in whole.values()]
     if "tensors" in digests:
         sinks.append(by_run.update)
-    _stream(file, sinks, on_read, has_spare_core)
-    found = {name: state.digest() for name, state in whole.items()}
-    return Digests(found.get("sha256"), found.get("blake3"), by_run.finish() if "tensors" in digests else {})
-
-
-def _stream(file: OpenFile, sinks: Sequence[Sink], on_read: Progress, has_spare_core: Callable[[], bool]) -> None:
-    """Feed a file to the sinks; in this thread alone while all cores work, since handing over costs a fifth more."""
     if file.size > WINDOW_BYTES:
         file.expect_sequential()
     window, at = memoryview(bytearray(min(WINDOW_BYTES, max(file.size, 1)))), 0
     while not (sinks and file.size - at > SLOT_BYTES and has_spare_core()):
         if not (count := file.read_into(window, at)):
-            return
-        for sink in sinks:
+            break
+        for sink in sinks if lane is None else sinks[1:]:
             sink(window[:count])
+        yield window[:count]
         at += count
         on_read(count)
-    _stream_beside(file, at, sinks, on_read)
+    else:
+        _stream_beside(file, at, sinks, on_read)
+    found = {name: state.digest() for name, state in whole.items()}
+    return Digests(found.get("sha256"), found.get("blake3"), by_run.finish() if "tensors" in digests else {})
 
 
 def _stream_beside(file: OpenFile, at: int, sinks: Sequence[Sink], on_read: Progress) -> None:

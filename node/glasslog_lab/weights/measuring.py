@@ -8,11 +8,14 @@ from __future__ import annotations
 
 import os
 import time
-from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from collections import deque
+from collections.abc import Callable, Collection, Generator, Iterable, Mapping, Sequence
+from contextlib import ExitStack
 from dataclasses import dataclass, field, replace
-from functools import cached_property
+from functools import cached_property, partial
 from pathlib import Path
 from threading import Event
+from typing import TYPE_CHECKING
 
 from blake3 import blake3
 
@@ -25,7 +28,7 @@ from glasslog_lab.walking import SMALL_BYTES, FileKey
 from glasslog_lab.weights.archives import check_members
 from glasslog_lab.weights.containers import read_container
 from glasslog_lab.weights.files import HashedFile, HashedTensor, OpenFile, Progress, find_size, open_file
-from glasslog_lab.weights.hashing import DIGESTS, Digest, Sink, hash_file
+from glasslog_lab.weights.hashing import DIGESTS, Digest, Sink, hash_in_steps, take_steps
 from glasslog_lab.weights.joining import (
     FoundModel,
     choose_model,
@@ -39,6 +42,9 @@ from glasslog_lab.weights.joining import (
 from glasslog_lab.weights.known import KnownSmallFiles, find_file, keep_file
 from glasslog_lab.weights.layout import ByteRun, Container, Span, TensorBytes
 from glasslog_lab.weights.small_files import BATCH_FILES, hash_small_files
+
+if TYPE_CHECKING:
+    from glasslog_kernel.files import Lane
 
 CONTENT_FREE_BYTES = 1 << 30  # so much may tensors come to, whatever the size of their file
 CONTENT_RATIO_MAX = 8  # and so many times the file
@@ -145,6 +151,7 @@ class _Job:
     watchers: Mapping[TensorBytes, Sink]
     stop: Event = field(default_factory=Event)
     unfinished: set[str] = field(default_factory=set[str])  # of the files that threads read
+    early: set[str] = field(default_factory=set[str])  # of these, who may be read in a lane before their turn
 
     @cached_property
     def spellings(self) -> Spellings:
@@ -164,27 +171,29 @@ class _Job:
         if workers > 1 and len(rest) > 1:
             sizes = {name: self._find_size(name) for name in rest}
             rest.sort(key=lambda name: -sizes[name])
-            found |= self._hash_at_once([name for name in rest if sizes[name] >= SMALL_BYTES], workers)
+            found |= self._hash_at_once({name: sizes[name] for name in rest if sizes[name] >= SMALL_BYTES}, workers)
         found |= {name: self._hash(name) for name in rest if name not in found}
         files = self._check([found[name] for name in self.places])
         if known is not None:
             known.keep(files, started_ns)
         return files
 
-    def _hash_at_once(self, names: Sequence[str], workers: int) -> dict[str, HashedFile]:
-        if len(names) < 2:
+    def _hash_at_once(self, sizes: Mapping[str, int], workers: int) -> dict[str, HashedFile]:
+        if len(sizes) < 2:
             return {}
         from concurrent.futures import FIRST_EXCEPTION, ThreadPoolExecutor, wait
 
-        def hash_one(name: str) -> HashedFile:
-            hashed = self._hash(name)
+        def hash_one(name: str, task: Callable[[], HashedFile]) -> HashedFile:
+            self.early.discard(name)
+            hashed = task()
             self.unfinished.remove(name)
             return hashed
 
-        self.unfinished.update(names)
-        with ThreadPoolExecutor(workers) as pool:
+        self.unfinished.update(sizes)
+        with ExitStack() as stack, ThreadPoolExecutor(workers) as pool:
             try:
-                futures = {name: pool.submit(hash_one, name) for name in names}
+                tasks = self._make_tasks(sizes, workers, stack)
+                futures = {name: pool.submit(hash_one, name, task) for name, task in tasks.items()}
                 done, _ = wait(futures.values(), return_when=FIRST_EXCEPTION)
                 for future in done:
                     future.result()
@@ -194,8 +203,28 @@ class _Job:
                 pool.shutdown(cancel_futures=True)
                 raise
 
+    def _make_tasks(
+        self, sizes: Mapping[str, int], workers: int, stack: ExitStack
+    ) -> dict[str, Callable[[], HashedFile]]:
+        """Return what digests each file. Where files have to wait for a core, they are taken along in lanes."""
+        from glasslog_lab.weights.lanes import Reading, find_lanes
+
+        has_to_wait = len(sizes) > workers and not self._has_spare_core()
+        if not has_to_wait or "sha256" not in self.digests or (make_lane := find_lanes()) is None:
+            return {name: partial(self._hash, name) for name in sizes}
+        readings = {name: Reading(make_lane(), partial(self._hash_in_steps, name)) for name in sizes}
+        for reading in readings.values():
+            stack.callback(reading.close)
+        self.early.update(sizes)
+        waiting = deque([*readings.values()][workers:])
+        share = sum(sizes.values()) / workers  # all wait for a file that is larger, so it takes none along
+        return {
+            name: partial(reading.finish, waiting if sizes[name] <= share else deque())
+            for name, reading in readings.items()
+        }
+
     def _has_spare_core(self) -> bool:
-        return max(1, min(len(self.unfinished), _WORKERS_MAX)) < self.cores
+        return not self.early and max(1, min(len(self.unfinished), _WORKERS_MAX)) < self.cores
 
     def _on_read(self, count: int) -> None:
         if self.stop.is_set():
@@ -209,6 +238,9 @@ class _Job:
         return find_size(place)
 
     def _hash(self, name: str) -> HashedFile:
+        return take_steps(self._hash_in_steps(name, None))
+
+    def _hash_in_steps(self, name: str, lane: Lane | None) -> Generator[memoryview, None, HashedFile]:
         started_ns = time.time_ns()
         with open_file(name, self.places[name], as_file=self.as_files) as file:
             known = self._recall(file)
@@ -216,7 +248,7 @@ class _Job:
                 self._on_read(file.size)
                 return known
             wants_tensors = "tensors" in self.digests
-            hashed = self._read(file, self._look_into(name, file) if wants_tensors else None)
+            hashed = yield from self._read(file, self._look_into(name, file) if wants_tensors else None, lane)
             if wants_tensors and is_index(name):
                 return replace(hashed, index=read_index(name, file))
         if self.cache is not None:
@@ -249,16 +281,16 @@ class _Job:
                     return None
         return known
 
-    def _read(self, file: OpenFile, container: Container | None) -> HashedFile:
+    def _read(
+        self, file: OpenFile, container: Container | None, lane: Lane | None
+    ) -> Generator[memoryview, None, HashedFile]:
         placed = () if container is None else container.tensors
         sources = {one.source for one in placed}
         self._check_length(file, sources)
         spans = [one for one in sources if isinstance(one, Span) and one.file == file.name]
         watchers = {(one.begin, one.end): self.watchers[one] for one in spans if one in self.watchers}
         runs = [(one.begin, one.end) for one in spans]
-        found = hash_file(
-            file, runs, self.digests, self._on_read, has_spare_core=self._has_spare_core, watchers=watchers
-        )
+        found = yield from hash_in_steps(file, runs, self.digests, self._on_read, self._has_spare_core, watchers, lane)
         contents: dict[TensorBytes, bytes | None] = {}
         beside = list[tuple[str, FileKey]]()
         for name in sorted({one.file for one in sources}):

@@ -10,6 +10,7 @@ pub mod blake2b;
 pub mod boundary;
 pub mod canonical;
 pub mod contents;
+pub mod files;
 pub mod folding;
 pub mod json;
 pub mod lines;
@@ -31,6 +32,8 @@ fn find(name: &str) -> Option<boundary::Function> {
     Some(match name {
         "blind" => records::blind,
         "list_bucket_keys" => records::list_bucket_keys,
+        "continue_messages" => files::continue_messages,
+        "describe_files" => files::describe_files,
         "fold_entries" => folding::fold_entries,
         "hash_tiles" => folding::hash_tiles,
         "merge_entries" => sorting::merge_entries,
