@@ -11,8 +11,7 @@ from hashlib import sha256
 from typing import Any
 
 from glasslog import codec
-from glasslog.cose import parse_signed_statement
-from glasslog.entry import SIGNED_START
+from glasslog.cose import SIGNED_START, parse_signed_statement
 from glasslog.sealing.sealed import SEALED_ITEM
 from glasslog.statement import decode_statement, to_json
 

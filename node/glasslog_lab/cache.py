@@ -19,7 +19,7 @@ from typing import Any
 from blake3 import blake3
 
 from glasslog_host.files import HAS_MODES, NOFOLLOW, PLAIN
-from glasslog_lab.walking import FileKey
+from glasslog_lab.walking import PlainKey
 
 MAGIC = b"glasslog weights cache 2\n"  # another number whenever a reader would find something else in a file
 SETTLED_NS = 2_000_000_000  # the coarsest times that a file system in use keeps (FAT)
@@ -38,9 +38,10 @@ def find_cache_folder() -> Path:
     return (home / "Library" / "Caches" if sys.platform == "darwin" else home / ".cache") / "glasslog" / "weights"
 
 
-def is_settled(key: FileKey, started_ns: int) -> bool:
+def is_settled(key: PlainKey, started_ns: int) -> bool:
     """Whether every write to a file after ``started_ns``, by the clock of its times, gives it another key."""
-    return started_ns - max(key.mtime_ns, key.ctime_ns) >= SETTLED_NS
+    _, _, _, mtime_ns, ctime_ns = key
+    return started_ns - mtime_ns >= SETTLED_NS and started_ns - ctime_ns >= SETTLED_NS
 
 
 class Cache:

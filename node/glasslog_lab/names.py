@@ -8,12 +8,19 @@ from functools import cached_property
 from pathlib import Path, PurePosixPath
 from unicodedata import normalize
 
-_NO_NAME = re.compile("[\0\ud800-\udfff]")  # a lone surrogate stands for a byte that is not UTF-8
-
 
 def is_name(text: str) -> bool:
     """Whether text can name a file: every text without NUL that has a UTF-8 form."""
-    return bool(text) and _NO_NAME.search(text) is None
+    return bool(text) and "\0" not in text and is_utf8(text)
+
+
+def is_utf8(text: str) -> bool:
+    """Whether text has a UTF-8 form: a lone surrogate, which stands for a byte that is not UTF-8, has none."""
+    try:
+        text.encode()
+    except UnicodeEncodeError:
+        return False
+    return True
 
 
 def split_suffix(name: str) -> tuple[str, str]:

@@ -7,15 +7,26 @@ from __future__ import annotations
 
 import os
 import stat
-from collections.abc import Iterator
+from collections.abc import Callable, Collection, Iterable, Iterator
+from contextlib import suppress
+from operator import attrgetter
 from pathlib import Path
-from typing import NamedTuple
+from typing import NamedTuple, TypeAlias
 
 from glasslog_host.files import NOFOLLOW, NONBLOCK, PLAIN
+from glasslog_lab.names import is_utf8
 
 SMALL_BYTES = 256 << 10  # a file below this costs more to open and to describe than to hash
 READ_ONLY = os.O_RDONLY | NOFOLLOW | NONBLOCK | PLAIN  # a link in a file's place is new there; a pipe must not block
 _PATH_CHARACTERS_MAX = 250  # every system takes such a path, however many bytes its letters have
+_MOUNTS = Path("/proc/self/mountinfo")
+_LOCAL = {b"btrfs", b"ext2", b"ext3", b"ext4", b"f2fs", b"tmpfs", b"xfs", b"zfs"}  # these have no server to ask
+_ALL_READ = stat.S_IRUSR | stat.S_IRGRP | stat.S_IROTH
+
+PlainKey: TypeAlias = tuple[int, int, int, int, int]  # equals a `FileKey`, and costs less
+_read_key: Callable[[os.stat_result], PlainKey] = attrgetter(
+    "st_dev", "st_ino", "st_size", "st_mtime_ns", "st_ctime_ns"
+)
 
 
 class FileKey(NamedTuple):
@@ -30,7 +41,7 @@ class FileKey(NamedTuple):
     @classmethod
     def of(cls, status: os.stat_result) -> FileKey:
         """Return the key of what ``stat`` told."""
-        return cls(status.st_dev, status.st_ino, status.st_size, status.st_mtime_ns, status.st_ctime_ns)
+        return cls._make(_read_key(status))
 
 
 def walk(root: str, ignored: str | None = None) -> Iterator[tuple[str, str, bool]]:
@@ -47,7 +58,7 @@ def walk(root: str, ignored: str | None = None) -> Iterator[tuple[str, str, bool
         above, folder = waiting.pop()
         with os.scandir(folder) as listing:
             entries = list(listing)
-        is_sure = _is_real(folder) and _is_utf8(above + "".join([entry.name for entry in entries]))
+        is_sure = _is_real(folder) and is_utf8(above + "".join([entry.name for entry in entries]))
         folders = list[os.DirEntry[str]]()
         for entry in entries:
             if is_sure and entry.is_file(follow_symlinks=False):
@@ -69,14 +80,6 @@ def _is_real(folder: str) -> bool:
         return False
 
 
-def _is_utf8(text: str) -> bool:
-    try:
-        text.encode()
-    except UnicodeEncodeError:
-        return False
-    return True
-
-
 def look_at(place: str | Path) -> FileKey | None:
     """Return the key of a regular file that can be read; None for anything else.
 
@@ -93,20 +96,65 @@ def look_at(place: str | Path) -> FileKey | None:
     return FileKey.of(status) if stat.S_ISREG(status.st_mode) else None
 
 
-def read_small_file(place: str | Path) -> tuple[FileKey, bytes] | None:
+def look_at_all(places: Iterable[str | Path], local: Collection[int]) -> list[PlainKey | None]:
+    """Return what ``look_at`` does for each place. A file on a ``local`` device is not opened if it is sure to open."""
+    user, keys = os.geteuid() if local else None, list[PlainKey | None]()
+    is_local = False  # files follow one another on a device, and nothing is asked twice of a server
+    for place in places:
+        if is_local:
+            try:
+                status = os.lstat(place)
+            except OSError:
+                keys.append(None)
+                continue
+            mode = status.st_mode
+            may_read = mode & stat.S_IRUSR if status.st_uid == user else mode & _ALL_READ == _ALL_READ
+            if may_read and status.st_dev in local and stat.S_ISREG(mode):
+                keys.append(_read_key(status))
+                continue
+        key = look_at(place)
+        keys.append(None if key is None else key[:])
+        is_local = key is not None and key.device in local
+    return keys
+
+
+def glance_at_all(places: Iterable[str | Path]) -> list[PlainKey | None]:
+    """Return the key of whatever is at each place, None for nothing. A network file system may give an old one."""
+    keys = list[PlainKey | None]()
+    for place in places:
+        try:
+            keys.append(_read_key(os.lstat(place)))
+        except OSError:
+            keys.append(None)
+    return keys
+
+
+def list_local_devices() -> set[int]:
+    """Return the devices whose files are this machine's own, as far as Linux says so."""
+    found = set[int]()
+    with suppress(OSError, ValueError):
+        for line in _MOUNTS.read_bytes().splitlines():
+            mount, _, system = line.partition(b" - ")
+            if system.partition(b" ")[0] in _LOCAL:
+                _, _, device, *_ = mount.split()
+                major, minor = map(int, device.split(b":"))
+                found.add(os.makedev(major, minor))
+    return found
+
+
+def read_small_file(place: str | Path) -> tuple[PlainKey, bytes] | None:
     """Return the key and all bytes of a small regular file; None for anything else, and where it changed meanwhile."""
     try:
         descriptor = os.open(place, READ_ONLY)
         try:
             status = os.fstat(descriptor)
-            if status.st_size >= SMALL_BYTES or not stat.S_ISREG(status.st_mode):
+            if (size := status.st_size) >= SMALL_BYTES or not stat.S_ISREG(status.st_mode):
                 return None
-            data = os.read(descriptor, status.st_size + 1)
+            data = os.read(descriptor, size + 1)
             after = os.lstat(place)  # of the same inode, it also says what `fstat` would
         finally:
             os.close(descriptor)
     except OSError:
         return None
-    key = FileKey.of(status)
-    is_same = key == (after.st_dev, after.st_ino, after.st_size, after.st_mtime_ns, after.st_ctime_ns)
-    return (key, data) if is_same and len(data) == status.st_size else None
+    key = _read_key(status)
+    return (key, data) if key == _read_key(after) and len(data) == size else None

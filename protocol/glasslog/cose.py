@@ -19,6 +19,7 @@ from glasslog.rules import FIRST, KNOWN, Rules
 from glasslog.wellformed import decode_wellformed
 
 TAG = 18
+SIGNED_START = b"\xd2"  # that tag, with which a signed statement begins
 SIGNATURE_BYTES = 64
 HEADER_TYPE = "application/vnd.glasslog.block+cbor"
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import io
 import tarfile
+from hashlib import sha256
 from pathlib import Path
 
 import pytest
@@ -11,14 +12,16 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from glasslog_host.errors import OperatingError
-from glasslog_lab.datasets import stretches, tar
+from glasslog_lab.datasets import first_release, planning, stretches, tar
 from glasslog_lab.datasets.contents import Files, Samples
 from glasslog_lab.datasets.measure import measure_dataset
 from glasslog_lab.datasets.options import Notes, ReadOptions
 from glasslog_lab.datasets.pieces import Keying, ReadPiece
 from glasslog_lab.datasets.record import read_bytes, read_sample
-from glasslog_lab.datasets.sources import Expanded
+from glasslog_lab.datasets.signatures import is_text
+from glasslog_lab.datasets.sources import Expanded, list_sources
 from glasslog_lab.walking import SMALL_BYTES
+from kernel_switch import needs_kernel
 from keyed_pieces import KEYINGS, PLAIN, TEXTS, key_all
 
 CONTENTS = st.one_of(TEXTS.map(str.encode), st.binary(max_size=8), TEXTS.map(lambda text: text.encode("utf-16")))
@@ -108,3 +111,38 @@ def test_small_files_are_taken_as_each_would_be(tmp_path: Path, monkeypatch: pyt
     assert str(together).startswith("DATA-22") == (last == POINTER)
     monkeypatch.setattr(stretches, "read_small_files", lambda *_: [])
     assert measure() == together
+
+
+@needs_kernel
+def test_kernel_calls_text_only_what_python_does() -> None:
+    from glasslog_kernel.files import describe_files
+
+    ends = [*(bytes([byte]) for byte in range(256)), *(one.encode() for one in "é東😀"), b"\xed\xa0\x80", b"\xe6\x9d"]
+    contents = [b"", *(b"a" * size + end + more for size in range(28, 34) for end in ends for more in (b"", b"z"))]
+    digests, texts = describe_files(contents, 32)
+    assert digests == [sha256(data).digest() for data in contents]
+    for data, is_sure in zip(contents, texts, strict=True):
+        assert is_text(data[:32]) if is_sure else not (is_text(data + b"z") and data)
+
+
+@pytest.mark.parametrize(
+    "names", ["a.txt b.png", "a.json b.json", "a.png b.json", "a.txt", "a.TGZ b.txt", "a.JSONL.gz b.py", "a.csv/b c"]
+)
+def test_names_that_say_nothing_are_planned_as_if_each_was_asked(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, names: str
+) -> None:
+    for name in [*names.split(), ".DS_Store"]:
+        (tmp_path / name).parent.mkdir(exist_ok=True)
+        (tmp_path / name).write_text('{"a": 1}\n{"a": 2}\n')
+
+    def plan(reading: int) -> object:
+        try:
+            return planning.plan(
+                list_sources(tmp_path), ReadOptions(reading=reading), None, notes := Notes()
+            ), notes.lines()
+        except OperatingError as error:
+            return str(error)
+
+    quick = plan(1), plan(2)
+    monkeypatch.setattr(first_release, "may_hold_rows", lambda _: True)
+    assert (plan(1), plan(2)) == quick

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import os
+import subprocess
+import sys
 from collections.abc import Callable
 from hashlib import sha256
 from pathlib import Path
@@ -101,3 +103,19 @@ def test_list_of_files_is_canonical(data: Path, monkeypatch: pytest.MonkeyPatch,
     measured = measure_dataset(data, data.parent / "index")
     with RecordsIndex(data.parent / "index") as opened:
         assert opened.files() == opened.own_files() == list(measured.files)
+
+
+def test_second_run_loads_no_reader(data: Path) -> None:
+    program = """
+import sys
+from glasslog_cli.__main__ import run
+from glasslog_lab import cache
+from glasslog_lab.datasets import unchanged
+cache.SETTLED_NS = unchanged.KEPT_BYTES_MIN = 0
+assert run(["attest", "dataset", "data", "--source", "synthetic"]) == 0
+print("glasslog_lab.datasets.reading" in sys.modules)
+"""
+    how: dict[str, Any] = {"cwd": data.parent, "env": os.environ | {"XDG_CACHE_HOME": str(data.parent / "cache")}}
+    first, second = (subprocess.check_output([sys.executable, "-c", program], text=True, **how) for _ in range(2))
+    assert first.endswith("True\n")
+    assert second == first.removesuffix("True\n") + "False\n"

@@ -6,12 +6,14 @@ import io
 import itertools
 import json
 import os
+import sys
 import tarfile
 from collections.abc import Callable
 from dataclasses import replace
 from hashlib import sha256
 from pathlib import Path
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 from blake3 import blake3
@@ -19,6 +21,7 @@ from blake3 import blake3
 from glasslog.predicates.values import File
 from glasslog_host.errors import OperatingError
 from glasslog_lab import cache as cache_module
+from glasslog_lab import walking
 from glasslog_lab.cache import Cache
 from glasslog_lab.walking import SMALL_BYTES, read_small_file, walk
 from glasslog_lab.weights import measuring, small_files
@@ -167,3 +170,24 @@ def test_list_of_files_is_json_with_sorted_members() -> None:
     line = {"name": name, "bytes": 7, "digest": {"sha256": "01", "blake3": "02"}}
     listed = write_manifest((File(name=name, bytes=7, digest={"sha256": b"\1", "blake3": b"\2"}),))
     assert listed == json.dumps(line, sort_keys=True).encode() + b"\n"
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="only Linux says which file systems are local")
+@pytest.mark.parametrize(("system", "is_local"), [("ext4", True), ("nfs4", False), ("lustre", False), ("", False)])
+def test_only_files_of_a_local_file_system_stay_unopened(
+    model: Path, monkeypatch: pytest.MonkeyPatch, system: str, *, is_local: bool
+) -> None:
+    device, mounts = model.stat().st_dev, model.parent / "mounts"
+    if system:
+        mounts.write_text(f"1 0 {os.major(device)}:{os.minor(device)} / /ext4 rw shared:1 - {system} ext4 rw\n")
+    monkeypatch.setattr(walking, "_MOUNTS", mounts)
+    (model / "link").symlink_to("0.txt")
+    (model / "6.txt").chmod(0o200)
+    places = [model / name for name in ("0.txt", "2.txt", "none", "4.txt", "6.txt", "é", "8.txt", "link")]
+    keys = [walking.look_at(place) for place in places]
+    monkeypatch.setattr(walking, "look_at", opening := Mock(wraps=walking.look_at))
+    assert walking.look_at_all(places, walking.list_local_devices()) == keys
+    opened = {call.args[0] for call in opening.call_args_list}
+    assert {place.name for place in places if place not in opened} == (
+        {"2.txt", "none", "4.txt"} if is_local else set()
+    )

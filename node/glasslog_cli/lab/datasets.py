@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import gc
 import sys
 from collections.abc import Generator, Sequence
 from contextlib import contextmanager
@@ -38,12 +37,13 @@ from glasslog_host.commands import spell_command
 from glasslog_host.errors import as_operating, refuse
 from glasslog_host.files import write_whole
 from glasslog_lab.cache import Cache, find_cache_folder
+from glasslog_lab.collecting import collecting_seldom
 from glasslog_lab.datasets.croissant import open_croissant
 from glasslog_lab.datasets.facts import Facts, read_croissant_facts, read_facts, read_size
+from glasslog_lab.datasets.job import find_folder
 from glasslog_lab.datasets.kernel import describe_kernel
 from glasslog_lab.datasets.measure import DatasetMeasured, Means, measure_dataset, open_blinding, read_measured
 from glasslog_lab.datasets.options import READING, ReadOptions, Table
-from glasslog_lab.datasets.resuming import find_folder
 from glasslog_lab.datasets.sources import EXPANSION_MAX
 from glasslog_lab.datasets.statements import build_statement, check_facts, make_manifest, needs_manifest
 from glasslog_lab.overlap.index import ENOUGH, ONE_IN, IndexMade, IndexMaker, list_indexes
@@ -91,6 +91,7 @@ OneIn = Annotated[int, typer.Option(min=1, max=1 << 32, help="With --overlap: ke
 
 
 @with_destination
+@collecting_seldom()
 def attest_dataset(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an argument
     path: Annotated[Path | None, typer.Argument(help="A data set: a file or a folder.")] = None,
     index: IndexFile = None,
@@ -229,7 +230,7 @@ def _measure(
     blinding = None if key is None else open_blinding(key, create=True)
     beside = [one for one in (Path(f"{index}.files"), key, *apart) if one is not None]
     beside += list_indexes(index)
-    with _dropping(new, index), _collecting_seldom(), show_stages() as on_steps:
+    with _dropping(new, index), show_stages() as on_steps:
         maker = None if wanted is None else wanted.prepare(path, index, blinding)
         measured = measure_dataset(
             path, index, options=options, blinding=blinding, croissant=croissant, apart=beside, sequences=maker,
@@ -311,17 +312,6 @@ def _read_options(**said: str | list[str] | None) -> Facts:
     if "consent" in found:
         found["consent"] = {"basis": found["consent"]}
     return found
-
-
-@contextmanager
-def _collecting_seldom() -> Generator[None]:
-    """Look for cycles less often meanwhile: the lists of files have none, and to look takes a tenth of the time."""
-    before = gc.get_threshold()
-    gc.set_threshold(100_000)
-    try:
-        yield
-    finally:
-        gc.set_threshold(*before)
 
 
 @contextmanager

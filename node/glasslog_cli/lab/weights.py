@@ -20,6 +20,7 @@ from glasslog_host.commands import spell_command
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.files import read_small, write_whole
 from glasslog_host.texts import quote
+from glasslog_lab.collecting import collecting_seldom
 from glasslog_lab.progress import show_progress
 
 if TYPE_CHECKING:
@@ -74,6 +75,7 @@ TensorList = Annotated[
 
 
 @with_destination
+@collecting_seldom()
 def attest_model(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an argument
     path: Annotated[Path, typer.Argument(help="A model: a file, a folder, or the index of its shards.")],
     name: Annotated[str | None, typer.Option(help="What its publisher calls it. [default: the path's name]")] = None,

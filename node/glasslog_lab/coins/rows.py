@@ -12,10 +12,10 @@ from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.texts import quote
 from glasslog_lab.datasets.canonical_json import Json, Literal
 from glasslog_lab.datasets.options import Notes, ReadOptions, Table
-from glasslog_lab.datasets.planning import plan, select
+from glasslog_lab.datasets.planning import plan
 from glasslog_lab.datasets.reading import read_records
 from glasslog_lab.datasets.record import Record
-from glasslog_lab.datasets.sources import find_suffix, list_sources, read_source
+from glasslog_lab.datasets.sources import find_suffix, list_sources, read_source, select
 
 Row: TypeAlias = Mapping[str, Json]
 

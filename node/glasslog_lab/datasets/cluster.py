@@ -22,6 +22,7 @@ from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.files import cannot_read, open_plain
 from glasslog_host.processors import open_cluster
 from glasslog_host.texts import quote
+from glasslog_lab.datasets.job import Job
 from glasslog_lab.datasets.kernel import has_kernel
 from glasslog_lab.datasets.options import Planned, RecordFormat
 from glasslog_lab.datasets.pieces import Keyed, Piece, join_keyed
@@ -37,7 +38,7 @@ from glasslog_lab.datasets.spreading import (
     make_batches,
     open_machine_for,
 )
-from glasslog_lab.datasets.stretches import Job, Stretch, digest_files, read_batch
+from glasslog_lab.datasets.stretches import Stretch, digest_files, read_batch
 from glasslog_lab.datasets.table_pieces import RegularRows
 from glasslog_lab.datasets.workers import Started, Workers
 
@@ -207,7 +208,9 @@ class ClusterPass(Pass):
 
         def wait() -> Stretch:
             stretch = task()
-            seen = [end.sha256 for end in stretch.ends] + ([] if stretch.mark is None else [stretch.mark.sha256])
+            seen = [digest for _, _, digest, _ in stretch.ends] + (
+                [] if stretch.mark is None else [stretch.mark.sha256]
+            )
             for file, theirs, ours in zip(files, seen, digests(), strict=False):
                 if theirs != ours:
                     self._find_fault(file, None)

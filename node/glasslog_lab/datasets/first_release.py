@@ -6,6 +6,7 @@ from collections.abc import Mapping, Sequence
 
 from glasslog_host.errors import refuse
 from glasslog_host.texts import quote
+from glasslog_lab.datasets.compressions import SHORT_TARS
 from glasslog_lab.datasets.options import BY_SUFFIX, SUFFIXES, Planned, RecordFormat
 from glasslog_lab.datasets.sources import FoundFile, find_suffix, split_compression
 
@@ -32,13 +33,21 @@ def plan(sources: Sequence[FoundFile], form: RecordFormat, *, described: bool) -
         if all(own is None for _, own in found):
             refuse("DATA-13", f"none of the {len(sources)} files ends in {' or '.join(wanted)}")
         return found
+    if form == "files" or not may_hold_rows(sources):
+        return [(one, "files") for one in sources]
     found = [(one, _BY_SUFFIX.get(_suffix(one.name))) for one in sources]
     others = [one for one, own in found if own is None]
-    if form == "files" or len(others) == len(found):
+    if len(others) == len(found):
         return [(one, "files") for one in sources]
     if others and not described:
         refuse("DATA-13", f"{quote(others[0].name)} is no container of records, and other files are")
     return found
+
+
+def may_hold_rows(sources: Sequence[FoundFile]) -> bool:
+    """Return False where it is sure, under either rules, that no name is one of rows, samples or an archive."""
+    names = "\n".join([source.name for source in sources]).lower()
+    return any(suffix in names for suffix in (*BY_SUFFIX, *SHORT_TARS, ".zip"))
 
 
 def find_compression(name: str) -> str:

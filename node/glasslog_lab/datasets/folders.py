@@ -39,17 +39,17 @@ _LEFT = re.compile(
     r"|~\$.*|\.~lock\..*#|\.#.*"  # locks of Office, LibreOffice and Emacs
     r"|\..*\.crc|_committed_\d.*|_started_\d.*"  # Hadoop and Spark
     r"|cache-[0-9a-f]{16,}(?:_\d+_of_\d+)?\.arrow"  # Hugging Face's datasets: what it computed once
-    r"|.*:zone\.identifier"  # Windows: where a file was fetched
     r"|\.nfs[0-9a-f]{8,}|\.fuse_hidden.*|\..*\.sw[a-p]",
     re.DOTALL,
 )
+_LEFT_END = ":zone.identifier"  # Windows: where a file was fetched
 _HUB = re.compile(r"(?:^|/)\.(?:cache/)?huggingface/")  # what `hf download` notes beside what it fetched
 
-_PARTIAL = re.compile(
-    r".*\.(?:aria2|crdownload|filepart|incomplete|inprogress|opdownload|part|partial|!qb|!ut)"
-    r"|.*\.(?:arrow|csv|feather|gz|jsonl|parquet|tar|tsv|zip|zst)\.tmp",
-    re.DOTALL,
-)
+_PARTIAL = (
+    ".aria2", ".crdownload", ".filepart", ".incomplete", ".inprogress", ".opdownload", ".part", ".partial", ".!qb",
+    ".!ut", ".arrow.tmp", ".csv.tmp", ".feather.tmp", ".gz.tmp", ".jsonl.tmp", ".parquet.tmp", ".tar.tmp", ".tsv.tmp",
+    ".zip.tmp", ".zst.tmp",
+)  # fmt: skip
 
 # Beside the data, at its top alone: below, a corpus may hold other people's.
 _DOCUMENT = re.compile(
@@ -75,14 +75,33 @@ _VERSIONED = {"_delta_log": "a Delta table", ".hoodie": "a Hudi table"}
 
 def tell_parts(names: Sequence[str]) -> list[FileRole]:
     """Return what each file is, by its path below the folder."""
-    top = find_top(names)
-    return [_tell(name, name[len(top) :]) for name in names]
+    top, roles, above = find_top(names), list[FileRole](), None
+    is_temporary = is_own = is_left_folder = False
+    for name in names:
+        folder, _, last = name.rpartition("/")
+        if folder != above:
+            above, folders = folder, _list_folders(folder)
+            is_temporary = "_temporary" in folders  # of Spark and Hadoop, a job that did not commit
+            is_own, is_left_folder = _LEFT_FOLDERS.isdisjoint(folders), _is_left_folder(folder)
+        if ((last := last.lower()).endswith(_PARTIAL) or is_temporary) and is_own:
+            roles.append(FileRole.PARTIAL)
+        elif is_left_folder or _is_left_file(last):
+            roles.append(FileRole.LEFT)
+        elif "/" in (below := name[len(top) :]) or not _DOCUMENT.fullmatch(below) or _ROWS.fullmatch(below):
+            roles.append(FileRole.DATA)
+        else:
+            roles.append(FileRole.DOCUMENT)
+    return roles
 
 
 def is_left(name: str) -> bool:
     """Whether some program left a file beside the data, for itself."""
     folder, _, last = name.rpartition("/")
-    return _is_left_folder(folder) or (last := last.lower()) in _LEFT_FILES or _LEFT.fullmatch(last) is not None
+    return _is_left_folder(folder) or _is_left_file(last.lower())
+
+
+def _is_left_file(last: str) -> bool:
+    return last in _LEFT_FILES or last.endswith(_LEFT_END) or _LEFT.fullmatch(last) is not None
 
 
 @lru_cache(_FOLDERS_KEPT)
@@ -95,22 +114,13 @@ def _is_left_folder(folder: str) -> bool:
     return not _LEFT_FOLDERS.isdisjoint(_list_folders(folder)) or _HUB.search(f"{folder}/") is not None
 
 
-def _tell(name: str, below: str) -> FileRole:
-    folder, _, last = name.rpartition("/")
-    folders = _list_folders(folder)
-    if (_PARTIAL.fullmatch(last.lower()) or "_temporary" in folders) and _LEFT_FOLDERS.isdisjoint(folders):
-        return FileRole.PARTIAL  # of Spark and Hadoop, a job that did not commit
-    if is_left(name):
-        return FileRole.LEFT
-    if "/" in below or not _DOCUMENT.fullmatch(below) or _ROWS.fullmatch(below):
-        return FileRole.DATA
-    return FileRole.DOCUMENT
-
-
 def find_top(names: Iterable[str]) -> str:
     """Return the folder that all files lie in, with its slash; an archive often holds just one."""
-    split = (name.rpartition("/") for name in names)
-    folders = {folder for folder, _, last in split if last.lower() not in _LEFT_FOLDERS}
+    folders = set[str]()
+    for name in names:
+        folder, _, last = name.rpartition("/")
+        if folder not in folders and last.lower() not in _LEFT_FOLDERS:
+            folders.add(folder)
     folders = {folder for folder in folders if _LEFT_FOLDERS.isdisjoint(_list_folders(folder))}
     top = commonpath(folders) if folders and "" not in folders else ""
     return top + "/" if top else ""

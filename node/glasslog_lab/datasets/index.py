@@ -35,7 +35,7 @@ _FILE_BYTES_MAX = 8_192
 _FILES_AT_ONCE = 4_096
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True, unsafe_hash=True)  # nobody changes one, but a frozen one takes four times as long to make
 class DatasetFile:
     """A file as it was read. ``records`` is how many it holds, None where it was not read for records."""
 

@@ -8,7 +8,7 @@ from contextlib import AbstractContextManager, closing
 from dataclasses import dataclass, replace
 from pathlib import Path
 from shlex import quote as shell_quote
-from typing import BinaryIO, Protocol
+from typing import TYPE_CHECKING, BinaryIO, Protocol
 
 from glasslog.records import SECRET_BYTES, Blinding
 from glasslog_host.errors import OperatingError, refuse
@@ -18,17 +18,18 @@ from glasslog_lab.cache import Cache
 from glasslog_lab.datasets.croissant import Croissant, DeclaredFile, DigestCheck, open_croissant
 from glasslog_lab.datasets.folding import hash_bucket_keys
 from glasslog_lab.datasets.index import DatasetFile, MeasuredAs, RecordsIndex, write_index
+from glasslog_lab.datasets.job import Job, list_leftovers
 from glasslog_lab.datasets.keys import KeysWriter, RecordRoots
 from glasslog_lab.datasets.options import Notes, Planned, ReadOptions
 from glasslog_lab.datasets.pieces import Keying
-from glasslog_lab.datasets.planning import name_forms, plan, select
-from glasslog_lab.datasets.resuming import Found, Work, list_leftovers, open_work
-from glasslog_lab.datasets.sources import OnRead, list_sources
-from glasslog_lab.datasets.spreading import OnRecords, Pass, open_pass
-from glasslog_lab.datasets.stretches import Job
+from glasslog_lab.datasets.sources import OnRead, list_sources, select
 from glasslog_lab.datasets.unchanged import LastPass
-from glasslog_lab.overlap.texts import SequenceKeying
 from glasslog_lab.progress import READING_BYTES, Steps, count_steps, tell_nobody
+
+if TYPE_CHECKING:
+    from glasslog_lab.datasets.resuming import Found, Work
+    from glasslog_lab.datasets.spreading import OnRecords, Pass
+    from glasslog_lab.overlap.texts import SequenceKeying
 
 _SECRET_FILE_BYTES_MAX = 4_096
 
@@ -128,11 +129,14 @@ def measure_dataset(  # noqa: PLR0913  all but two are named, and may be left ou
         if (known := last.find()) is not None:
             means.tell(f"no file has changed since {index} was written, so none was read; --no-cache reads them")
             declared = _check_declared(described, known.files, {})
-            return replace(
-                _describe(known.about, known.files, known.exact, known.normal, declared, described), notes=known.notes
-            )
+            measured = _describe(known.about, known.files, known.exact, known.normal, declared, described)
+            return replace(measured, notes=known.notes)
+    from glasslog_lab.datasets.planning import name_forms, plan  # not above: what the cache knows takes no reader
+    from glasslog_lab.datasets.resuming import open_work
+
     planned = plan(sources, options, described, notes)
-    with _open_pass(job, planned, means, on_records) as reader, open_work(index, job, planned, means.tell) as work:
+    opened = _open_pass(job, planned, means, on_records, None if last is None else last.list_sizes(planned))
+    with opened as reader, open_work(index, job, planned, means.tell) as work:
         keys_root = reader.machine.keying.start(_hash_bucket_keys, job)  # beside the reading, and never on a cluster
         found = _read(reader, work, means, on_read)
         if not found.records and not options.empty and options.reading != 1:
@@ -152,10 +156,8 @@ def measure_dataset(  # noqa: PLR0913  all but two are named, and may be left ou
             on_sorted=count_steps(means.on_steps, "sorting", 2 * sum(file.tell() // 32 for file in work.keys)),
         )
         with work.write_index() as file:
-            normal_keys = work.keys[1] if options.normal else None
-            exact, normal = write_index(
-                file, writer, work.keys[0], normal_keys, about, found.files, order=options.order
-            )
+            keys = work.keys[0], work.keys[1] if options.normal else None
+            exact, normal = write_index(file, writer, *keys, about, found.files, order=options.order)
         if sequences is not None:
             sequences.take(exact.records, work.keys[2], found, writer)
         notes.merge(found.notes)
@@ -177,9 +179,13 @@ def _hash_bucket_keys(job: Job) -> bytes | None:
     return hash_bucket_keys(job.keying.blinding)
 
 
-def _open_pass(job: Job, planned: Planned, means: Means, on_records: OnRecords | None) -> AbstractContextManager[Pass]:
+def _open_pass(
+    job: Job, planned: Planned, means: Means, on_records: OnRecords | None, sizes: Sequence[int] | None
+) -> AbstractContextManager[Pass]:
     if means.scheduler is None or on_records is not None:
-        return open_pass(job, planned, means.jobs, on_records)
+        from glasslog_lab.datasets.spreading import open_pass
+
+        return open_pass(job, planned, means.jobs, on_records, sizes)
     from glasslog_lab.datasets.cluster import open_cluster_pass
 
     return open_cluster_pass(job, planned, means.jobs, means.scheduler, means.tell)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 from itertools import pairwise, repeat
-from typing import Protocol
+from typing import TYPE_CHECKING, Protocol
 
 from glasslog.records import Blinding, record_digests
 from glasslog_host.errors import OperatingError
@@ -16,7 +16,9 @@ from glasslog_lab.datasets.kernel import has_kernel
 from glasslog_lab.datasets.normal import digest_normal
 from glasslog_lab.datasets.record import Record
 from glasslog_lab.datasets.shapes import SeenShapes
-from glasslog_lab.overlap.texts import SequenceKeying, SequenceKeys
+
+if TYPE_CHECKING:
+    from glasslog_lab.overlap.texts import SequenceKeying, SequenceKeys
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -128,5 +130,7 @@ def _join_shapes(parts: Sequence[Keyed]) -> SeenShapes:
 def _join_sequences(parts: Sequence[Keyed]) -> SequenceKeys | None:
     if not (found := [part.sequences for part in parts if part.sequences is not None]):
         return None
+    from glasslog_lab.overlap.texts import SequenceKeys  # not above: slow, and most passes do without
+
     keys = b"".join(one.keys for one in found)
     return SequenceKeys(keys, sum(one.seen for one in found), sum(one.without_text for one in found))

@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
-from pathlib import Path
 from typing import TypeAlias, cast
 
 from glasslog_host.errors import OperatingError, refuse
@@ -32,13 +31,6 @@ _WHOLE = {None, "files", "unzipped"}
 _STATE = "state.json"
 _STATE_BYTES_MAX = 64 << 20
 _SAVED = {"dataset_dict.json", "dataset_info.json", _STATE}  # beside the Arrow files of `save_to_disk`
-
-
-def select(sources: Sequence[FoundFile], apart: Sequence[Path], described: Croissant | None) -> list[FoundFile]:
-    """Return the data set's files: not what we keep beside them, and with a description only those it names."""
-    others = {str(path.resolve()) for path in apart}
-    chosen = None if described is None else described.select(source.name for source in sources)
-    return [one for one in sources if str(one.place) not in others and (chosen is None or one.name in chosen)]
 
 
 def plan(sources: Sequence[FoundFile], options: ReadOptions, described: Croissant | None, notes: Notes) -> Planned:
@@ -106,7 +98,7 @@ class _Planner:
                 documents.add(source.name)
         if self._options.format == "files":
             return [(source, "files") for source in kept]
-        if any(find_suffix(source.name) == ".arrow" for source in kept):
+        if any(".arrow" in name.lower() and find_suffix(name) == ".arrow" for name, _ in kept):
             documents |= {source.name for source in kept if source.name.rpartition("/")[2] in _SAVED}
             kept = self._drop_stale(kept)
         data = [source for source in kept if source.name not in documents]
@@ -180,10 +172,12 @@ class _Planner:
 
     def _tell_by_names(self, data: Sequence[FoundFile]) -> Forms:
         """Return what files are that hold rows by their names; of JSON, by what is in them."""
-        forms: Forms = {
-            source.name: self._look_into(source) if _is_zip(source.name) else BY_SUFFIX.get(find_suffix(source.name))
-            for source in data
-        }
+        forms: Forms = dict.fromkeys([source.name for source in data])
+        if first_release.may_hold_rows(data):
+            for one in data:
+                forms[one.name] = self._look_into(one) if _is_zip(one.name) else BY_SUFFIX.get(find_suffix(one.name))
+        elif len(data) > 1 and find_suffix(data[0].name) != ".json":
+            return forms
         if self._is_described and any(forms.values()):
             return forms
         has_rows = not _WHOLE.issuperset(forms.values())
@@ -230,6 +224,9 @@ def _compare(
         before = first_release.plan(sources, options.format, described=is_described)
     except OperatingError:
         notes.new = True
+        return
+    if before == planned and all(form == "files" for _, form in before):
+        notes.new = False
         return
     now: Forms = {source.name: form for source, form in planned}
     notes.new = any(first_release.refuses_packed(source.name, form) for source, form in before if form != "files")

@@ -9,7 +9,6 @@ forced to the disk: what is torn does not fit, and work goes on from the last li
 from __future__ import annotations
 
 import errno
-import hmac
 import json
 import os
 import stat
@@ -17,7 +16,7 @@ import time
 import zlib
 from collections.abc import Callable, Generator, Iterator
 from contextlib import ExitStack, contextmanager, suppress
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from hashlib import sha256
 from pathlib import Path
 from typing import Any, BinaryIO, Protocol, TypeAlias
@@ -26,16 +25,13 @@ from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.files import HAS_MODES, NOFOLLOW, PLAIN, cannot_write, hold_lock
 from glasslog_host.texts import quote
 from glasslog_lab.datasets.index import DatasetFile
+from glasslog_lab.datasets.job import KEPT_NAMES, LEVELS, Job, find_folder, identify
 from glasslog_lab.datasets.options import Notes, Planned
 from glasslog_lab.datasets.shapes import SeenShapes
-from glasslog_lab.datasets.software import describe_software
 from glasslog_lab.datasets.sources import OnRead
-from glasslog_lab.datasets.stretches import Job, Mark, Stretch, digest_file
+from glasslog_lab.datasets.stretches import Mark, Stretch, digest_file
 
 SAVE_SECONDS = 1.0  # between two lines of the journal
-_LEVELS = ("exact", "normal", "sequences")
-_NAMES = (*_LEVELS, "journal", "index", "lock")
-_SECRET = b"glasslog/partial-index/v1\0"
 _CHUNK_BYTES = 1 << 20
 
 _Line: TypeAlias = dict[str, Any]
@@ -47,26 +43,6 @@ class Digests(Protocol):
     def digest(self, count: int, on_read: OnRead) -> Iterator[bytes | None]:
         """Yield the SHA-256 of the first ``count`` files, None for one that cannot be read."""
         ...
-
-
-def find_folder(index: Path) -> Path:
-    """Return where the work for an index is kept until it is done."""
-    return index.with_name(index.name + ".partial")
-
-
-def list_leftovers(index: Path) -> list[Path]:
-    """Return all that a pass may have left beside an index."""
-    return [find_folder(index) / name for name in _NAMES]
-
-
-def identify(job: Job) -> bytes:
-    """Return a digest of all that keys depend on, but for the files."""
-    keying = job.keying
-    secret = None if keying.blinding is None else hmac.digest(keying.blinding.secret, _SECRET, "sha256")
-    sequences = None if keying.sequences is None else (keying.sequences.epoch, keying.sequences.one_in)
-    software = describe_software(with_arrow=True)
-    told = replace(job.options, tmp=None), sorted(job.wants_md5), sequences, secret, software
-    return sha256(ascii(told).encode()).digest()
 
 
 @dataclass(slots=True)
@@ -89,9 +65,9 @@ class Work:
 
     def __init__(self, index: Path, job: Job, planned: Planned, stack: ExitStack) -> None:
         self._index, self._job, self._planned, self._stack = index, job, planned, stack
-        self.keys = [self._open(name) for name in _LEVELS]
+        self.keys = [self._open(name) for name in LEVELS]
         self._journal = self._open("journal")
-        self._sums = [0] * len(_LEVELS)
+        self._sums = [0] * len(LEVELS)
         self._check = b""  # of the last line
         self.found = Found()
         self._saved = Found()  # of it: the shapes as they were saved, and the notes that are not yet
@@ -110,7 +86,7 @@ class Work:
                 lines, why = lines[: same[0]], f"{quote(same[1])} is not as it was"
             for line in lines:
                 self._take_line(line)
-            last: _Line = lines[-1] if lines else {"end": 0, "keys": [(0, 0)] * len(_LEVELS), "check": b""}
+            last: _Line = lines[-1] if lines else {"end": 0, "keys": [(0, 0)] * len(LEVELS), "check": b""}
             for file, size in zip(
                 (self._journal, *self.keys), (last["end"], *(one[0] for one in last["keys"])), strict=True
             ):
@@ -131,13 +107,13 @@ class Work:
                 for part in parts:
                     self.keys[level].write(part)
                     self._sums[level] = zlib.crc32(part, self._sums[level])
-        for end in stretch.ends:
+        for records, size, digest, md5 in stretch.ends:
             source, form = self._planned[len(found.files)]
-            before, found.in_files = found.in_files, found.records + end.records
+            before, found.in_files = found.in_files, found.records + records
             count = None if form is None else found.in_files - before
-            found.files.append(DatasetFile(source.name, end.size, end.sha256, count))
-            if end.md5 is not None:
-                found.md5[source.name] = end.md5
+            found.files.append(DatasetFile(source.name, size, digest, count))
+            if md5 is not None:
+                found.md5[source.name] = md5
         found.mark = stretch.mark
         found.records += stretch.records
         found.sequences += stretch.sequences
@@ -222,7 +198,7 @@ class Work:
 
     def _count_whole(self, lines: list[_Line]) -> int:
         """Return up to which line the files of keys are as they were written."""
-        sums = [0] * len(_LEVELS)
+        sums = [0] * len(LEVELS)
         for count, line in enumerate(lines):
             for level, (file, (size, checksum)) in enumerate(zip(self.keys, line["keys"], strict=True)):
                 while data := file.read(min(_CHUNK_BYTES, size - file.tell())):
@@ -315,10 +291,10 @@ def open_work(index: Path, job: Job, planned: Planned, tell: Callable[[str], obj
                 tell(f"what is done is kept in {folder}: the same command goes on from there")
             raise
         finally:
-            _remove(folder, ("index",) if is_kept else _NAMES[:-1])
+            _remove(folder, ("index",) if is_kept else KEPT_NAMES[:-1])
             if not is_kept:
                 stack.close()  # Windows removes no open file
-                _remove(folder, _NAMES[-1:])
+                _remove(folder, KEPT_NAMES[-1:])
                 with suppress(OSError):
                     folder.rmdir()
 
@@ -339,7 +315,7 @@ def _hold(folder: Path, stack: ExitStack) -> None:
     if HAS_MODES and (found.st_uid != os.geteuid() or found.st_mode & (stat.S_IRWXG | stat.S_IRWXO)):
         with suppress(PermissionError):  # a file system without modes
             folder.chmod(0o700)
-        for name in _NAMES[:-1]:
+        for name in KEPT_NAMES[:-1]:
             (folder / name).unlink(missing_ok=True)
 
 

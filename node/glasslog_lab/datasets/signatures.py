@@ -7,6 +7,7 @@ means, and taken whole they hide the rows in them.
 from __future__ import annotations
 
 import codecs
+import re
 from typing import NamedTuple
 
 from glasslog_lab.names import split_suffix
@@ -55,7 +56,9 @@ _KNOWN: tuple[tuple[int, bytes, Content], ...] = (
     (0, b"\xd0\xcf\x11\xe0\xa1\xb1\x1a\xe1", Content("an old Office file, such as an Excel workbook", _SPREADSHEET)),
     (0, b"%PDF-", Content("a PDF file", "attest it as a file, with --format files", holds_rows=False)),
 )
-_MAGICS = {at: tuple(magic for place, magic, _ in _KNOWN if place == at) for at, _, _ in _KNOWN}
+_ANY_KNOWN = re.compile(
+    b"|".join((b".{%d}" % at if at else b"") + re.escape(magic) for at, magic, _ in _KNOWN), re.DOTALL
+)
 _CONTROL = bytes([*range(0x09), *range(0x0E, 0x1B)])  # in no text: a column may well be called ORCID
 _PICKLES = tuple(bytes((0x80, version)) for version in (2, 3, 4, 5))
 _BY_NAME = {
@@ -77,7 +80,7 @@ def tell_content(name: str, head: bytes) -> Content | None:
     suffix = split_suffix(name)[1]
     if head.startswith(b"PK\x03\x04"):
         return _ZIPPED.get(suffix) or _tell_zipped(head)
-    for at, magic, content in _KNOWN if any(map(head.startswith, _MAGICS.values(), _MAGICS)) else ():
+    for at, magic, content in _KNOWN if _ANY_KNOWN.match(head) else ():
         if head.startswith(magic, at) and (not magic.isascii() or _has_control(head)):
             return content
     if head.startswith(_PICKLES):

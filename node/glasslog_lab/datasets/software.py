@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import os
 import sys
 import unicodedata
+from contextlib import suppress
 from functools import cache
 from hashlib import sha256
 from importlib import import_module
@@ -31,7 +33,14 @@ def describe_software(*, with_arrow: bool) -> dict[str, str]:
 
 @cache
 def _find_version(name: str) -> str:
-    from importlib.metadata import PackageNotFoundError, version  # slow to import, and short runs do without
+    """Return a package's version: by the name of its folder of metadata, which costs far less than reading that."""
+    begins, ends = name.replace("-", "_") + "-", ".dist-info"
+    for folder in sys.path:
+        with suppress(OSError):
+            for entry in os.listdir(folder or os.curdir):  # noqa: PTH208  names alone
+                if entry.startswith(begins) and entry.endswith(ends):
+                    return entry[len(begins) : -len(ends)]
+    from importlib.metadata import PackageNotFoundError, version
 
     try:
         return version(name)

@@ -8,13 +8,13 @@ from __future__ import annotations
 import io
 import os
 import stat
-from collections.abc import Callable, Generator, Iterator
+from collections.abc import Callable, Generator, Iterator, Sequence
 from contextlib import AbstractContextManager, ExitStack, contextmanager
 from hashlib import md5, sha256
 from operator import attrgetter
 from pathlib import Path
 from tempfile import TemporaryFile
-from typing import BinaryIO, NamedTuple, Protocol, TypeAlias, cast
+from typing import TYPE_CHECKING, BinaryIO, NamedTuple, Protocol, TypeAlias, cast
 
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.files import cannot_read, cannot_write
@@ -25,6 +25,9 @@ from glasslog_lab.datasets.signatures import HEAD_BYTES
 from glasslog_lab.names import is_name
 from glasslog_lab.unfetched import recognise_pointer
 from glasslog_lab.walking import READ_ONLY, walk
+
+if TYPE_CHECKING:
+    from glasslog_lab.datasets.croissant import Croissant
 
 EXPANSION_MAX = 200  # times what was read; text of real corpora stays below 20
 EXPANSION_FREE_BYTES = 64 << 20
@@ -133,6 +136,13 @@ def list_sources(path: Path) -> list[FoundFile]:
     except OSError as error:
         raise cannot_read(quote(error.filename), error) from error
     return sorted(found, key=attrgetter("name"))  # the order of letters is that of their UTF-8
+
+
+def select(sources: Sequence[FoundFile], apart: Sequence[Path], described: Croissant | None) -> list[FoundFile]:
+    """Return the data set's files: not what we keep beside them, and with a description only those it names."""
+    others = {str(path.resolve()) for path in apart}
+    chosen = None if described is None else described.select(source.name for source in sources)
+    return [one for one in sources if str(one.place) not in others and (chosen is None or one.name in chosen)]
 
 
 def _tell_nobody(_count: int) -> None:

@@ -15,12 +15,13 @@ from itertools import islice
 from typing import NamedTuple, TypeAlias
 
 from glasslog_host.processors import count_processors
+from glasslog_lab.datasets.job import Job
 from glasslog_lab.datasets.kernel import has_kernel
 from glasslog_lab.datasets.options import Planned, RecordFormat
 from glasslog_lab.datasets.pieces import Keyed, Piece, ReadPiece, key_records
 from glasslog_lab.datasets.record import Record
 from glasslog_lab.datasets.sources import FoundFile, OnRead, split_compression
-from glasslog_lab.datasets.stretches import Job, Mark, Stretch, cut_file, digest_files, key_piece, read_batch
+from glasslog_lab.datasets.stretches import Listed, Mark, Stretch, cut_file, digest_files, key_piece, read_listed
 from glasslog_lab.datasets.workers import Machine, Started, Workers, in_order, open_machine
 
 OnRecords: TypeAlias = Callable[[Sequence[Record]], None]
@@ -123,7 +124,8 @@ class Pass:
 
     def start_batch(self, files: Planned) -> Started[Stretch]:
         """Have whole files read."""
-        return self.machine.processes.start(read_batch, self.job, files)
+        listed: Listed = [(name, place, form) for (name, place), form in files]
+        return self.machine.processes.start(read_listed, self.job, listed)
 
     def start_pieces(
         self, source: FoundFile, form: RecordFormat | None, pieces: Iterable[tuple[Piece | None, Stretch]]
@@ -179,9 +181,11 @@ def open_machine_for(job: Job, batches: Sequence[Batch], jobs: int | None) -> Ab
 
 
 @contextmanager
-def open_pass(job: Job, planned: Planned, jobs: int | None, on_records: OnRecords | None) -> Generator[Pass]:
+def open_pass(
+    job: Job, planned: Planned, jobs: int | None, on_records: OnRecords | None, sizes: Sequence[int] | None = None
+) -> Generator[Pass]:
     """Give a pass with ``jobs`` processors. Files stay whole where there are enough for all to work."""
-    sizes, width = find_sizes(planned), 1 if on_records is not None else jobs or count_processors()
+    sizes, width = sizes or find_sizes(planned), 1 if on_records is not None else jobs or count_processors()
     share = min(WHOLE_BYTES_MAX, 3 * sum(sizes) // (2 * min(width, _FED))) if width > 1 else 0
     batches = make_batches(planned, sizes, BATCH_BYTES, share)
     with open_machine_for(job, batches, width) as machine:
@@ -201,7 +205,7 @@ def _take_batch(files: Planned, task: Started[Stretch], on_read: OnRead) -> tupl
     stretch = task()
     if stretch.fault is not None:
         raise stretch.fault
-    on_read(sum(end.size for end in stretch.ends))
+    on_read(sum([size for _, size, _, _ in stretch.ends]))
     return stretch, files[len(stretch.ends) :]
 
 

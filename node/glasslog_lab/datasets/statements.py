@@ -88,11 +88,8 @@ def make_manifest(files: Sequence[DatasetFile], blinding: Blinding | None) -> by
     """Return the list of a data set's files as ``sha256sum`` reads it, salted where the data set is blinded (D8)."""
     salt = b"" if blinding is None else hmac.digest(blinding.secret, _MANIFEST_SALT, "sha256")
     lines = [f"# glasslog files v1 {salt.hex()}".rstrip()]
-    for file in files:
-        escape = "\\" if "\\" in file.name else ""
-        name = file.name.replace("\\", "\\\\")
-        lines.append(f"{escape}{file.sha256.hex()}  {name}")
-    return ("\n".join(lines) + "\n").encode()
+    lines += [f"{file.sha256.hex()}  {file.name}" for file in files]
+    return "\n".join([*["\\" + one.replace("\\", "\\\\") if "\\" in one else one for one in lines], ""]).encode()
 
 
 def needs_manifest(measured: DatasetMeasured) -> bool:

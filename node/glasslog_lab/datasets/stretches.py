@@ -4,39 +4,30 @@ from __future__ import annotations
 
 from collections.abc import Generator, Iterable
 from dataclasses import dataclass, field
-from hashlib import sha256
 from itertools import takewhile
-from typing import NamedTuple
+from pathlib import Path
+from typing import NamedTuple, TypeAlias
 
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.texts import quote
 from glasslog_lab.datasets.contents import Files
-from glasslog_lab.datasets.options import Notes, Planned, ReadOptions, RecordFormat
-from glasslog_lab.datasets.pieces import Keyed, Keying, Piece
+from glasslog_lab.datasets.job import Job
+from glasslog_lab.datasets.options import Notes, Planned, RecordFormat
+from glasslog_lab.datasets.pieces import Keyed, Piece
 from glasslog_lab.datasets.reading import read_pieces
 from glasslog_lab.datasets.shapes import SeenShapes
 from glasslog_lab.datasets.sources import FoundFile, OnRead, open_source, read_source
-from glasslog_lab.datasets.whole_files import read_small_files
+from glasslog_lab.datasets.whole_files import describe_small_files, read_small_files
 
 BATCH_KEYS_BYTES_MAX = 128 << 20  # that one task holds: a small file may expand to very many records
 
 
-@dataclass(frozen=True, slots=True)
-class Job:
-    """What all tasks of one pass have in common."""
+Listed: TypeAlias = list[tuple[str, str | Path, RecordFormat | None]]  # name, place and form: cheap to send
+FileEnd: TypeAlias = tuple[int, int, bytes, bytes | None]
+"""A file that was read to its end: behind how many records of a stretch, its size, its SHA-256, its MD5 if wanted.
 
-    options: ReadOptions
-    keying: Keying
-    wants_md5: frozenset[str] = frozenset()
-
-
-class FileEnd(NamedTuple):
-    """A file that was read to its end, behind the first ``records`` records of a stretch."""
-
-    records: int
-    size: int
-    sha256: bytes
-    md5: bytes | None = None
+It is a plain tuple, since a named one takes six times as long from one process to another.
+"""
 
 
 class Mark(NamedTuple):
@@ -102,7 +93,7 @@ def read_batch(job: Job, files: Planned) -> Stretch:
             if found.mark is not None:
                 found.mark = found.mark._replace(size=reading.size, sha256=digests["sha256"])
                 break
-            found.ends.append(FileEnd(found.records, reading.size, digests["sha256"], digests.get("md5")))
+            found.ends.append((found.records, reading.size, digests["sha256"], digests.get("md5")))
     except OperatingError as error:
         found.fault = error
     if len(files) > 1:
@@ -110,15 +101,21 @@ def read_batch(job: Job, files: Planned) -> Stretch:
     return found
 
 
+def read_listed(job: Job, files: Listed) -> Stretch:
+    """Do what ``read_batch`` does, for files as they are sent."""
+    return read_batch(job, [(FoundFile(name, place), form) for name, place, form in files])
+
+
 def _read_small(job: Job, files: Planned, found: Stretch) -> bool:
     """Read the next files as one piece, as far as they are small and a record each; return whether any were."""
     rest = (files[at] for at in range(len(found.ends), len(files)))
     whole = takewhile(lambda one: one[1] == "files" and one[0].name not in job.wants_md5, rest)
-    if not (contents := read_small_files((source for source, _ in whole), job.options, found.notes)):
+    if not (contents := read_small_files(source for source, _ in whole)):
         return False
-    ends = enumerate(contents, found.records + 1)
-    found.add(Files(files[len(found.ends)][0].name, contents, job.options.texts).keys(job.keying))
-    found.ends += [FileEnd(records, len(data), sha256(data).digest()) for records, data in ends]
+    names = [source.name for source, _ in files[len(found.ends) : len(found.ends) + len(contents)]]
+    digests, first = describe_small_files(names, contents, job.options, found.notes), found.records + 1
+    found.add(Files(names[0], contents, job.options.texts).keys(job.keying))
+    found.ends += [(first + at, len(data), digests[at], None) for at, data in enumerate(contents)]
     return True
 
 
@@ -145,7 +142,7 @@ def cut_file(
     digests = reading.digests()
     if not is_same and behind is not None and digests["sha256"] != behind.sha256:
         refuse("DATA-12", f"{quote(source.name)} changed while it was read")
-    yield None, Stretch(notes=notes, ends=[FileEnd(0, reading.size, digests["sha256"], digests.get("md5"))])
+    yield None, Stretch(notes=notes, ends=[(0, reading.size, digests["sha256"], digests.get("md5"))])
 
 
 def key_piece(job: Job, piece: Piece) -> Keyed:

@@ -6,6 +6,7 @@ all that the index depends on, and one of the index itself.
 
 from __future__ import annotations
 
+import marshal
 import os
 import time
 from collections.abc import Sequence
@@ -18,15 +19,16 @@ from blake3 import blake3
 from glasslog_host.errors import OperatingError
 from glasslog_lab.cache import Cache, is_settled
 from glasslog_lab.datasets.index import DatasetFile, MeasuredAs, RecordsIndex
+from glasslog_lab.datasets.job import Job, identify
 from glasslog_lab.datasets.keys import RecordRoots
-from glasslog_lab.datasets.resuming import identify
+from glasslog_lab.datasets.options import Planned
 from glasslog_lab.datasets.sources import FoundFile
-from glasslog_lab.datasets.stretches import Job
-from glasslog_lab.walking import FileKey, look_at
+from glasslog_lab.walking import glance_at_all, list_local_devices, look_at, look_at_all
 
 KEPT_BYTES_MIN = 4 << 20  # less is read anew in less time than it takes to tell the software apart
 _FILE_BYTES = 4 << 10  # what it costs to open one
 _CHUNK_BYTES = 1 << 20
+_BY_VALUE = 2  # the version of `marshal` that writes equal values alike, whichever objects they are
 
 
 class Indexed(NamedTuple):
@@ -50,12 +52,21 @@ class LastPass:
         self._name = blake3(os.fsencode(index.resolve())).hexdigest(16) + ".index"
         started_ns, self._record = time.time_ns(), cache.load(self._name)
         # A key that a network file system gives without asking may be an old one: it then fits no later run.
-        look = _look_quickly if self._record is None else look_at
-        keys = [key for source in sources if (key := look(source.place)) and is_settled(key, started_ns)]
-        if len(keys) == len(sources) and sum(key.size + _FILE_BYTES for key in keys) >= KEPT_BYTES_MIN:
-            names = "\0".join([source.name for source in sources])
-            listed = "".join(["%d %d %d %d %d\n" % key for key in keys])  # noqa: UP031  takes the tuple as it is
-            self._about = blake3(identify(job) + f"{told!a}\n{listed}{names}".encode()).digest()
+        self._sources, places = sources, [source.place for source in sources]
+        self._keys = glance_at_all(places) if self._record is None else look_at_all(places, list_local_devices())
+        keys = [key for key in self._keys if key and is_settled(key, started_ns)]
+        work = sum([size for _, _, size, _, _ in keys]) + _FILE_BYTES * len(keys)
+        if len(keys) == len(sources) and work >= KEPT_BYTES_MIN:
+            listed = marshal.dumps((keys, "\0".join([source.name for source in sources])), _BY_VALUE)
+            self._about = blake3(identify(job) + f"{told!a}\n".encode() + listed).digest()
+
+    def list_sizes(self, planned: Planned) -> list[int]:
+        """Return about how large these of the files are, so that nobody has to look again."""
+        sizes = [0 if key is None else key[2] for key in self._keys]
+        if len(planned) == len(sizes):
+            return sizes
+        by_source = dict(zip(self._sources, sizes, strict=True))
+        return [by_source[source] for source, _ in planned]
 
     def find(self) -> Indexed | None:
         """Return what was found, if the files, the options and the index are as they were; else None."""
@@ -77,13 +88,6 @@ class LastPass:
         if self._about:
             with suppress(OSError, UnicodeEncodeError):
                 self._cache.store(self._name, {"about": self._about, "index": _digest(self._index), "notes": notes})
-
-
-def _look_quickly(place: str | Path) -> FileKey | None:
-    try:
-        return FileKey.of(os.lstat(place))
-    except OSError:
-        return None
 
 
 def _digest(path: Path) -> bytes:

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from functools import lru_cache
+from hashlib import sha256
 from mimetypes import guess_type
 
+from glasslog_lab.datasets.kernel import has_kernel
 from glasslog_lab.datasets.options import Notes, ReadOptions
 from glasslog_lab.datasets.signatures import HEAD_BYTES, is_text, tell_content, tell_page
 from glasslog_lab.datasets.sources import FoundFile, split_compression
@@ -13,24 +15,43 @@ from glasslog_lab.unfetched import recognise_pointer
 from glasslog_lab.walking import read_small_file
 
 
-def read_small_files(sources: Iterable[FoundFile], options: ReadOptions, notes: Notes) -> list[bytes]:
+def read_small_files(sources: Iterable[FoundFile]) -> list[bytes]:
     """Return the contents of the first files, up to one that is large or that may have to be refused."""
     contents = list[bytes]()
-    for name, place in sources:
+    for _, place in sources:
         if (read := read_small_file(place)) is None or recognise_pointer(data := read[1]) is not None:
             break
-        note_whole(name, data[:HEAD_BYTES], options, notes)
         contents.append(data)
     return contents
 
 
+def describe_small_files(
+    names: Sequence[str], contents: Sequence[bytes], options: ReadOptions, notes: Notes
+) -> list[bytes]:
+    """Note of each file what ``note_whole`` does, and return the SHA-256 of each."""
+    if has_kernel():
+        from glasslog_kernel.files import describe_files
+
+        digests, texts = describe_files(contents, HEAD_BYTES)
+    else:
+        digests, texts = [sha256(data).digest() for data in contents], bytes(len(contents))
+    if _is_noted(options):
+        for name, data, is_sure_text in zip(names, contents, texts, strict=True):
+            notes.add(_describe_whole(name, data[:HEAD_BYTES], is_sure_text=is_sure_text == 1), name)
+    return digests
+
+
 def note_whole(name: str, head: bytes, options: ReadOptions, notes: Notes) -> None:
     """Note what there is to know about a file that is one record, because nothing said otherwise."""
-    if options.format == "auto" and options.reading != 1:
+    if _is_noted(options):
         notes.add(_describe_whole(name, head), name)
 
 
-def _describe_whole(name: str, head: bytes) -> str:
+def _is_noted(options: ReadOptions) -> bool:
+    return options.format == "auto" and options.reading != 1
+
+
+def _describe_whole(name: str, head: bytes, *, is_sure_text: bool = False) -> str:
     if not head:
         return "empty, and one record"
     stem, dot, suffixes = name.rpartition("/")[2].partition(".")
@@ -41,7 +62,7 @@ def _describe_whole(name: str, head: bytes) -> str:
         return f"{found.what}, and one record; for what is in it, {found.step}"
     if kind and not kind.startswith("text/") and (page := tell_page(name, head)) is not None:
         return f"{page.what}; it is one record all the same"
-    if not kind.startswith("image/") and is_text(head):
+    if not kind.startswith("image/") and (is_sure_text or is_text(head)):
         return "the whole file is one record; --format lines makes each of its lines one"
     return "the whole file is one record"
 

@@ -14,10 +14,9 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 from glob import escape
 from pathlib import Path
-from typing import BinaryIO, Self
+from typing import TYPE_CHECKING, BinaryIO, Self
 
 from glasslog import codec
-from glasslog.detection.overlap.asking import sequence_digest
 from glasslog.errors import DecodeError
 from glasslog.predicates.values import RECORDS
 from glasslog.records import Blinding, Exclusion, Inclusion
@@ -26,8 +25,9 @@ from glasslog_host.files import cannot_read, cannot_write
 from glasslog_lab.datasets.facts import Facts
 from glasslog_lab.datasets.folding import hash_bucket_keys
 from glasslog_lab.datasets.keys import IndexPart, Keys, KeysWriter
-from glasslog_lab.datasets.resuming import Found
-from glasslog_lab.overlap.texts import SequenceKeying
+
+if TYPE_CHECKING:
+    from glasslog_lab.datasets.resuming import Found
 
 MAGIC = b"glasslog-overlap-index/v1\n"
 _DOMAIN = "glasslog/overlap-index/v1"
@@ -74,6 +74,8 @@ class IndexMaker:
     ) -> None:
         """Raise OperatingError EXTRA-01 where numpy is not installed."""
         self._path, self._check = path, check
+        from glasslog_lab.overlap.texts import SequenceKeying  # not above: slow, and most passes do without
+
         self.keying = SequenceKeying(epoch, one_in, blind_index(blinding, epoch))
         self.keying.key_records([])
         self.made: IndexMade | None = None
@@ -154,4 +156,6 @@ class OverlapIndex:
         Raises:
             OperatingError: DATA-26 the index is damaged, DATA-30 it was made with another secret.
         """
+        from glasslog.detection.overlap.asking import sequence_digest  # not above: attesting does without
+
         return self._keys.prove(sequence_digest(number, self.epoch), blinding)

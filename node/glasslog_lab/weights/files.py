@@ -36,7 +36,7 @@ class HashedTensor:
     owner: Owner
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)  # nobody changes one, but a frozen one takes five times as long to make
 class HashedFile:
     """A file by content: ``name`` is its POSIX path below the artifact, ``size`` in bytes, digests of 32 bytes.
 

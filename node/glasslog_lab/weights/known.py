@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable
+from collections.abc import Collection, Iterable, Mapping
 from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
@@ -10,7 +10,7 @@ from typing import Any, cast
 
 from glasslog.tensors import Tensor
 from glasslog_lab.cache import Cache, is_settled
-from glasslog_lab.walking import SMALL_BYTES, FileKey, look_at
+from glasslog_lab.walking import SMALL_BYTES, FileKey, list_local_devices, look_at_all
 from glasslog_lab.weights.files import HashedFile, HashedTensor
 from glasslog_lab.weights.layout import Owner
 
@@ -43,6 +43,7 @@ class KnownSmallFiles:
     def __init__(self, cache: Cache, path: Path, digests: frozenset[str], *, as_files: bool) -> None:
         self._cache, self._digests, self._as_files = cache, digests, as_files
         self._name: str | None = None
+        self._local = list_local_devices()
         self._rows = dict[str, list[Any]]()
         with suppress(OSError, *_NOT_OURS):
             self._name = f"{_name_record(FileKey.of(path.stat()))}.small"
@@ -50,23 +51,28 @@ class KnownSmallFiles:
             if record and digests <= set(record["digests"]) and (as_files or not record["as files"]):
                 self._rows = dict(record["files"])
 
-    def find(self, name: str, place: str) -> HashedFile | None:
-        """Return what is known of the file at ``place``, if it has not changed; else None."""
-        row = self._rows.get(name)
-        if row is None or (key := look_at(place)) is None:
-            return None
-        try:
-            *known, sha256, blake3, rest = row
-            if key != tuple(known):
-                return None
-            if rest is not None:
-                return _load(name, key, rest, self._digests)
-        except _NOT_OURS:
-            return None
-        wanted = self._digests
-        return HashedFile(
-            name, key, sha256 if "sha256" in wanted else None, blake3 if "blake3" in wanted else None, reused=True
-        )
+    def find(self, places: Mapping[str, str]) -> dict[str, HashedFile]:
+        """Return what is known of those files that have not changed, by name."""
+        names = [name for name in places if name in self._rows]
+        wants_sha256, wants_blake3 = "sha256" in self._digests, "blake3" in self._digests
+        found = dict[str, HashedFile]()
+        with suppress(*_NOT_OURS):
+            for name, key in zip(names, look_at_all([places[name] for name in names], self._local), strict=True):
+                *known, sha256, blake3, rest = self._rows[name]
+                if key is None or key != tuple(known):
+                    continue
+                found[name] = (
+                    HashedFile(
+                        name,
+                        FileKey(*key),
+                        sha256 if wants_sha256 else None,
+                        blake3 if wants_blake3 else None,
+                        reused=True,
+                    )
+                    if rest is None
+                    else _load(name, FileKey(*key), rest, self._digests)
+                )
+        return found
 
     def keep(self, files: Collection[HashedFile], started_ns: int) -> None:
         """Record those of all files that are small and say nothing of others, unless nothing is new of them."""

@@ -13,7 +13,7 @@ from hashlib import sha256
 from blake3 import blake3
 
 from glasslog_lab.unfetched import recognise, recognise_pointer
-from glasslog_lab.walking import read_small_file
+from glasslog_lab.walking import FileKey, read_small_file
 from glasslog_lab.weights.archives import is_archive
 from glasslog_lab.weights.containers import is_looked_into, is_weights
 from glasslog_lab.weights.files import HashedFile, Progress
@@ -63,10 +63,9 @@ def _hash_batch(
     as_files: bool,
 ) -> dict[str, HashedFile]:
     wants_sha256, wants_blake3, wants_tensors = (one in digests for one in ("sha256", "blake3", "tensors"))
-    found = dict[str, HashedFile]()
+    found = {} if known is None else known.find(dict(batch))
     for name, place in batch:
-        if known is not None and (file := known.find(name, place)) is not None:
-            found[name] = file
+        if name in found:
             continue
         if (wants_tensors and (is_looked_into(name) or is_index(name))) or (read := read_small_file(place)) is None:
             continue
@@ -76,7 +75,10 @@ def _hash_batch(
         if wants_tensors and (is_archive(data) if data else is_weights(name)):
             continue
         found[name] = HashedFile(
-            name, key, sha256(data).digest() if wants_sha256 else None, blake3(data).digest() if wants_blake3 else None
+            name,
+            FileKey(*key),
+            sha256(data).digest() if wants_sha256 else None,
+            blake3(data).digest() if wants_blake3 else None,
         )
     on_read(sum(file.key.size for file in found.values()))
     return found

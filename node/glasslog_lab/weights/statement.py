@@ -111,10 +111,11 @@ def write_manifest(files: tuple[File, ...]) -> bytes:
     """Return the list of files: a line of JSON for each."""
     text, lines = encode_basestring_ascii, list[str]()
     for file in files:
-        digests = [
-            f'{text(name)}: "{one.hex()}"' for name, one in sorted(file.digest.items()) if isinstance(one, bytes)
-        ]
-        lines.append(f'{{"bytes": {file.bytes}, "digest": {{{", ".join(digests)}}}, "name": {text(file.name)}}}\n')
+        digests = ""
+        for name, one in sorted(file.digest.items()):
+            if isinstance(one, bytes):
+                digests += f', {text(name)}: "{one.hex()}"'
+        lines.append(f'{{"bytes": {file.bytes}, "digest": {{{digests[2:]}}}, "name": {text(file.name)}}}\n')
     return "".join(lines).encode()
 
 

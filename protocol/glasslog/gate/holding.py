@@ -11,8 +11,7 @@ from typing import cast
 import cbor2
 
 from glasslog.codec import Tagged, Value
-from glasslog.cose import parse_signed_statement
-from glasslog.entry import SIGNED_START
+from glasslog.cose import SIGNED_START, parse_signed_statement
 from glasslog.errors import ProtocolError
 from glasslog.gate.declared import judge_digests, judge_members, judge_predicate
 from glasslog.gate.faults import Fault, GateError, Place

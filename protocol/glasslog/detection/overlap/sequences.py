@@ -9,6 +9,7 @@ import json
 import re
 from base64 import b64decode
 from collections.abc import Iterable, Iterator, Sequence
+from functools import cache
 from hashlib import blake2b
 from typing import Any, cast
 from unicodedata import category, name, normalize
@@ -22,9 +23,10 @@ MIXING = ((30, 0xBF58476D1CE4E5B9), (27, 0x94D049BB133111EB), (31, 1))
 # Scripts written without spaces: their characters, and how many of them stand for a word.
 _EAST = "\u3005-\u3007\u3040-\u30ff\u31f0-\u31ff\u3400-\u4dbf\u4e00-\u9fff\uf900-\ufaff\U00020000-\U0003ffff"
 _SOUTH = "\u0e00-\u0eff\u1000-\u109f\u1780-\u17ff\ua9e0-\ua9ff\uaa60-\uaa7f"
-_PIECES = re.compile(f"(?P<east>[{_EAST}]+)|(?P<south>[{_SOUTH}]+)|[^{_EAST}{_SOUTH}]+")
+_PIECES = f"(?P<east>[{_EAST}]+)|(?P<south>[{_SOUTH}]+)|[^{_EAST}{_SOUTH}]+"
 _BEYOND_ASCII = re.compile("[^\0-\x7f]")
-_UNSPACED = re.compile(f"[{_EAST}{_SOUTH}]")
+_UNSPACED = f"[{_EAST}{_SOUTH}]"
+_compile = cache(re.compile)  # when first needed: these two take longer than many a module
 _CHARACTERS = {"east": 6, "south": 24}
 
 _MARKS = (  # the longer mark before its own beginning
@@ -72,21 +74,21 @@ def fold(text: str) -> str:
 
 def tell_character(character: str) -> tuple[str, int | None]:
     """Return what a folded character becomes, and the length of a word in its script where that has no spaces."""
-    found = _PIECES.match(character)
+    found = _compile(_PIECES).match(character)
     return character.translate(_characters), _CHARACTERS.get((found and found.lastgroup) or "")
 
 
 def _cut_line(line: str) -> list[str]:
     folded = fold(line)
     words = folded.translate(_characters).split()
-    if _UNSPACED.search(folded) is None:
+    if _compile(_UNSPACED).search(folded) is None:
         return words
     return [piece for word in words for piece in _cut_unspaced(word)]
 
 
 def _cut_unspaced(word: str) -> Iterator[str]:
     """Yield a word's pieces: where a script has no spaces, one begins at each character."""
-    for found in _PIECES.finditer(word):
+    for found in _compile(_PIECES).finditer(word):
         piece = found[0]
         length = _CHARACTERS.get(found.lastgroup or "", len(piece))
         for at in range(max(1, len(piece) - length + 1)):
