@@ -29,7 +29,7 @@ def compare(*words: object, **environment: str) -> tuple[dict[str, Any], subproc
 
 
 def test_rows_are_measured_or_say_why_not(tmp_path: Path) -> None:
-    names = ("ledger-idle", "jsonl-texts", "files-folder")
+    names = ("ledger-idle", "jsonl-texts", "files-folder", "files-folder-again")
     rows, done = compare(*(f"--only={name}" for name in names), GLASSLOG_KERNEL="off", TMPDIR=str(tmp_path))
     assert (done.returncode, *rows) == (0, *names)
     assert "--against" in rows["ledger-idle"]["why"]
@@ -37,6 +37,8 @@ def test_rows_are_measured_or_say_why_not(tmp_path: Path) -> None:
     assert {(rows[name]["verdict"], rows[name]["ratio"]) for name in names[:2]} == {("not measured", None)}
     ((ours, floor),) = rows["files-folder"]["pairs"]
     assert rows["files-folder"]["ratio"] == ours / floor
+    assert rows["files-folder-again"]["pairs"][0][1] == ours
+    assert "one stat a file" in rows["files-folder-again"]["note"]
     assert all(f"| {name} " in done.stderr for name in names)
     assert "2 not measured" in done.stderr
     assert not any(tmp_path.iterdir()), "its data is gone"

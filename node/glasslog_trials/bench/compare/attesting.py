@@ -16,6 +16,12 @@ from glasslog_trials.fleet import Installation
 
 EXACT = "--no-normal"
 _SECRET = "5a" * 32  # the same for all runs, so that they can be compared; it hides nothing
+_LOOKING = """
+import os, sys
+for folder, _, names in os.walk(sys.argv[1]):
+    for name in names:
+        os.lstat(f"{folder}/{name}")
+"""
 
 
 def need(*packages: str, kernel: bool = False) -> None:
@@ -69,6 +75,11 @@ def time_floor(setting: Setting, floor: str, path: Path) -> float:
     python = Installation((sys.executable, "-m", floors.__name__), setting.ours.environment)
     few = [] if floor == "sha256" else [make_dataset(setting.data, floor, 10, SHORT)]
     return float(run(python, floor, *few, path).output)
+
+
+def time_looking(path: Path) -> float:
+    """Return the processor seconds in which a Python starts and looks at each file once: the least of a second run."""
+    return run(Installation((sys.executable, "-c", _LOOKING)), path).cpu
 
 
 def time_sha256sum(path: Path) -> float:
