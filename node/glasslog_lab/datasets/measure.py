@@ -129,8 +129,7 @@ def measure_dataset(  # noqa: PLR0913  all but two are named, and may be left ou
         if (known := last.find()) is not None:
             means.tell(f"no file has changed since {index} was written, so none was read; --no-cache reads them")
             declared = _check_declared(described, known.files, {})
-            measured = _describe(known.about, known.files, known.exact, known.normal, declared, described)
-            return replace(measured, notes=known.notes)
+            return _describe(known.about, known.files, known.exact, known.normal, declared, described, known.notes)
     from glasslog_lab.datasets.planning import name_forms, plan  # not above: what the cache knows takes no reader
     from glasslog_lab.datasets.resuming import open_work
 
@@ -163,7 +162,7 @@ def measure_dataset(  # noqa: PLR0913  all but two are named, and may be left ou
         notes.merge(found.notes)
         if last is not None:
             last.keep(notes.lines())
-    return replace(_describe(about, found.files, exact, normal, declared, described), notes=tuple(notes.lines()))
+    return _describe(about, found.files, exact, normal, declared, described, tuple(notes.lines()))
 
 
 def _make_job(
@@ -240,6 +239,7 @@ def _describe(
     normal: RecordRoots | None,
     declared: tuple[DeclaredFile, ...],
     croissant: Croissant | None,
+    notes: tuple[str, ...] = (),
 ) -> DatasetMeasured:
     """Return what was measured, from what an index holds of it."""
     return DatasetMeasured(
@@ -257,6 +257,7 @@ def _describe(
         normal_fields=about.normal_fields,
         declared=declared,
         croissant=croissant,
+        notes=notes,
     )
 
 
