@@ -73,6 +73,10 @@ def _write_any(column: _Column) -> _Column:
     return [*map(write, cast("list[Json]", parse(b"[%s]" % b",".join(column))))]
 
 
+def _write_words(column: _Column) -> _Column:
+    return column
+
+
 def _write_texts(column: _Column) -> _Column:
     joined = b"".join(column)
     has_odd_escape = b"\\" in joined and _ODD_ESCAPE.search(joined.replace(b"\\\\", b""))
@@ -107,8 +111,8 @@ _NUMBER = _Kind(rb"[-+.0-9eE]++", _write_numbers)
 _KINDS: dict[type, _Kind] = {
     str: _Kind(_TEXT, _write_texts),
     list: _Kind(rb'\[[^][{}"]*+(?:%s[^][{}"]*+)*\]' % _TEXT, _write_any),  # without lists or objects in it
-    bool: _Kind(rb"true|false", lambda column: column),
-    type(None): _Kind(rb"null", lambda column: column),
+    bool: _Kind(rb"true|false", _write_words),
+    type(None): _Kind(rb"null", _write_words),
 }
 
 
