@@ -96,8 +96,9 @@ class Mallory:
         self.transport.send(self.victims, data, lane)
 
     async def said(self) -> None:
-        """Wait until all that was said has left."""
+        """Wait until all that was said has left. Always a moment, or a flood would starve its own test."""
         with trio.fail_after(PATIENCE):
+            await trio.sleep(0.02)
             while any(state.queued_bytes for state in self.transport.peers().values()):
                 await trio.sleep(0.02)
 

@@ -36,7 +36,8 @@ from glasslog.agreement.messages import (
 )
 from glasslog_trials.fleet import Fleet, open_client
 
-SECONDS = 8.0  # of each measurement
+SECONDS = 8.0  # of each flood
+QUIET_SECONDS = 2.0  # before them, for the report alone
 AHEAD = 60  # views: votes for those at or below the floor are answered, not judged
 
 
@@ -65,9 +66,9 @@ async def flood(mallory: Mallory, make: Callable[[int, str], list[Message]], aut
         await mallory.said()
 
 
-async def heights_a_second(fleet: Fleet, node: Node) -> float:
+async def heights_a_second(fleet: Fleet, node: Node, seconds: float) -> float:
     before, at = await height_of(fleet, node), trio.current_time()
-    await trio.sleep(SECONDS)
+    await trio.sleep(seconds)
     after = -1
     while after < 0:  # a busy node may be late with its answer
         after = await height_of(fleet, node)
@@ -100,13 +101,13 @@ def test_flooding_member_is_held_to_its_allowance_and_heights_go_on(tmp_path: Pa
             async with load.running():
                 await load.wait_for(100)
                 async with mallory.joined():
-                    quiet = await heights_a_second(fleet, witness)
+                    quiet = await heights_a_second(fleet, witness, QUIET_SECONDS)
                     for make in (questions, statuses, forged_votes):
                         async with trio.open_nursery() as nursery:
                             nursery.start_soon(flood, mallory, make, honest.name)
                             for node in testnet.validators:
                                 await until(f"{node.name} drops", partial(has_dropped, node, bad.name))
-                            flooded = await heights_a_second(fleet, witness)
+                            flooded = await heights_a_second(fleet, witness, SECONDS)
                             await wait_for_growth(fleet, nodes)
                             nursery.cancel_scope.cancel()
                         ratio = flooded / quiet if quiet else 0.0
