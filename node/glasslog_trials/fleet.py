@@ -8,6 +8,7 @@ from __future__ import annotations
 import json
 import os
 import signal
+import ssl
 import subprocess
 import sys
 from collections.abc import AsyncGenerator, Mapping
@@ -26,6 +27,7 @@ from glasslog_trials.testnet import Testnet, TestnetNode
 STOP_SECONDS = 10.0
 ASK_SECONDS = 2.0
 LOG_FILE = "node.log"
+NO_TLS = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)  # trusts nobody; httpx would read all certificates for each client
 
 
 @dataclass(frozen=True, slots=True)
@@ -185,7 +187,7 @@ def open_client(config: NodeConfig, *, timeout: float = ASK_SECONDS) -> httpx.As
     """Return an HTTP client for a node on this machine; never through a proxy."""
     bind = config.http.bind
     if bind.startswith(UNIX_PREFIX):
-        transport = httpx.AsyncHTTPTransport(uds=bind[len(UNIX_PREFIX) :])
+        transport = httpx.AsyncHTTPTransport(uds=bind[len(UNIX_PREFIX) :], verify=NO_TLS)
         return httpx.AsyncClient(base_url="http://node", transport=transport, timeout=timeout)
     limits = httpx.Limits(max_connections=None, max_keepalive_connections=None)  # every long poll holds one
-    return httpx.AsyncClient(base_url=f"http://{bind}", timeout=timeout, limits=limits, trust_env=False)
+    return httpx.AsyncClient(base_url=f"http://{bind}", timeout=timeout, limits=limits, verify=NO_TLS, trust_env=False)

@@ -20,6 +20,7 @@ from glasslog_node.api.requests import BodyLimits
 from glasslog_node.condition import Cause, NodeStatus, PeerStatus, State
 from glasslog_node.reader import StoreReader
 from glasslog_node.telemetry import Metrics
+from glasslog_trials.fleet import NO_TLS
 from node.author_world import Office
 
 TOKEN = "t" * 32
@@ -146,9 +147,9 @@ async def open_api(
     listener = open_listener(bind) if bind else bound()
     address = listener.getsockname()
     if isinstance(address, str):
-        transport, base = httpx.AsyncHTTPTransport(uds=address), "http://node"
+        transport, base = httpx.AsyncHTTPTransport(uds=address, verify=NO_TLS), "http://node"
     else:
-        transport, base = httpx.AsyncHTTPTransport(), f"http://127.0.0.1:{address[1]}"
+        transport, base = httpx.AsyncHTTPTransport(verify=NO_TLS), f"http://127.0.0.1:{address[1]}"
     async with trio.open_nursery() as nursery:
         nursery.start_soon(office.author.run)
         await nursery.start(lambda task_status: serve(app, listener, task_status=task_status))

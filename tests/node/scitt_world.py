@@ -23,6 +23,7 @@ from glasslog_node.scitt.relay import RelayedService, relay_to
 from glasslog_node.scitt.service import SigningService, TransparencyService
 from glasslog_node.store.index import Index
 from glasslog_node.telemetry import Metrics
+from glasslog_trials.fleet import NO_TLS
 from node.api_world import TOKEN, StillNode, bound
 from node.author_world import AUTHOR, Office, until
 
@@ -78,8 +79,8 @@ async def open_scitt(
                 # The public's process as it is, but for being a process.
                 public_address = await start(nursery, public_app(reader, scitt_read_routes(store, relay)))
                 async with (
-                    httpx.AsyncClient(base_url=f"http://{address}", timeout=10) as client,
-                    httpx.AsyncClient(base_url=f"http://{public_address}", timeout=10) as public,
+                    httpx.AsyncClient(base_url=f"http://{address}", timeout=10, verify=NO_TLS) as client,
+                    httpx.AsyncClient(base_url=f"http://{public_address}", timeout=10, verify=NO_TLS) as public,
                 ):
                     yield Scitt(client, public, office, index, metrics, relay)
             nursery.cancel_scope.cancel()

@@ -18,6 +18,7 @@ from glasslog_host.change_file import load_change
 from glasslog_host.keys import Purpose, key_path, read_token
 from glasslog_reader.light import LightClient
 from glasslog_trials import testnet as testnets
+from glasslog_trials.fleet import NO_TLS
 from running_testnet import COMMAND, run_testnet, wait_until
 
 pytestmark = pytest.mark.processes
@@ -142,4 +143,4 @@ def is_published(lab: testnets.TestnetNode, submission: str) -> bool:
 
 
 def ask(node: testnets.TestnetNode, path: str) -> httpx.Response:
-    return httpx.get(f"http://{node.config.http.bind}{path}")
+    return httpx.get(f"http://{node.config.http.bind}{path}", verify=NO_TLS)

@@ -16,6 +16,7 @@ import httpx
 
 from glasslog import codec
 from glasslog_cli.__main__ import main
+from glasslog_trials.fleet import NO_TLS
 
 TRUST = "--policy network/policy"
 LAB = "--config network/lab-1.example/config.toml"
@@ -198,7 +199,9 @@ def ask_node(address: str, token: str, statement: bytes, **indexes: int) -> dict
     for name, headers, body in _list_requests(token, statement):
         method, path = name.partition(" · ")[0].format(**indexes).split()
         # Each by its own connection: a node closes one that is silent for 10 s, which a loaded machine can be.
-        answer = httpx.request(method, address + path, headers=headers, content=body, timeout=60, trust_env=False)
+        answer = httpx.request(
+            method, address + path, headers=headers, content=body, timeout=60, verify=NO_TLS, trust_env=False
+        )
         answers[name] = _describe_answer(path, answer)
     return answers
 
