@@ -17,7 +17,7 @@ from pathlib import Path
 import pytest
 
 from chaos.rig import PATIENCE, Node, found, glasslog, report, run, until, until_declared
-from chaos.world import CLOCK_FILE, ROOT, MixedFleet, copy_sources, faketime, set_clock
+from chaos.world import CLOCK_FILE, ROOT, MixedFleet, compile_sources, copy_sources, faketime, set_clock
 from glasslog.dating import DATE_WITHIN_SECONDS, show_time
 from glasslog_node.store.store import Store
 from glasslog_trials import testnet as testnets
@@ -88,7 +88,7 @@ def unpack_release(folder: Path) -> Path | None:
         return None
     with tarfile.open(fileobj=io.BytesIO(done.stdout)) as archive:
         archive.extractall(folder, filter="data")
-    return folder
+    return compile_sources(folder)
 
 
 async def submit(testnet: testnets.Testnet, folder: Path, what: str) -> int:

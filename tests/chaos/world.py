@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import compileall
 import os
 import re
 import shutil
@@ -242,9 +243,9 @@ def make_twin(world: World, name: str) -> HostFleet:
 
 
 def copy_sources(source: Path, to: Path, *, version: str | None = None) -> Path:
-    """The product as it is there; under a version of its own it says so when it starts."""
+    """The product as it is there, compiled; under a version of its own it says so when it starts."""
     for name in _SOURCES:
-        shutil.copytree(source / name, to / name, ignore=shutil.ignore_patterns("__pycache__"))
+        shutil.copytree(source / name, to / name, ignore=shutil.ignore_patterns("node_modules", "target"))
     if version is not None:
         path = to / "node" / "glasslog_node" / "node.py"
         text = path.read_text()
@@ -252,7 +253,13 @@ def copy_sources(source: Path, to: Path, *, version: str | None = None) -> Path:
         path.write_text(
             re.sub(rf'{re.escape(_GREETING)}(, version="[^"]*")?', f'{_GREETING}, version="{version}"', text)
         )
-    return to
+    return compile_sources(to)
+
+
+def compile_sources(folder: Path) -> Path:
+    """Where Python is told to write no bytecode, every start of a node would compile it anew."""
+    assert compileall.compile_dir(folder, quiet=1)
+    return folder
 
 
 # --- disks and clocks -----------------------------------------------------------------------------------
