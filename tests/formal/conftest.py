@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+from collections.abc import Iterator
 
 import pytest
 
@@ -11,10 +12,12 @@ from node_js import UnavailableError
 
 
 @pytest.fixture(scope="session")
-def quint() -> Quint:
+def quint() -> Iterator[Quint]:
     try:
-        return install_quint()
+        installed = install_quint()
     except UnavailableError as error:
         if os.environ.get("CI") or os.environ.get("GLASSLOG_FORMAL"):
             pytest.fail(str(error))
         pytest.skip(f"the formal model is not checked here: {error}")
+    with installed.start() as started:
+        yield started

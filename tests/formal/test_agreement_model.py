@@ -13,6 +13,7 @@ import pytest
 
 from formal.tool import SPECS, Quint, write_module
 
+pytestmark = pytest.mark.xdist_group("quint")  # one process checks them all
 SAMPLES = float(os.environ.get("GLASSLOG_FORMAL_SAMPLES", "1"))  # times as many: for long runs
 INSTANCES, SCENARIOS = "agreement_instances.qnt", "agreement_scenarios.qnt"
 # Every model run is repeatable: a seed, and the simulator that needs no download.

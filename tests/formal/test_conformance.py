@@ -14,6 +14,7 @@ from formal.tool import Quint
 from simulation.planted_faults import FAULTS
 from simulation.swarm import draw
 
+pytestmark = pytest.mark.xdist_group("quint")  # one process checks them all
 HIDDEN = ("proposals", "sent", "live", "disk", "outbox", "boot", "replies", "answers", "reached")
 SEEDS_MAX = 60
 

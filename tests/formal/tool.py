@@ -2,10 +2,14 @@
 
 from __future__ import annotations
 
+import json
 import os
 import re
+import select
 import subprocess
 import sys
+from collections.abc import Generator
+from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -16,36 +20,55 @@ SPECS = ROOT / "specs"
 LISTS = ROOT / "deploy" / "quint"
 HOME = Path(sys.prefix) / "quint"
 RUN_SECONDS = 300
+_YOUNG_HEAP = ("--min-semi-space-size=64", "--max-semi-space-size=64")  # in MiB: the simulator makes much garbage
 
 
 @dataclass(frozen=True)
-class Quint:
+class Installed:
     """An installed quint."""
 
     node: str
     script: Path
 
+    @contextmanager
+    def start(self) -> Generator[Quint]:
+        """Give one process for many commands."""
+        command = [self.node, *_YOUNG_HEAP, str(Path(__file__).with_name("quints.cjs")), str(self.script)]
+        environment = {**os.environ, "NO_COLOR": "1", "FORCE_COLOR": "0"}
+        with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, env=environment) as process:
+            try:
+                yield Quint(process)
+            finally:
+                process.kill()
+
+
+@dataclass(frozen=True)
+class Quint:
+    """A running quint."""
+
+    process: subprocess.Popen[bytes]
+
     def __call__(self, command: str, *arguments: str) -> tuple[int, str]:
         """Its exit status and all that it said, without colours."""
-        done = subprocess.run(
-            [self.node, str(self.script), command, *arguments],
-            stdout=subprocess.PIPE,
-            stderr=subprocess.STDOUT,
-            text=True,
-            timeout=RUN_SECONDS,
-            check=False,
-            env={**os.environ, "NO_COLOR": "1", "FORCE_COLOR": "0"},
-        )
-        return done.returncode, re.sub(r"\x1b\[[0-9;]*m", "", done.stdout)
+        asking, answering = self.process.stdin, self.process.stdout
+        assert asking is not None
+        assert answering is not None
+        os.write(asking.fileno(), f"{json.dumps([command, *arguments])}\n".encode())
+        if not select.select([answering], [], [], RUN_SECONDS)[0]:
+            self.process.kill()  # or the next command would get this one's answer
+        answer = answering.readline()
+        assert answer, f"quint has crashed, or took over {RUN_SECONDS} s"
+        status, said = json.loads(answer)
+        return status, re.sub(r"\x1b\[[0-9;]*m", "", said)
 
 
-def install_quint() -> Quint:
+def install_quint() -> Installed:
     """Install what the lock names, once; whoever comes meanwhile waits.
 
     Raises:
         UnavailableError: there is no Node.js, or no registry to install from.
     """
-    return Quint(install_packages(LISTS, HOME), HOME / "node_modules/@informalsystems/quint/dist/src/cli.js")
+    return Installed(install_packages(LISTS, HOME), HOME / "node_modules/@informalsystems/quint/dist/src/cli.js")
 
 
 def write_module(folder: Path, source: str, name: str) -> Path:
