@@ -6,10 +6,9 @@ A rule is stated by a paragraph of ``specs/*.md`` that starts with its bold id, 
 from __future__ import annotations
 
 import ast
-import io
 import re
-import tokenize
 from collections import defaultdict
+from collections.abc import Iterator
 from functools import cache
 from pathlib import Path
 
@@ -19,18 +18,33 @@ SPECS = ROOT / "specs"
 STATED = re.compile(r"^\*\*([A-Z]\d+)\.\*\*", re.MULTILINE)
 _FIRST_LINE = re.compile(r"^\*\*([A-Z]\d+)\.\*\* +(.+)", re.MULTILINE)  # which is the rule's first sentence
 CITED = re.compile(r"\b((?!F(?:16|32|64)\b)[A-HJ-Z][1-9]\d?)\b")  # F32 is a type of numbers
+_COMMENT_OR_STRING = re.compile(r"""#[^\n]*|("{3}|'{3}|"|')(?:[^"'\\]++|\\.|["'])*?\1""", re.DOTALL)
+
+
+def read_comments(source: str) -> Iterator[tuple[int, str]]:
+    """Yield the comments of a program with their lines. ``tokenize`` takes twenty times as long."""
+    line, counted = 1, 0
+    for found in _COMMENT_OR_STRING.finditer(source):
+        if found[0].startswith("#"):
+            line, counted = line + source.count("\n", counted, found.start()), found.start()
+            yield line, found[0]
+
+
+def list_statements(node: ast.AST) -> Iterator[ast.AST]:
+    """Yield the statements in a node, nested ones too, without a look at any expression."""
+    for part in ("body", "handlers", "cases", "orelse", "finalbody"):
+        for statement in getattr(node, part, ()):
+            yield statement
+            yield from list_statements(statement)
 
 
 def read_prose(source: str) -> list[tuple[int, str]]:
     """Return comments and docstrings with the line that each starts on."""
-    tokens = tokenize.generate_tokens(io.StringIO(source).readline)
-    prose = [(token.start[0], token.string) for token in tokens if token.type == tokenize.COMMENT]
-    prose += [
+    return [*read_comments(source)] + [
         (node.lineno, node.value.value)
-        for node in ast.walk(ast.parse(source))
+        for node in list_statements(ast.parse(source))
         if isinstance(node, ast.Expr) and isinstance(node.value, ast.Constant) and isinstance(node.value.value, str)
     ]
-    return prose
 
 
 @cache

@@ -3,13 +3,12 @@
 from __future__ import annotations
 
 import ast
-import io
 import re
-import tokenize
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
 import pytest
+from citations import list_statements, read_comments
 
 ROOT = Path(__file__).parents[1]
 MODULE_LINES_MAX = 600
@@ -56,7 +55,8 @@ def list_python(*folders: str) -> list[Path]:
 
 def list_functions(source: str) -> Iterator[ast.FunctionDef | ast.AsyncFunctionDef]:
     """Every function and method, nested ones too."""
-    return (node for node in ast.walk(ast.parse(source)) if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef))
+    statements = list_statements(ast.parse(source))
+    return (node for node in statements if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef))
 
 
 def find_long(source: str) -> Iterator[str]:
@@ -77,11 +77,11 @@ def find_unfinished(source: str) -> Iterator[str]:
 
 def find_unreasoned(source: str) -> Iterator[str]:
     """A suppressed finding whose line does not say why (formatting directives need no reason)."""
-    for token in tokenize.generate_tokens(io.StringIO(source).readline):
-        if token.type == tokenize.COMMENT and (directives := DIRECTIVE.findall(token.string)):
-            reason = WORD.findall(DIRECTIVE.sub("", token.string))
+    for line, comment in read_comments(source):
+        if directives := DIRECTIVE.findall(comment):
+            reason = WORD.findall(DIRECTIVE.sub("", comment))
             if len(reason) < 2 and not all("fmt:" in directive for directive in directives):
-                yield f"{token.start[0]}: {token.string}"
+                yield f"{line}: {comment}"
 
 
 def find_asserting_judge(source: str) -> Iterator[str]:
