@@ -16,6 +16,15 @@ from playwright.sync_api import Browser, Locator, Page, expect, sync_playwright
 from web_server import Reply, serve
 
 PATIENCE_MS = 60_000
+_WITHOUT = (
+    # For each window, even an unseen one, Chromium loads pages of its own for the address bar: a second of work.
+    "WebUIOmniboxPopup,WebUIOmniboxAimPopup,WebUIOmniboxFullPopup,"
+    # This list takes the place of Playwright's, and so repeats it.
+    "AimEnabled,AvoidCorsURLLoaderRestartOnRedirect,AvoidUnnecessaryBeforeUnloadCheckSync,"
+    "DestroyProfileOnBrowserClose,HttpsFirstBalancedModeAutoEnable,HttpsUpgrades,LensOverlay,MediaRouter,"
+    "NetworkTimeServiceQuerying,OptimizationHints,PaintHolding,PreconnectToSearch,"
+    "SuppressFullscreenFromUnfocusedView,ThirdPartyStoragePartitioning"
+)
 
 
 @contextmanager
@@ -26,7 +35,8 @@ def launch() -> Generator[Browser]:
         pytest.skip("no Chromium: apt-get install chromium, or set GLASSLOG_CHROMIUM")
     expect.set_options(timeout=PATIENCE_MS)
     with sync_playwright() as playwright:
-        browser = playwright.chromium.launch(executable_path=path, args=["--disable-gpu", "--disable-quic"])
+        options = ["--disable-gpu", "--disable-quic", f"--disable-features={_WITHOUT}"]
+        browser = playwright.chromium.launch(executable_path=path, args=options)
         try:
             yield browser
         finally:
