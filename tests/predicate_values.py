@@ -75,8 +75,9 @@ def of_text(kind: TextKind) -> st.SearchStrategy[str]:
     return found.filter(lambda text: 1 <= len(text) <= kind.most)
 
 
+@cache
 def records(record: type[Any]) -> st.SearchStrategy[Any]:
-    """Instances of a record, optional members there or not."""
+    """Instances of a record, optional members there or not. A strategy costs more to make than to draw from."""
     if record is Period:
         pair = st.tuples(dates, st.none() | dates)
         return pair.filter(lambda days: days[1] is None or days[0] <= days[1]).map(

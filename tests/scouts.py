@@ -9,9 +9,10 @@ from functools import cache
 import pytest
 
 from audit_ledger import MemorySource
-from glasslog import checkpoint
+from glasslog import checkpoint, note
 from glasslog.audit import Errand, Stretch, author_forks, finality, walk_stretch
 from glasslog.audit.stretch import is_of
+from glasslog.bundle import verifying
 from glasslog.identity import verify_ed25519, verify_mldsa44
 
 
@@ -19,7 +20,7 @@ from glasslog.identity import verify_ed25519, verify_mldsa44
 def verify_once() -> Iterator[None]:
     """Verify equal signatures once in this block: verification is a pure function."""
     with pytest.MonkeyPatch.context() as patch:
-        for module in (author_forks, finality, checkpoint):
+        for module in (author_forks, finality, checkpoint, note, verifying):
             patch.setattr(module, "verify_ed25519", cache(verify_ed25519))
         patch.setattr(checkpoint, "verify_mldsa44", cache(verify_mldsa44))
         yield

@@ -17,6 +17,7 @@ if TYPE_CHECKING:
     from concurrent.futures import Executor
 
 CONTROL_GROUP = Path("/sys/fs/cgroup")
+CONNECT_SECONDS = 10.0  # within which a scheduler answers
 _SCHEDULER = re.compile(r"(?:tcp|tls|ws|wss)://[^\s/]+:[0-9]{1,5}")
 
 
@@ -55,7 +56,7 @@ def open_cluster(address: str) -> Generator[tuple[Executor, Callable[[], int]]]:
     if not _SCHEDULER.fullmatch(address):  # the client would leave a traceback behind
         raise OperatingError("CLUSTER-02", f"{address!r} is no scheduler's address")
     try:
-        client = distributed.Client(address, timeout="10s", set_as_default=False)
+        client = distributed.Client(address, timeout=CONNECT_SECONDS, set_as_default=False)
     except (OSError, TimeoutError, ValueError) as e:
         raise OperatingError("CLUSTER-02", f"no Dask scheduler answers at {address}", "check --scheduler") from e
     with client:

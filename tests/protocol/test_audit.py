@@ -21,18 +21,17 @@ from audit_ledger import (
     make_world,
     rebuild_tiles,
 )
-from glasslog import checkpoint as checkpoint_module
-from glasslog.audit import RULES, Finding, LeafRun, Report, Verdict, audit, author_forks, finality
+from glasslog.audit import RULES, Finding, LeafRun, Report, Verdict, audit
 from glasslog.checkpoint import Checkpoint
 from glasslog.entry import number_entry
 from glasslog.errors import ProofError
-from glasslog.identity import verify_ed25519, verify_mldsa44
 from glasslog.membership import read_genesis
 from glasslog.note import Note
 from glasslog.policy import make_policy
 from glasslog.predicates.evidence import evidence_statement
 from glasslog.statement import encode_statement
 from glasslog.tiles import join_entries
+from scouts import verify_once
 from tamperings.replicas import double_vote
 
 MEMBERS = 7  # leaves before the first height
@@ -41,10 +40,7 @@ MEMBERS = 7  # leaves before the first height
 @pytest.fixture(autouse=True, scope="module")
 def quick() -> Iterator[None]:
     """Verify equal signatures once: verification is a pure function, and a changed byte leaves most of them alone."""
-    with pytest.MonkeyPatch.context() as patch:
-        for module in (author_forks, finality, checkpoint_module):
-            patch.setattr(module, "verify_ed25519", cache(verify_ed25519))
-        patch.setattr(checkpoint_module, "verify_mldsa44", cache(verify_mldsa44))
+    with verify_once():
         yield
 
 

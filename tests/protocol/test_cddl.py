@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import logging
 import re
 from collections.abc import Callable
 from functools import cache, partial
@@ -58,6 +59,7 @@ from wire_values import (
 )
 
 cddl = pytest.importorskip("cddl_verifier", reason="the CDDL tool `cddl-verifier` is not installed")
+logging.getLogger("cddl_verifier").setLevel(logging.CRITICAL)  # it logs an error for each alternative that does not fit
 
 CDDL = (Path(__file__).parents[2] / "specs" / "wire.cddl").read_text()
 ROOT = "any-bytes"
@@ -239,6 +241,7 @@ FILES = [decide(candidate_of("v9", PRESENT, jurisdiction="ZA"), drop=["v1"]).enc
 INSTANCES = [data for data, _ in READ] + SIGNED + FILES
 
 
+@cache
 def _rules(text: str) -> dict[str, str]:
     """Every rule of the grammar by name; a rule begins at the start of a line and ends before the next."""
     bare = re.sub(r"^\s*;.*$", "", text, flags=re.MULTILINE)

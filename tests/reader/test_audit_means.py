@@ -243,7 +243,8 @@ def test_audit_whose_cluster_ends_walks_on_by_itself(replica: Path, what: str) -
     ("address", "fact"),
     [("tcp://127.0.0.1:9", "no Dask scheduler answers"), ("foo", "is no scheduler's address"), ("tcp://x:y", "is no")],
 )
-def test_absent_cluster_is_said(address: str, fact: str) -> None:
+def test_absent_cluster_is_said(address: str, fact: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("glasslog_host.processors.CONNECT_SECONDS", 0.5)
     with pytest.raises(OperatingError, match=f"CLUSTER-02 .*{fact}"), open_cluster(address):
         pass
 
