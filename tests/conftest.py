@@ -1,8 +1,10 @@
-"""Settings of the whole suite: Hypothesis profiles, and which tests keep to one worker."""
+"""Settings of the whole suite: Hypothesis profiles, the garbage collector, and which tests keep to one worker."""
 
 from __future__ import annotations
 
+import gc
 import os
+from collections.abc import Generator
 from pathlib import Path
 
 import pytest
@@ -22,10 +24,39 @@ if settings().derandomize:
     providers._get_local_constants = lambda: providers._local_constants
 
 CHAOS = Path(__file__).parent / "chaos"
+YOUNG_OBJECTS = 10_000  # between two runs of the garbage collector; Python's own number is 700
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_collection() -> Generator[None, object, object]:
+    """Modules and tests are half a million objects that stay: the garbage collector is not to look through them."""
+    gc.disable()
+    try:
+        return (yield)
+    finally:
+        gc.collect()
+        gc.freeze()
+        gc.set_threshold(YOUNG_OBJECTS)
+        gc.enable()
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_teardown(item: pytest.Item) -> Generator[None]:
+    """What a test leaves to the garbage collector is collected while that test's filters of warnings hold."""
+    try:
+        return (yield)
+    finally:
+        if item.get_closest_marker("filterwarnings"):
+            gc.collect()
 
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """Tests that start processes run one after another: on two cores they would starve one another."""
+    """Tests that start processes run one after another: on two cores they would starve one another.
+
+    Of the others, those of one file keep to one worker: what they share is made once.
+    """
     for item in items:
         if item.get_closest_marker("processes") or CHAOS in item.path.parents or item.path.stem.endswith("_processes"):
             item.add_marker(pytest.mark.xdist_group("processes"))
+        elif not item.get_closest_marker("xdist_group"):
+            item.add_marker(pytest.mark.xdist_group(item.nodeid.partition("::")[0]))
