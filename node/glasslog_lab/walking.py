@@ -142,8 +142,11 @@ def list_local_devices() -> set[int]:
     return found
 
 
-def read_small_file(place: str | Path) -> tuple[PlainKey, bytes] | None:
-    """Return the key and all bytes of a small regular file; None for anything else, and where it changed meanwhile."""
+def read_small_file(place: str | Path, *, at_place: bool = True) -> tuple[PlainKey, bytes] | None:
+    """Return the key and all bytes of a small regular file; None for anything else, and where it changed meanwhile.
+
+    With ``at_place``, it has also changed if another file has taken its place.
+    """
     try:
         descriptor = os.open(place, READ_ONLY)
         try:
@@ -151,7 +154,7 @@ def read_small_file(place: str | Path) -> tuple[PlainKey, bytes] | None:
             if (size := status.st_size) >= SMALL_BYTES or not stat.S_ISREG(status.st_mode):
                 return None
             data = os.read(descriptor, size + 1)
-            after = os.lstat(place)  # of the same inode, it also says what `fstat` would
+            after = os.lstat(place) if at_place else os.fstat(descriptor)  # of the same inode, both say the same
         finally:
             os.close(descriptor)
     except OSError:

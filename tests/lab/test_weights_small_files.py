@@ -134,6 +134,14 @@ def test_file_that_changes_while_it_is_read_is_not_given(
     assert read_small_file(str(path)) is None
 
 
+def test_file_that_grows_is_not_given_wherever_it_is(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    path, read = tmp_path / "a", os.read
+    path.write_bytes(b"1")
+    assert read_small_file(path, at_place=False) is not None
+    monkeypatch.setattr(os, "read", lambda *given: (read(*given), path.write_bytes(b"12"))[0])
+    assert read_small_file(path, at_place=False) is None
+
+
 def test_only_regular_files_of_real_paths_are_plain(tmp_path: Path) -> None:
     (tmp_path / "d" / ".git").mkdir(parents=True)
     (tmp_path / ".git").mkdir()

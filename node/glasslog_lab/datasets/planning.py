@@ -220,13 +220,13 @@ def _compare(
     sources: Sequence[FoundFile], options: ReadOptions, planned: Planned, notes: Notes, *, is_described: bool
 ) -> None:
     """Take note of what the first release made of these files: nothing, the same, or something else (D16)."""
+    are_files = len(planned) == len(sources) and {form for _, form in planned} == {"files"}
+    if are_files and options.format in {"auto", "files"} and not first_release.may_hold_rows(sources):
+        return  # the same
     try:
         before = first_release.plan(sources, options.format, described=is_described)
     except OperatingError:
         notes.new = True
-        return
-    if before == planned and all(form == "files" for _, form in before):
-        notes.new = False
         return
     now: Forms = {source.name: form for source, form in planned}
     notes.new = any(first_release.refuses_packed(source.name, form) for source, form in before if form != "files")

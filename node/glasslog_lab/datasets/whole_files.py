@@ -19,7 +19,8 @@ def read_small_files(sources: Iterable[FoundFile]) -> list[bytes]:
     """Return the contents of the first files, up to one that is large or that may have to be refused."""
     contents = list[bytes]()
     for _, place in sources:
-        if (read := read_small_file(place)) is None or recognise_pointer(data := read[1]) is not None:
+        read = read_small_file(place, at_place=False)  # as `read_source` judges
+        if read is None or recognise_pointer(data := read[1]) is not None:
             break
         contents.append(data)
     return contents

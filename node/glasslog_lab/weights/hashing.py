@@ -7,6 +7,7 @@ a file.
 
 from __future__ import annotations
 
+import mmap
 from collections import deque
 from collections.abc import Callable, Collection, Generator, Iterable, Mapping, Sequence
 from hashlib import sha256
@@ -132,7 +133,7 @@ def hash_in_steps(
         sinks.append(by_run.update)
     if file.size > WINDOW_BYTES:
         file.expect_sequential()
-    window, at = memoryview(bytearray(min(WINDOW_BYTES, max(file.size, 1)))), 0
+    window, at = _make_window(min(WINDOW_BYTES, max(file.size, 1))), 0
     while not (sinks and file.size - at > SLOT_BYTES and has_spare_core()):
         if not (count := file.read_into(window, at)):
             break
@@ -147,13 +148,18 @@ def hash_in_steps(
     return Digests(found.get("sha256"), found.get("blake3"), by_run.finish() if "tensors" in digests else {})
 
 
+def _make_window(size: int) -> memoryview:
+    """Return memory of no file that begins with a page: the system copies into that faster than into a bytearray."""
+    return memoryview(mmap.mmap(-1, size, access=mmap.ACCESS_COPY))
+
+
 def _stream_beside(file: OpenFile, at: int, sinks: Sequence[Sink], on_read: Progress) -> None:
     """Feed the rest of a file to the sinks, the first of which works in a thread of its own while more is read."""
     from concurrent.futures import Future, ThreadPoolExecutor
 
     pending = deque[Future[object]]()
     with ThreadPoolExecutor(1) as thread:
-        for window in cycle(memoryview(bytearray(SLOT_BYTES)) for _ in range(_SLOTS)):
+        for window in cycle(_make_window(SLOT_BYTES) for _ in range(_SLOTS)):
             if len(pending) == _SLOTS:
                 pending.popleft().result()  # the oldest is of this slot
             if not (count := file.read_into(window, at)):
