@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -23,6 +24,7 @@ from glasslog.tiles import split_entries
 from glasslog_host.errors import OperatingError
 from glasslog_lab.formats.dsse import dump_json, make_envelope
 from glasslog_node.api.app import open_listener
+from glasslog_node.api.plain import read_head
 from glasslog_node.condition import Cause
 from node.api_world import BODY_MAX, TOKEN, Api, open_api, open_stream, with_api
 from node.author_world import AUTHOR, Office, until
@@ -352,13 +354,13 @@ def test_a_client_of_http_2_is_answered_beside_its_own_long_poll(office: Office)
     with_api(office, work)
 
 
-def test_a_node_that_ends_under_a_request_hangs_up_and_claims_no_bug(office: Office) -> None:
+@pytest.mark.parametrize("odd", ["", "\r\nx: 1\r\nx: 2"])
+def test_a_node_that_ends_under_a_request_hangs_up_and_claims_no_bug(office: Office, odd: str) -> None:
     async def main() -> bytes:
         async with open_api(office) as api:
             stream = await open_stream(api.address)
-            await stream.send_all(request_head("content-length: 1000\r\nexpect: 100-continue"))
-            assert (await stream.receive_some()).startswith(b"HTTP/1.1 100")
-            await trio.testing.wait_all_tasks_blocked()
+            await stream.send_all(request_head("content-length: 1000" + odd))
+            await trio.testing.wait_all_tasks_blocked(0.05)
         with trio.fail_after(10):
             async with stream:
                 return b"".join([part async for part in stream])
@@ -373,6 +375,56 @@ def test_a_websocket_is_refused_and_is_no_bug(office: Office) -> None:
         async with await open_stream(api.address) as stream:
             await stream.send_all(head)
             assert (await stream.receive_some()).startswith(b"HTTP/1.1 403")
+
+    with_api(office, work)
+
+
+@pytest.mark.parametrize(
+    "line", ["GET /health", "HEAD /health", "GET /v1/entries/%30?a=%ff", "GET /no", "POST /health"]
+)
+def test_plain_requests_are_answered_as_hypercorn_answers_the_others(office: Office, line: str) -> None:
+    async def work(api: Api) -> None:
+        api.publish()
+        answers = []
+        for odd in ("", "x: 1\r\nx: 2\r\n"):
+            request = f"{line} HTTP/1.1\r\nhost: n\r\n{odd}connection: close\r\n\r\n".encode()
+            assert (read_head(request) is None) == bool(odd)
+            head, _, body = (await api.raw(request)).partition(b"\r\n\r\n")
+            answers.append((sorted(re.sub(rb"date: .* gmt", b"date", head.lower()).split(b"\r\n")), body))
+        assert answers[0] == answers[1]
+        assert b"date" in answers[0][0]
+
+    with_api(office, work)
+
+
+@pytest.mark.parametrize("size", [100, 300_000])
+def test_a_body_that_nobody_reads_is_not_taken_for_a_request(office: Office, size: int) -> None:
+    async def work(api: Api) -> None:
+        body = b"GET /v1/status HTTP/1.1\r\nhost: n\r\n\r\n".ljust(size)
+        first = b"POST /no HTTP/1.1\r\nhost: n\r\ncontent-length: %d\r\n\r\n%s" % (size, body)
+        plain, other = b"GET /health HTTP/1.1\r\nhost: n\r\n\r\n", b"GET /health HTTP/1.0\r\n\r\n"
+        answers = (await api.raw(first + plain + other)).split(b"HTTP/1.1 ")[1:]
+        assert [(answer[:3], b'"health"' in answer) for answer in answers] == [(b"404", False), *[(b"200", True)] * 2]
+
+    with_api(office, work)
+
+
+def test_a_client_that_sends_a_large_body_before_it_reads_hears_why_it_was_refused(office: Office) -> None:
+    async def work(api: Api) -> None:
+        answer = await api.raw(request_head("content-length: 20000000") + bytes(20_000_000))
+        check_problem(int(answer.split()[1]), answer.partition(b"\r\n\r\n")[2], 413, "HTTP-04")
+
+    with_api(office, work)
+
+
+@pytest.mark.parametrize("requests", [0, 1])
+def test_client_that_says_nothing_is_cut_off(office: Office, monkeypatch: pytest.MonkeyPatch, requests: int) -> None:
+    monkeypatch.setattr("glasslog_node.api.app.HEADER_SECONDS_MAX", 0.5)
+
+    async def work(api: Api) -> None:
+        async with await open_stream(api.address) as stream:
+            await stream.send_all(b"GET /health HTTP/1.1\r\nhost: n\r\n\r\n" * requests)
+            assert b"".join([part async for part in stream]).count(b"HTTP/1.1 200") == requests
 
     with_api(office, work)
 

@@ -19,7 +19,6 @@ import structlog
 import trio
 from hypercorn.config import Config as HypercornConfig
 from hypercorn.logging import Logger
-from hypercorn.utils import wrap_app  # pyright: ignore[reportUnknownVariableType] - half typed there
 from starlette.routing import BaseRoute, Router
 from starlette.types import ASGIApp, Receive, Scope, Send
 
@@ -143,8 +142,8 @@ async def serve(
 ) -> None:
     """Serve until ``stop`` returns, then let requests in progress finish for a moment. Started when listening.
 
-    A connection that has not sent a whole request head in 10 s is closed; bodies have a limit of their own. Unless it
-    ``is_last``, the address stays: whoever connects meanwhile is served by the next.
+    A connection is closed after 10 s without a request, and 10 s after a head that did not end; bodies have a limit
+    of their own. Unless it ``is_last``, the address stays: whoever connects meanwhile is served by the next.
     """
     config = HypercornConfig()
     config.logger_class = _Log
@@ -156,11 +155,10 @@ async def serve(
     config.h11_max_incomplete_size = 32 << 10
     address = listener.getsockname()
     listener.listen(_BACKLOG)
-    wrapped = wrap_app(app, config.wsgi_max_body_size, "asgi")  # type: ignore[arg-type]  # Starlette's types are wider
     try:
         accepting = trio.SocketListener(trio.socket.from_stdlib_socket(listener))
         task_status.started()
-        await serve_connections(wrapped, config, accepting, stop)
+        await serve_connections(app, config, accepting, stop)
     finally:
         listener.close()
         if is_last:

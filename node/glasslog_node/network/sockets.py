@@ -3,12 +3,8 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Awaitable, Callable
-from typing import TypeVar
 
 import trio
-
-T = TypeVar("T")
 
 
 async def acquire(lock: trio.Lock | trio.Semaphore) -> None:
@@ -34,29 +30,19 @@ async def write_all(stream: trio.SocketStream, data: bytes) -> None:
 
 
 async def read_into(stream: trio.SocketStream, room: memoryview) -> int:
-    """Return how many bytes came, 0 at the end; raises as ``read_some``."""
-    return await _read(stream, lambda number: os.readv(number, [room]), lambda: stream.socket.recv_into(room))
-
-
-async def read_some(stream: trio.SocketStream, most: int) -> bytes:
-    """Return the bytes that came, none at the end. Whoever waits here holds no buffer.
+    """Wait, then read: trio would first try in vain. Return how many bytes came, 0 at the end.
 
     Raises:
         trio.BrokenResourceError: the connection broke, or was closed before.
         trio.ClosedResourceError: another task closed it meanwhile.
     """
-    return await _read(stream, lambda number: os.read(number, most), lambda: stream.socket.recv(most))
-
-
-async def _read(stream: trio.SocketStream, at_once: Callable[[int], T], by_trio: Callable[[], Awaitable[T]]) -> T:
-    """Wait, then read. Trio would first try in vain."""
     try:
         if (number := stream.socket.fileno()) >= 0:
             await trio.lowlevel.wait_readable(number)
             try:
-                return at_once(stream.socket.fileno())
+                return os.readv(stream.socket.fileno(), [room])
             except BlockingIOError:
                 pass
-        return await by_trio()
+        return await stream.socket.recv_into(room)
     except OSError as error:
         raise trio.BrokenResourceError(str(error)) from error
