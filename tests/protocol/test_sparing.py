@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import replace
 
 from glasslog.agreement.effects import (
+    Closed,
+    CloseNow,
     Cosigned,
     Effect,
     Gossip,
@@ -23,11 +26,30 @@ from glasslog.agreement.messages import (
     Cosignature,
     Have,
     NoteRequest,
+    Participation,
     Published,
+    RecoveryReply,
+    RecoveryRequest,
     Status,
     VoteKind,
 )
-from replica_bench import ONE, THREE, TIMING, TWO, WALL, Bench, body, certify, records, sent, vote
+from glasslog.block import Block
+from replica_bench import (
+    GENESIS_HASH,
+    NETWORK,
+    ONE,
+    THREE,
+    TIMING,
+    TWO,
+    WALL,
+    Bench,
+    body,
+    certify,
+    records,
+    sent,
+    vote,
+)
+from simulation.suite import make_block
 
 
 def receivers(effects: list[Effect], kind: type) -> list[str]:
@@ -192,3 +214,100 @@ def test_line_under_anothers_name_does_not_take_its_place() -> None:
     effects = bench.hear("v3", line(bench, 3)) + bench.wait(TIMING.gather)
     notes = [record.note for record in records(effects) if isinstance(record, PublishedNote)]
     assert [len(bench.notes.read_note(note)) for note in notes] == [4]
+
+
+# --- notes in quick succession ----------------------------------------------------------------------
+
+
+class Rush:
+    """Heights of one block each, 50 ms apart, which every validator cosigns."""
+
+    def __init__(self, name: str = "v0") -> None:
+        self.bench, self.effects = Bench(name), list[Effect]()
+        self._last: Block | None = None
+        self.go(TIMING.burst * 2)
+        self.effects.clear()
+
+    def go(self, heights: int, change: Callable[[Cosignature], Cosignature] = lambda one: one) -> None:
+        bench = self.bench
+        for _ in range(heights):
+            seq = bench.replica.branches.floor.height + 1
+            self._last = make_block(
+                GENESIS_HASH, "lab", seq, self._last.hash if self._last else GENESIS_HASH, seq - 1, 1
+            )
+            self.effects += bench.wait(50) + bench.finalize(seq, self._last)
+            for voter, name in enumerate(NETWORK.validators):
+                made = line(bench, voter)
+                is_own = name == bench.name
+                self.effects += bench.step(Cosigned(made)) if is_own else bench.hear(name, change(made))
+
+    def fall_behind(self, change: Callable[[Cosignature], Cosignature] = lambda one: one) -> None:
+        """Wait until a note was just made, and go two heights further."""
+        self.effects += self.bench.wait(self.bench.replica.checkpoints.deferred.until - self.bench.clock)
+        assert not self.behind
+        self.go(2, change)
+        assert self.behind
+
+    @property
+    def behind(self) -> int:
+        return self.bench.replica.branches.state.size - self.bench.replica.publication.published_size
+
+    @property
+    def sizes(self) -> set[int]:
+        return {record.size for record in records(self.effects) if isinstance(record, PublishedNote)}
+
+
+def test_under_lasting_load_two_notes_a_second_are_made_and_the_last_one_whole() -> None:
+    rush = Rush()
+    rush.go(100)
+    assert 9 <= len(rush.sizes) <= 11
+    rush.fall_behind()
+    ahead = replace(rush.bench.replica.status(), published=rush.bench.replica.branches.state.size)
+    rush.effects += rush.bench.hear("lab", ahead)
+    rush.effects += rush.bench.wait(TIMING.gather)
+    assert (rush.behind, receivers(rush.effects, NoteRequest)) == (0, [])
+    rush.bench.wait(TIMING.gather)
+    assert rush.bench.durable.published is not None
+    assert len(rush.bench.notes.read_note(rush.bench.durable.published.note)) == 4
+
+
+def test_after_a_rest_every_size_is_published_again() -> None:
+    rush = Rush()
+    rush.bench.wait((TIMING.burst + 2) * TIMING.gather)
+    rush.go(TIMING.burst)
+    assert (len(rush.sizes), rush.behind) == (TIMING.burst, 0)
+
+
+def test_an_author_passes_over_no_size_with_its_entries() -> None:
+    rush = Rush("lab")
+    rush.go(20)
+    assert (len(rush.sizes), rush.behind) == (20, 0)
+
+
+def test_who_recovers_is_told_the_size_that_was_deferred() -> None:
+    rush = Rush()
+    rush.fall_behind()
+    replies = [
+        one for one in sent(rush.bench.hear("v1", RecoveryRequest(b"n" * 16, None))) if isinstance(one, RecoveryReply)
+    ]
+    assert [reply.published for reply in replies] == [rush.bench.replica.branches.state.size]
+
+
+def test_a_closing_statement_tells_the_size_that_was_deferred() -> None:
+    rush = Rush()
+    rush.go(100)
+    rush.fall_behind()
+    for peer in ("v1", "v2"):
+        rush.bench.hear(peer, replace(rush.bench.replica.status(), standing=Participation.CLOSED))
+    assert rush.behind
+    closed = [one.statement for one in rush.bench.step(CloseNow(bytes(32))) if isinstance(one, Closed)]
+    assert [statement.published for statement in closed] == [rush.bench.replica.branches.state.size]
+
+
+def test_deferred_lines_are_verified_and_a_contradiction_is_named_whatever_its_size() -> None:
+    rush = Rush()
+    rush.fall_behind(lambda one: rush.bench.notes.cosign(2, one.size, bytes(32), one.time) if one.voter == 2 else one)
+    rush.go(1, lambda one: replace(one, log=bytes(64)) if one.voter == 1 else one)
+    rush.effects += rush.bench.wait(2 * TIMING.gather)
+    named = [(one.peer, one.code) for one in rush.effects if isinstance(one, Misbehaved)]
+    assert (sorted(named), rush.behind) == ([("v1", "COSIGN-02"), *[("v2", "COSIGN-03")] * 2], 0)

@@ -51,6 +51,7 @@ class Timing:
     cosign_rest: int = 30_000  # after lost state nothing that may have been cosigned before is cosigned again (A10)
     drain_max: int = 60_000  # once a quorum drains, everybody closes by then (specs/epochs.md, Y5)
     gather: int = 500  # cosignatures that come after a quorum's join the published note together (specs/log.md, L15)
+    burst: int = 16  # notes in quick succession; after them, one in each ``gather`` where no own entry waits (L15)
     proof_of_life: int = 10_000  # an idle validator cosigns the same checkpoint again (specs/log.md, L9)
 
     @property

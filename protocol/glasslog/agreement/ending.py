@@ -238,7 +238,7 @@ class Ending:
     def _close(self, token: bytes) -> None:
         """Say the last word of this epoch: durable first, and nothing is signed in it any more."""
         r = self._r
-        published = r.publication.published_size
+        published = r.checkpoints.catch_up()
         self.is_open, self.is_draining, self._token = False, False, token
         self._state(
             ClosingStatement(r.config.name, r.membership.epoch, self._has_kept, self._highest(), published, token)

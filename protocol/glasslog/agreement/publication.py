@@ -13,6 +13,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
 from glasslog.agreement.config import NoteScheme
+from glasslog.agreement.deferring import Deferred
 from glasslog.agreement.effects import CheckpointPublished, Cosign, CosignIntent, Misbehaved, PublishedNote
 from glasslog.agreement.messages import Cosignature, NoteRequest, Published, Status
 from glasslog.errors import SignatureError
@@ -188,6 +189,7 @@ class Checkpoints:
         self._asked = 0
         self._look_at: int | None = None  # when time alone may make a fuller note
         self._spare: dict[int, Cosignature] = {}  # by validator: lines behind a quorum's, not verified yet
+        self.deferred = Deferred(replica.config.timing)
 
     @property
     def _awaits_opening(self) -> bool:
@@ -256,8 +258,34 @@ class Checkpoints:
     def take(self, peer: str, line: Cosignature) -> bool:
         """Take a peer's cosignature of this epoch; False: no rule goes by it yet. Raises as ``Publication.add``.
 
-        Lines behind a quorum's are verified when they are to join the note. Under load they never do (L15).
+        Lines are verified when they are to be in a note. Under load most never are (L15).
         """
+        r = self._r
+        is_first = not self.deferred
+        is_later = line.size > r.publication.published_size and line.voter == r.membership.index_of(peer)
+        if is_later and self._defers and self.deferred.keep(line):
+            return is_first
+        return self._count(peer, line)
+
+    @property
+    def _defers(self) -> bool:
+        """Whether a larger note can wait: many came lately, no own entry is in it, and the epoch goes on."""
+        r, deferred = self._r, self.deferred
+        return r.now.mono < deferred.until and deferred.awaited <= r.publication.published_size and r.ending.appends
+
+    def catch_up(self) -> int:
+        """Count the lines that were deferred, and return the size that is published with them."""
+        r = self._r
+        for line in self.deferred.take(r.publication.roots):
+            peer = r.validator_name(line.voter)
+            try:
+                if self._count(peer, line):
+                    self._publish_due()
+            except SignatureError as error:
+                r.emit(Misbehaved(peer, error.code, error.fact))
+        return r.publication.published_size
+
+    def _count(self, peer: str, line: Cosignature) -> bool:
         r, publication = self._r, self._r.publication
         lines = publication.pool.get(line.size, {})
         is_spare = len(lines) >= r.membership.quorum and line.voter not in lines and line.voter not in self._spare
@@ -304,6 +332,8 @@ class Checkpoints:
             return
         r, (size, due) = self._r, self._missed
         own = r.publication.published_size
+        if self._defers:
+            due = max(due, self.deferred.until + r.config.timing.delay)
         if own < size and r.now.mono < due:
             r.wake_at(due)
             return
@@ -316,6 +346,11 @@ class Checkpoints:
     def publish(self) -> None:
         """Publish the largest size that a quorum has cosigned, if that is news, and a moment later who came after."""
         r = self._r
+        if self.deferred and self._defers:
+            r.wake_at(self.deferred.until)
+        elif self.deferred:
+            self.catch_up()
+            r.publication.has_news = True  # of lines that are spare now
         if r.publication.has_news or (self._look_at is not None and r.now.mono >= self._look_at):
             gather = r.config.timing.gather
             self._publish_due()
@@ -329,7 +364,10 @@ class Checkpoints:
 
     def _publish_due(self) -> None:
         r = self._r
+        before = r.publication.published_size
         note = r.publication.publish(r.now.mono, r.config.timing.gather)
         if note is not None:
+            if note.size > before:
+                self.deferred.published(r.now.mono)
             r.persist(note)
             r.emit(CheckpointPublished(note.size, r.publication.roots[note.size]))

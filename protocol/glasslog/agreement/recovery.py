@@ -126,7 +126,7 @@ class Healing:
             certificates.append(r.finalize_certificate)
         highest = max(certificates, key=lambda certificate: certificate.view, default=None)
         tip = None if request.author != peer else self._tip_of(peer)
-        published = r.publication.published_size
+        published = r.checkpoints.catch_up()
         r.send(peer, RecoveryReply(request.nonce, highest, r.finalize_certificate, published, tip, request.epoch))
         index = r.membership.index_of(peer)
         if index is None:

@@ -1043,6 +1043,8 @@ class Replica:
         for author, tip in plan.tips:
             lost += self.shelf.finalize(author, tip)
             self.penalties.forgive(author)
+            if author == self.config.name:
+                self.checkpoints.deferred.awaited = plan.state.size
         self.persist(record, *([DroppedBlocks(tuple(lost))] if lost else []))
         self.tally.prune(proposal.view)
         self.catchup.forget_views(proposal.view)
