@@ -41,6 +41,7 @@ objects = st.dictionaries(
 )
 dates = st.dates().map(str)
 subjects = st.lists(st.builds(Subject, texts, digest_sets), min_size=1, max_size=3)
+_MADE: dict[type[Any], st.SearchStrategy[Any]] = {}
 
 
 def leis(head: str) -> str:
@@ -75,9 +76,14 @@ def of_text(kind: TextKind) -> st.SearchStrategy[str]:
     return found.filter(lambda text: 1 <= len(text) <= kind.most)
 
 
-@cache
 def records(record: type[Any]) -> st.SearchStrategy[Any]:
     """Instances of a record, optional members there or not. A strategy costs more to make than to draw from."""
+    if record not in _MADE:
+        _MADE[record] = _make_records(record)
+    return _MADE[record]
+
+
+def _make_records(record: type[Any]) -> st.SearchStrategy[Any]:
     if record is Period:
         pair = st.tuples(dates, st.none() | dates)
         return pair.filter(lambda days: days[1] is None or days[0] <= days[1]).map(
