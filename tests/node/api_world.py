@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import socket
 from collections.abc import AsyncGenerator, Callable, Coroutine, Sequence
 from contextlib import asynccontextmanager
@@ -174,3 +175,19 @@ def with_api(office: Office, work: Callable[[Api], Coroutine[Any, Any, None]], *
                 await work(api)
 
     trio.run(main)
+
+
+def request_head(length: str) -> bytes:
+    return (
+        f"POST /v1/submissions HTTP/1.1\r\nhost: n\r\nauthorization: Bearer {TOKEN}\r\n"
+        f"content-type: application/cbor\r\n{length}\r\n\r\n"
+    ).encode()
+
+
+def check_problem(status: int, body: bytes, expected: int, code: str | None) -> None:
+    value = json.loads(body)
+    assert status == expected == value["status"], value
+    assert code in (None, value["code"])
+    assert value["fact"]
+    assert value["next"]
+    assert b"Traceback" not in body
