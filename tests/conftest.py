@@ -1,20 +1,15 @@
-"""Settings of the whole suite: Hypothesis profiles, what makes it quick, and which tests keep to one worker."""
+"""Settings of the whole suite: Hypothesis profiles, the garbage collector, and which tests keep to one worker."""
 
 from __future__ import annotations
 
 import gc
-import marshal
 import os
-import sys
-from collections.abc import Generator, Iterator
+from collections.abc import Generator
 from pathlib import Path
-from tempfile import NamedTemporaryFile
 
 import pytest
 from hypothesis import settings
 from hypothesis.internal.conjecture import providers
-
-from precompiled import sitecustomize
 
 # A deadline would test the machine's load. In CI the examples are the same every time; elsewhere they differ.
 settings.register_profile("default", deadline=None)
@@ -30,18 +25,6 @@ if settings().derandomize:
 
 CHAOS = Path(__file__).parent / "chaos"
 YOUNG_OBJECTS = 10_000  # between two runs of the garbage collector; Python's own number is 700
-COMPILED = dict[str, bytes]()
-sitecustomize.compile_once(COMPILED)
-
-
-@pytest.fixture(scope="session", autouse=True)
-def precompiled() -> Iterator[None]:
-    """Leave the dataclasses that were compiled for the collection to the commands that tests start."""
-    with NamedTemporaryFile(prefix="glasslog-compiled-") as file, pytest.MonkeyPatch.context() as patch:
-        Path(file.name).write_bytes(marshal.dumps((sys.version, COMPILED)))
-        patch.setenv(sitecustomize.VARIABLE, file.name)
-        patch.setenv("PYTHONPATH", str(Path(sitecustomize.__file__).parent), prepend=os.pathsep)
-        yield
 
 
 @pytest.hookimpl(wrapper=True)

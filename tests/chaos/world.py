@@ -86,7 +86,7 @@ class HostFleet(MixedFleet):
 
 
 def _python_path(sources: Path) -> str:
-    return os.pathsep.join([*(str(sources / name) for name in _SOURCES), str(ROOT / "tests" / "precompiled")])
+    return os.pathsep.join(str(sources / name) for name in _SOURCES)
 
 
 @dataclass
