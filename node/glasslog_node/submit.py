@@ -39,7 +39,7 @@ from glasslog_node.telemetry import Metrics
 
 Offer = Callable[[Block | HeldBlock], None]
 _HELD_AT_ONCE = 512  # items that the gate judges before the rest of the node has a turn
-_PAUSES = 2  # times what a block takes, from one to the next: the network rests half of the time
+_REST = 0.75  # of ``close_interval``, after a block is published: longer costs latency, shorter processor time
 _HEADER_BYTES = 2 + HEADER_LEAF_BYTES_MAX
 _SEALED = SEALED_ITEM[:1]
 
@@ -257,7 +257,8 @@ class Author(Desk):
         if self._is_full(waiting):
             return -inf
         interval = self._limits.close_interval
-        return self._closed_at + max(len(self._open) * interval, _PAUSES * min(self._took, interval))
+        rest = min(2 * self._took, _REST * interval)
+        return self._closed_at + max(len(self._open) * interval, min(self._took + rest, 2 * interval))
 
     def _is_full(self, waiting: int) -> bool:
         return waiting >= self._entries_max or self._waiting_bytes >= self._bytes_max

@@ -171,7 +171,7 @@ def test_a_client_that_waits_for_each_proof_is_never_kept_waiting(tmp_path: Path
     office.close()
 
 
-def test_entries_that_came_meanwhile_gather_for_twice_as_long_as_the_last_block_took(tmp_path: Path) -> None:
+def test_entries_that_came_meanwhile_wait_for_twice_as_long_again_as_the_last_block_took(tmp_path: Path) -> None:
     """S11."""
     office = Office.new(tmp_path / "store", AuthorLimits(100, 1 << 20, close_interval=1000))
 
@@ -184,7 +184,7 @@ def test_entries_that_came_meanwhile_gather_for_twice_as_long_as_the_last_block_
         assert len(office.offered) == 1, "final is not yet published"
         office.publish()
         await office.author.wait(second, Stage.SEALED)
-        assert trio.current_time() - begun >= 0.2
+        assert trio.current_time() - begun >= 0.3
 
     run(office, work)
     office.close()

@@ -32,6 +32,7 @@ from glasslog_node.store.spool import Stage
 from glasslog_node.telemetry import METRICS_CONTENT_TYPE, Metrics
 
 BODIES_AT_ONCE = 8  # bounds the memory that bodies take: this many times the body limit
+_JSON = json.JSONEncoder(ensure_ascii=False)
 _STAGES = {stage.name.lower(): stage for stage in Stage}
 
 
@@ -75,9 +76,11 @@ def node_routes(writes: Writes, reader: StoreReader) -> list[Route]:
         state = _state(writes.desk, submission)
         stage, seconds = _read_wait(request, writes.wait_seconds_max)
         if state.stage < stage:
+            reached = None
             with trio.move_on_after(seconds):
-                state = await writes.desk.wait(submission, stage) or state
-        return _json(state_value(writes.desk.state(submission) or state))
+                reached = await writes.desk.wait(submission, stage)
+            state = reached or writes.desk.state(submission) or state
+        return _json(state_value(state))
 
     async def prove(request: Request) -> Response:
         state = _state(writes.desk, request.path_params["submission"])
@@ -134,5 +137,5 @@ def _read_wait(request: Request, seconds_max: float) -> tuple[Stage, float]:
 
 
 def _json(value: Mapping[str, object], *, status: int = 200, headers: Mapping[str, str] | None = None) -> Response:
-    body = json.dumps(value, ensure_ascii=False).encode("utf-8", "replace")
+    body = _JSON.encode(value).encode("utf-8", "replace")
     return Response(body, status, {"cache-control": "no-store", **(headers or {})}, media_type="application/json")

@@ -108,10 +108,9 @@ async def read_body(request: Request, limits: BodyLimits) -> bytes:
     Raises:
         RequestError: HTTP-04 (413) too large, HTTP-12 (408) too slow.
     """
-    too_large = RequestError("HTTP-04", f"the body is larger than {limits.bytes_max} bytes", status=413)
     stated = request.headers.get("content-length", "")
     if stated.isascii() and stated.isdigit() and int(stated[:20]) > limits.bytes_max:
-        raise too_large
+        raise _too_large(limits)
     parts: list[bytes] = []
     size = 0
     with trio.move_on_after(limits.seconds_max) as deadline:
@@ -119,12 +118,16 @@ async def read_body(request: Request, limits: BodyLimits) -> bytes:
             async for part in stream:
                 size += len(part)
                 if size > limits.bytes_max:
-                    raise too_large
+                    raise _too_large(limits)
                 parts.append(part)
     if deadline.cancelled_caught:
         fact = f"the body did not arrive within {limits.seconds_max:g} s"
         raise RequestError("HTTP-12", fact, status=408)
     return b"".join(parts)
+
+
+def _too_large(limits: BodyLimits) -> RequestError:
+    return RequestError("HTTP-04", f"the body is larger than {limits.bytes_max} bytes", status=413)
 
 
 def read_number(text: str, what: str) -> int:
