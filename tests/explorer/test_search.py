@@ -151,7 +151,8 @@ def test_a_page_reads_little_and_tells_only_a_prefix(long: Mirror) -> None:
     (visit,) = ask("search", [long.visit(absent, absent, paged)])
     first, again, page = ([path for path, _ in one] for one in visit["reads"])
     key = int.from_bytes(sha256(b"digest\0" + b"\xab" * 32).digest()[:2])
-    assert (first, again) == ([f"index/65536/0/{key >> 6}", f"index/4096/16/{key >> 10}"], [])
+    shards = [f"index/4096/16/{key >> 10}", f"index/65536/0/{key >> 6}"]  # read side by side: either may come first
+    assert (sorted(first), again) == (shards, [])
     assert len([path for path in page if path.startswith("tile/entries/")]) <= 4  # the hits, a header, two ends
 
 

@@ -9,8 +9,9 @@ from pathlib import Path
 import pytest
 import structlog.testing
 import trio
+import trio.testing
 
-from glasslog.agreement.effects import EvidenceFound
+from glasslog.agreement.effects import EvidenceFound, PeerUp
 from glasslog.agreement.evidence import Evidence, Fault
 from glasslog.agreement.messages import Participation, Status
 from glasslog_node import view as views
@@ -75,6 +76,22 @@ async def test_node_is_ready_once_it_hears_a_quorum_and_no_longer_when_it_does_n
         assert str(status.causes[0]).startswith("QUORUM-01 1 of 3 validators needed are reachable; missing: ")
 
 
+async def test_a_standstill_counts_from_when_work_came_not_from_the_last_height(
+    testnet: testnets.Testnet, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    name = testnet.validators[0].name
+    async with running(testnet, [name], MemoryHub()) as nodes, trio.open_nursery() as nursery:
+        view = RuntimeView(nodes[name])
+        nursery.start_soon(view.watch)
+        await trio.sleep(0.1)
+        came = trio.current_time()
+        monkeypatch.setattr(nodes[name].replica, "has_work", lambda: True)
+        nodes[name].step(PeerUp(testnet.labs[0].name))
+        await trio.testing.wait_all_tasks_blocked()
+        assert 0 < view._standstill() <= trio.current_time() - came
+        nursery.cancel_scope.cancel()
+
+
 async def test_every_cause_is_named_and_says_whether_clients_should_go_elsewhere(
     testnet: testnets.Testnet, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -105,7 +122,7 @@ async def test_every_cause_is_named_and_says_whether_clients_should_go_elsewhere
         assert (codes(status), status.state, status.lag) == (["LAG-01"], State.CATCHING_UP, 100)
         hear(runtime, testnet, 2, 2)
         assert view.status().unready is None, "two heights are on their way"
-        view._moved_at -= 20
+        view._moved_at = trio.current_time() - 20
         assert codes(view.status()) == ["LAG-02"]
         hear(runtime, testnet, 3, 0)
 
