@@ -48,7 +48,7 @@ from glasslog_node.store.retired import RetiredKeys
 from glasslog_node.store.store import Store
 from glasslog_node.store.wishes import Wishes
 from glasslog_node.submit import Author, AuthorLimits, Signer
-from glasslog_node.telemetry import Metrics, exempt_startup
+from glasslog_node.telemetry import Metrics, exempt_startup, reuse_buffers
 from glasslog_node.view import RuntimeView
 
 K = TypeVar("K", Ed25519Key, MlDsa44Key)
@@ -288,6 +288,7 @@ async def _run_replica(
                 stating = None if member.vote_key is None else runtime.author
                 nursery.start_soon(IndexKeeper(store, config.data, site, stating).run)
             exempt_startup()
+            reuse_buffers()
             height = runtime.replica.branches.state.height
             serving = partial(serve, app, listener.dup(), stop=runtime.over.wait, is_last=False)
             async with trio.open_nursery() as clients:

@@ -29,6 +29,7 @@ from glasslog_node.condition import NodeStatus, State
 
 LogFormat = Literal["auto", "json", "console"]
 METRICS_CONTENT_TYPE = CONTENT_TYPE_PLAIN_0_0_4
+_M_TRIM_THRESHOLD, _M_MMAP_THRESHOLD = -1, -3  # of mallopt(3)
 _SECONDS = (0.001, 0.002, 0.005, 0.01, 0.02, 0.05, 0.1, 0.15, 0.2, 0.3, 0.5, 1.0, 2.0, 5.0, 15.0)
 
 
@@ -163,6 +164,14 @@ def exempt_startup() -> None:
     """Exempt what the start has loaded from garbage collection: it stays, and is most of what a collection looks at."""
     gc.collect()
     gc.freeze()
+
+
+def reuse_buffers() -> None:
+    """Let glibc keep freed buffers of a block's size until ``release_memory``: fresh pages cost a twentieth of all."""
+    tune = getattr(ctypes.CDLL(None), "mallopt", None)
+    if tune is not None:
+        tune(_M_MMAP_THRESHOLD, 4 << 20)
+        tune(_M_TRIM_THRESHOLD, 16 << 20)
 
 
 def release_memory() -> None:
