@@ -291,6 +291,9 @@ def test_who_recovers_is_told_the_size_that_was_deferred() -> None:
         one for one in sent(rush.bench.hear("v1", RecoveryRequest(b"n" * 16, None))) if isinstance(one, RecoveryReply)
     ]
     assert [reply.published for reply in replies] == [rush.bench.replica.branches.state.size]
+    rush.bench.wait(2 * TIMING.gather)
+    assert rush.bench.durable.published is not None
+    assert len(rush.bench.notes.read_note(rush.bench.durable.published.note)) == 4, "the last line joins all the same"
 
 
 def test_a_closing_statement_tells_the_size_that_was_deferred() -> None:

@@ -283,6 +283,7 @@ class Checkpoints:
                     self._publish_due()
             except SignatureError as error:
                 r.emit(Misbehaved(peer, error.code, error.fact))
+            r.publication.has_news = True  # of a line that is spare now, and has to join later
         return r.publication.published_size
 
     def _count(self, peer: str, line: Cosignature) -> bool:
@@ -350,7 +351,6 @@ class Checkpoints:
             r.wake_at(self.deferred.until)
         elif self.deferred:
             self.catch_up()
-            r.publication.has_news = True  # of lines that are spare now
         if r.publication.has_news or (self._look_at is not None and r.now.mono >= self._look_at):
             gather = r.config.timing.gather
             self._publish_due()
