@@ -295,9 +295,16 @@ def keep_disk(disk: Path) -> None:
 
 
 def fill_disk(node: Node) -> None:
-    """Not a byte more fits."""
-    usage = os.statvfs(node.folder / "disk")
-    _mount("-o", f"remount,size={(usage.f_blocks - usage.f_bfree) * usage.f_frsize}", node.folder / "disk")
+    """Not a byte more fits. The system refuses a size that the node has outgrown since it was measured."""
+    for tries_left in reversed(range(20)):
+        usage = os.statvfs(node.folder / "disk")
+        try:
+            _mount("-o", f"remount,size={(usage.f_blocks - usage.f_bfree) * usage.f_frsize}", node.folder / "disk")
+        except subprocess.CalledProcessError:
+            if not tries_left:
+                raise
+        else:
+            return
 
 
 def free_disk(node: Node) -> None:
