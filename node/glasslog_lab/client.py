@@ -34,6 +34,7 @@ from glasslog.statement import Statement, encode_statement
 from glasslog_host.commands import spell_command
 from glasslog_host.errors import OperatingError
 from glasslog_host.node_address import UNIX_PREFIX
+from glasslog_host.plain_http import NO_TLS
 from glasslog_lab.node_address import NodeAddress, find_node, spell_for_node
 from glasslog_lab.spool import BATCH_BYTES_MAX, BATCH_STATEMENTS_MAX, Spool, Waiting, cut_items, is_ours, pack
 
@@ -465,12 +466,13 @@ class _Node:
         headers = {} if address.token is None else {"authorization": f"Bearer {address.token}"}
         unix = address.url.startswith(UNIX_PREFIX)
         if unix and transport is None:
-            transport = httpx.HTTPTransport(uds=address.url[len(UNIX_PREFIX) :])
+            transport = httpx.HTTPTransport(uds=address.url[len(UNIX_PREFIX) :], verify=NO_TLS)
         self.name = address.url
         try:
             self._http = httpx.Client(
                 base_url="http://node" if unix else address.url, transport=transport, headers=headers, timeout=30.0,
                 trust_env=False,  # a proxy from the environment would see the token
+                verify=NO_TLS if address.url.startswith("http://") else True,
             )  # fmt: skip
         except (httpx.InvalidURL, ValueError) as error:
             raise OperatingError(

@@ -8,7 +8,6 @@ from __future__ import annotations
 import json
 import os
 import signal
-import ssl
 import subprocess
 import sys
 from collections.abc import AsyncGenerator, Mapping
@@ -21,13 +20,13 @@ import trio
 
 from glasslog_host.errors import OperatingError
 from glasslog_host.node_address import UNIX_PREFIX
+from glasslog_host.plain_http import NO_TLS
 from glasslog_node.config import NodeConfig
 from glasslog_trials.testnet import Testnet, TestnetNode
 
 STOP_SECONDS = 10.0
 ASK_SECONDS = 2.0
 LOG_FILE = "node.log"
-NO_TLS = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)  # trusts nobody; httpx would read all certificates for each client
 
 
 @dataclass(frozen=True, slots=True)

@@ -3,16 +3,20 @@
 from __future__ import annotations
 
 import json
+import ssl
 import subprocess
 import sys
 from collections.abc import Iterator
 from http.server import BaseHTTPRequestHandler, HTTPServer
 from pathlib import Path
 from threading import Thread
+from unittest.mock import Mock
 
 import pytest
 
 from glasslog_cli.__main__ import run
+from glasslog_lab.client import Client
+from glasslog_lab.node_address import NodeAddress
 from glasslog_trials.bench.replica import make_replica
 from weights_files import make_given, make_safetensors
 
@@ -86,3 +90,10 @@ def test_command_loads_nothing_heavy_that_it_does_not_use(words: str, unused: st
     assert "glasslog_cli.app" in loaded
     assert {*loaded} & {*(NEVER + unused).split()} == set()
     assert not any(name.endswith("codes.toml") for name in read), "the table of codes is for refusals"
+
+
+@pytest.mark.parametrize(("node", "reads"), [("http://127.0.0.1:1", 0), ("unix:/none", 0), ("https://127.0.0.1:1", 1)])
+def test_client_reads_certificates_for_tls_alone(node: str, reads: int, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(ssl, "create_default_context", making := Mock(wraps=ssl.create_default_context))
+    with Client(NodeAddress(node, None)):
+        assert making.call_count == reads

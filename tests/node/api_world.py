@@ -15,13 +15,13 @@ import trio
 from glasslog.merkle import hash_leaf, root
 from glasslog.tiles import TilePath, join_entries, tile_width
 from glasslog_host.errors import RequestError
+from glasslog_host.plain_http import NO_TLS
 from glasslog_node.api.app import node_app, open_listener, public_app, serve
 from glasslog_node.api.node_routes import Writes
 from glasslog_node.api.requests import BodyLimits
 from glasslog_node.condition import Cause, NodeStatus, PeerStatus, State
 from glasslog_node.reader import StoreReader
 from glasslog_node.telemetry import Metrics
-from glasslog_trials.fleet import NO_TLS
 from node.author_world import Office
 
 TOKEN = "t" * 32

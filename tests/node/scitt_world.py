@@ -14,6 +14,7 @@ from starlette.types import ASGIApp
 from glasslog import codec
 from glasslog.codec import Tagged, Value
 from glasslog.scitt.keys import Es256Signer, ReceiptSigner
+from glasslog_host.plain_http import NO_TLS
 from glasslog_node.api.app import node_app, public_app, serve
 from glasslog_node.api.node_routes import Writes
 from glasslog_node.api.requests import BodyLimits
@@ -23,7 +24,6 @@ from glasslog_node.scitt.relay import RelayedService, relay_to
 from glasslog_node.scitt.service import SigningService, TransparencyService
 from glasslog_node.store.index import Index
 from glasslog_node.telemetry import Metrics
-from glasslog_trials.fleet import NO_TLS
 from node.api_world import TOKEN, StillNode, bound
 from node.author_world import AUTHOR, Office, until
 

@@ -16,9 +16,9 @@ import pytest
 from glasslog_cli.__main__ import run
 from glasslog_host.change_file import load_change
 from glasslog_host.keys import Purpose, key_path, read_token
+from glasslog_host.plain_http import NO_TLS
 from glasslog_reader.light import LightClient
 from glasslog_trials import testnet as testnets
-from glasslog_trials.fleet import NO_TLS
 from running_testnet import COMMAND, run_testnet, wait_until
 
 pytestmark = pytest.mark.processes

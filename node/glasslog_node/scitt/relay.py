@@ -18,6 +18,7 @@ from glasslog.scitt.keys import ReceiptKey, decode_key_set
 from glasslog.scitt.receipt import CoseReceipt
 from glasslog_host.errors import RequestError
 from glasslog_host.node_address import UNIX_PREFIX
+from glasslog_host.plain_http import NO_TLS
 from glasslog_node.scitt.service import Registration, TransparencyService
 from glasslog_node.store.ledger import Ledger
 
@@ -151,8 +152,8 @@ def _unusable(reason: str) -> RequestError:
 async def relay_to(log: Ledger, bind: str) -> AsyncGenerator[RelayedService]:
     """Serve with the help of the node at ``bind``, its ``http.bind``."""
     if bind.startswith(UNIX_PREFIX):
-        transport, base = httpx.AsyncHTTPTransport(uds=bind[len(UNIX_PREFIX) :]), "http://node"
+        transport, base = httpx.AsyncHTTPTransport(uds=bind[len(UNIX_PREFIX) :], verify=NO_TLS), "http://node"
     else:
-        transport, base = httpx.AsyncHTTPTransport(), f"http://{bind}"
+        transport, base = httpx.AsyncHTTPTransport(verify=NO_TLS), f"http://{bind}"
     async with httpx.AsyncClient(base_url=base, transport=transport, timeout=5.0, trust_env=False) as client:
         yield RelayedService(log, client)
