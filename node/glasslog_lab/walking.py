@@ -7,9 +7,10 @@ from __future__ import annotations
 
 import os
 import stat
-from collections.abc import Callable, Collection, Iterable, Iterator
+from collections.abc import Callable, Collection, Container, Iterable, Iterator
 from contextlib import suppress
-from operator import attrgetter
+from itertools import chain
+from operator import attrgetter, itemgetter
 from pathlib import Path
 from typing import NamedTuple, TypeAlias
 
@@ -19,6 +20,7 @@ from glasslog_lab.names import is_utf8
 SMALL_BYTES = 256 << 10  # a file below this costs more to open and to describe than to hash
 READ_ONLY = os.O_RDONLY | NOFOLLOW | NONBLOCK | PLAIN  # a link in a file's place is new there; a pipe must not block
 _PATH_CHARACTERS_MAX = 250  # every system takes such a path, however many bytes its letters have
+_BATCH_FILES = 4_096
 _MOUNTS = Path("/proc/self/mountinfo")
 _LOCAL = {b"btrfs", b"ext2", b"ext3", b"ext4", b"f2fs", b"tmpfs", b"xfs", b"zfs"}  # these have no server to ask
 _ALL_READ = stat.S_IRUSR | stat.S_IRGRP | stat.S_IROTH
@@ -44,31 +46,91 @@ class FileKey(NamedTuple):
         return cls._make(_read_key(status))
 
 
-def walk(root: str, ignored: str | None = None) -> Iterator[tuple[str, str, bool]]:
-    """Yield all that is below a real path and no folder: its POSIX name, its path, and whether it is plain.
+class Listing:
+    """Files by their POSIX names, and where they really are.
 
-    A plain one is a regular file whose path is real and whose name is UTF-8. Links to folders are not entered. The
-    folder ``ignored`` at the top is left out.
+    They are kept by folder, so that to list and to look at a million takes little more than the system's calls.
+    """
+
+    def __init__(self) -> None:
+        self._folders = dict[str, dict[str, str]]()  # by its real path: each file's name, and its entry there
+
+    def __len__(self) -> int:
+        return sum(map(len, self._folders.values()))
+
+    def __iter__(self) -> Iterator[str]:
+        """Yield the names, in no order."""
+        return chain.from_iterable(self._folders.values())
+
+    def add(self, name: str, place: str | Path) -> None:
+        """Take in the file at a real path."""
+        folder, entry = os.path.split(place)
+        self.add_entries(folder, [name], [entry])
+
+    def add_entries(self, folder: str, names: Iterable[str], entries: Iterable[str]) -> None:
+        """Take in files of one real folder."""
+        self._folders.setdefault(folder, {}).update(zip(names, entries, strict=True))
+
+    def remove(self, place: str | Path) -> None:
+        """Leave out the file at a real path, under each name that it has."""
+        folder, entry = os.path.split(place)
+        files = self._folders.get(folder, {})
+        if entry in files.values():
+            self._folders[folder] = {name: one for name, one in files.items() if one != entry}
+
+    def keep(self, names: Container[str]) -> None:
+        """Leave out all files but those of these names."""
+        for folder, files in self._folders.items():
+            self._folders[folder] = {name: entry for name, entry in files.items() if name in names}
+
+    def in_batches(self) -> Iterator[tuple[list[str], list[str]]]:
+        """Yield some names at a time, with their real paths: the same batches for the same files."""
+        for folder, files in sorted(self._folders.items()):
+            above, names, entries = os.path.join(folder, ""), [*files], [*files.values()]  # noqa: PTH118  a text
+            for at in range(0, len(names), _BATCH_FILES):
+                yield names[at : at + _BATCH_FILES], [above + entry for entry in entries[at : at + _BATCH_FILES]]
+
+    def in_order(self) -> list[tuple[str, str]]:
+        """Return each name with its real path, sorted by name as bytes: the order of letters is that of their UTF-8."""
+        return sorted(chain.from_iterable(zip(*batch, strict=True) for batch in self.in_batches()), key=itemgetter(0))
+
+
+def walk(root: str, resolve: Callable[[str, Path], str | Path | None], ignored: str | None = None) -> Listing:
+    """Return the files below a real path, without those of the folder ``ignored`` at the top.
+
+    A plain file is a regular one whose path is real and whose name is UTF-8. Of all else that is no folder, ``resolve``
+    is given the name and the path: it returns the real path, or None to leave it out. Links to folders are among these.
 
     Raises:
         OSError: a folder cannot be read.
     """
-    waiting = [("", root)]
+    found, waiting = Listing(), [("", root)]
     while waiting:
         above, folder = waiting.pop()
-        with os.scandir(folder) as listing:
-            entries = list(listing)
-        is_sure = _is_real(folder) and is_utf8(above + "".join([entry.name for entry in entries]))
-        folders = list[os.DirEntry[str]]()
-        for entry in entries:
-            if is_sure and entry.is_file(follow_symlinks=False):
-                yield above + entry.name, entry.path, len(entry.path) <= _PATH_CHARACTERS_MAX
-            elif not os.path.isdir(entry):  # noqa: PTH112  which raises nothing
-                yield above + entry.name, entry.path, False
-            elif above or entry.name != ignored:
-                folders.append(entry)
-        yield from ((above + entry.name, entry.path, False) for entry in folders if entry.is_symlink())
-        waiting += [(f"{above}{entry.name}/", entry.path) for entry in reversed(folders) if not entry.is_symlink()]
+        plain, others = _read_folder(above, folder)
+        found.add_entries(folder, [above + entry for entry in plain], plain)
+        below = list[tuple[str, str]]()
+        for entry in others:
+            is_folder = os.path.isdir(entry)  # noqa: PTH112  which raises nothing
+            if is_folder and not above and entry.name == ignored:
+                continue
+            if is_folder and not entry.is_symlink():
+                below.append((f"{above}{entry.name}/", entry.path))
+            elif (place := resolve(above + entry.name, Path(entry))) is not None:
+                found.add(above + entry.name, place)
+        waiting += reversed(below)
+    return found
+
+
+def _read_folder(above: str, folder: str) -> tuple[list[str], list[os.DirEntry[str]]]:
+    """Return the plain files of a folder by name, and its other entries; both sorted, whatever the system's order."""
+    with os.scandir(folder) as listing:
+        entries = {entry.name: entry for entry in listing}
+    is_sure = _is_real(folder) and is_utf8(above + "".join(entries))
+    room = _PATH_CHARACTERS_MAX - len(folder) - 1 if is_sure else 0
+    plain = [name for name, entry in entries.items() if len(name) <= room and entry.is_file(follow_symlinks=False)]
+    others = entries.keys() - plain if len(plain) < len(entries) else ()
+    return sorted(plain), [entries[name] for name in sorted(others)]
 
 
 def _is_real(folder: str) -> bool:

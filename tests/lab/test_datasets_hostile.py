@@ -25,7 +25,7 @@ from glasslog_lab.datasets import canonical_json, measure, reading, rows, source
 from glasslog_lab.datasets.canonical_json import JsonError, canonicalize
 from glasslog_lab.datasets.measure import measure_dataset
 from glasslog_lab.datasets.options import Notes, ReadOptions
-from glasslog_lab.datasets.sources import Expanded, list_sources, split_compression
+from glasslog_lab.datasets.sources import Expanded, find_files, split_compression
 from glasslog_lab.datasets.tar import TarReader, read_members, read_samples
 
 
@@ -473,10 +473,10 @@ def test_file_replaced_by_a_link_or_a_pipe_is_refused(tmp_path: Path, monkeypatc
     replacements: tuple[Callable[[], None], ...] = (lambda: path.symlink_to("/etc/passwd"), lambda: os.mkfifo(path))
     for replace in replacements:
         path.write_text("x")
-        listed = list_sources(path)
+        listed = find_files(path)
         path.unlink()
         replace()
-        monkeypatch.setattr(measure, "list_sources", lambda _path, listed=listed: listed)
+        monkeypatch.setattr(measure, "find_files", lambda *_, listed=listed: listed)
         assert refuse(path).startswith(("FILE-01", "DATA-12"))
         path.unlink()
 

@@ -3,9 +3,12 @@
 from __future__ import annotations
 
 import os
+import shutil
 import subprocess
 import sys
 from collections.abc import Callable
+from contextlib import nullcontext
+from dataclasses import replace
 from hashlib import sha256
 from pathlib import Path
 from typing import Any
@@ -13,7 +16,9 @@ from typing import Any
 import pytest
 
 from glasslog.records import record_digest
+from glasslog_cli.__main__ import run as run_command
 from glasslog_lab import cache as cache_module
+from glasslog_lab import walking
 from glasslog_lab.cache import Cache
 from glasslog_lab.datasets import index as index_module
 from glasslog_lab.datasets import unchanged
@@ -29,9 +34,11 @@ def data(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     monkeypatch.setattr(cache_module, "SETTLED_NS", 0)
     monkeypatch.setattr(unchanged, "KEPT_BYTES_MIN", 0)
     folder = tmp_path / "data"
-    folder.mkdir()
-    for name in ("a.txt", "b.txt", "README"):
+    monkeypatch.setattr(walking, "_BATCH_FILES", 2)
+    (folder / "below").mkdir(parents=True)
+    for name in ("a.txt", "b.txt", "README", "below/c.txt"):
         (folder / name).write_text(name)
+    (folder / "link.txt").symlink_to("below/c.txt")
     return folder
 
 
@@ -40,7 +47,7 @@ def run(data: Path, **how: Any) -> tuple[DatasetMeasured, bool]:
     counts, said, index = list[int](), list[str](), data.parent / "index"
     means = Means(cache=Cache(data.parent / "cache"), tell=said.append)
     measured = measure_dataset(data, index, on_read=counts.append, means=means, **how)
-    assert measured == measure_dataset(data, data.parent / "other", **how)
+    assert replace(measured, files=tuple(measured.files)) == measure_dataset(data, data.parent / "other", **how)
     assert index.read_bytes() == (data.parent / "other").read_bytes()
     assert any("--no-cache" in line for line in said) == (not counts)
     return measured, bool(counts)
@@ -55,12 +62,21 @@ def rewrite(path: Path) -> None:
         os.utime(path, ns=(before.st_atime_ns, before.st_mtime_ns))
 
 
+def relink(link: Path, target: Path) -> None:
+    link.unlink()
+    link.symlink_to(target)
+
+
 CHANGES: dict[str, Callable[[Path], object]] = {
     "content": lambda data: rewrite(data / "a.txt"),
     "document": lambda data: rewrite(data / "README"),
     "more": lambda data: (data / ".DS_Store").touch(),
     "fewer": lambda data: (data / "b.txt").unlink(),
     "name": lambda data: (data / "b.txt").rename(data / "c.txt"),
+    "below": lambda data: rewrite(data / "below" / "c.txt"),
+    "folder's name": lambda data: relink(data / "link.txt", (data / "below").rename(data / "deep") / "c.txt"),
+    "link": lambda data: relink(data / "link.txt", data / "a.txt"),
+    "link's name": lambda data: (data / "link.txt").rename(data / "other.txt"),
     "index": lambda data: rewrite(data.parent / "index"),
     "no index": lambda data: (data.parent / "index").unlink(),
     "record": lambda data: rewrite(next((data.parent / "cache").iterdir())),
@@ -87,6 +103,51 @@ def test_data_with_a_file_that_has_not_settled_is_not_recorded(data: Path) -> No
     assert not (data.parent / "cache").exists()
 
 
+def test_order_in_which_the_system_lists_files_is_no_change(data: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    assert run(data)[1]
+    scandir = os.scandir
+    monkeypatch.setattr(os, "scandir", lambda folder: nullcontext([*scandir(folder)][::-1]))
+    means = Means(cache=Cache(data.parent / "cache"))
+    measure_dataset(data, data.parent / "index", on_read=lambda _count: pytest.fail("a file is read"), means=means)
+
+
+@pytest.mark.parametrize("how", [[], ["--plain"]])
+@pytest.mark.parametrize("index", ["index", "data/index", "data/below/index"])
+def test_second_run_states_the_same_and_mends_its_list_of_files(
+    data: Path, index: str, how: list[str], monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    def attest() -> tuple[str, bool]:
+        assert run_command(["attest", "dataset", "data", "--index", index, "--source", "synthetic", *how]) == 0
+        said = capsys.readouterr()
+        assert sha256(listed.read_bytes()).hexdigest() in said.out
+        return said.out, "none was read" in said.err
+
+    monkeypatch.chdir(data.parent)
+    monkeypatch.setenv("XDG_CACHE_HOME", str(data.parent / "cache"))
+    for number in range(300):
+        (data / f"{number}.txt").write_text(str(number))
+    listed = Path(f"{index}.files")
+    statement, was_known = attest()
+    written = listed.stat().st_ino
+    assert (was_known, attest(), listed.stat().st_ino) == (False, (statement, True), written)
+    for spoil in (rewrite, Path.unlink):
+        spoil(listed)
+        assert attest() == (statement, True)
+
+
+@pytest.mark.skipif(shutil.which("sha256sum") is None, reason="there is no sha256sum")
+def test_no_name_can_add_a_line_to_the_list_of_files(data: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.chdir(data.parent)
+    for name in (f"x\n{'0' * 64}  never there", "cr\r", "back\\n", "both\\\n\r", " blank ", "line\u2028end"):
+        (data / name).write_text(name)
+    assert run_command(["attest", "dataset", "data", "--source", "synthetic", "--no-cache"]) == 0
+    names = sorted(str(path.relative_to(data)) for path in data.rglob("*") if path.is_file())
+    theirs = subprocess.check_output(["sha256sum", *names], cwd=data)
+    if b"\r" in theirs:
+        pytest.skip("this sha256sum is older than coreutils 9, and leaves a carriage return as it is")
+    assert Path("data.records.files").read_bytes().partition(b"\n")[2] == theirs
+
+
 def test_record_is_private_and_tells_nothing_of_the_content(data: Path) -> None:
     run(data, blinding=blind(0))
     [record] = (data.parent / "cache").iterdir()
@@ -102,7 +163,9 @@ def test_list_of_files_is_canonical(data: Path, monkeypatch: pytest.MonkeyPatch,
         (data / f"{number}{'é' * (number % 100)}").write_bytes(b"x" * number)
     measured = measure_dataset(data, data.parent / "index")
     with RecordsIndex(data.parent / "index") as opened:
-        assert opened.files() == opened.own_files() == list(measured.files)
+        own = opened.own_files(len(measured.files))
+        assert opened.files() == list(own) == list(measured.files)
+    assert (own[-1], own[1:3]) == (measured.files[-1], measured.files[1:3])
 
 
 def test_second_run_loads_no_reader(data: Path) -> None:

@@ -150,9 +150,12 @@ def test_only_regular_files_of_real_paths_are_plain(tmp_path: Path) -> None:
     (tmp_path / "to file").symlink_to("a")
     (tmp_path / "to folder").symlink_to("d")
     os.mkfifo(tmp_path / "pipe")
-    found = {name: is_plain for name, _, is_plain in walk(str(tmp_path), ".git")}
-    assert found == {"a": True, "d/.git/b": True, "to file": False, "to folder": False, "pipe": False}
-    assert [is_plain for _, _, is_plain in walk(str(tmp_path / "to folder"))] == [False]
+    (tmp_path / ("long" * 60)).touch()
+    odd = list[str]()
+    found = walk(str(tmp_path), lambda name, _place: odd.append(name), ".git")
+    assert found.in_order() == [(name, str(tmp_path / name)) for name in ("a", "d/.git/b")]
+    assert odd == ["long" * 60, "pipe", "to file", "to folder"]
+    assert not walk(str(tmp_path / "to folder"), lambda _name, _place: None)
     assert [read_small_file(str(tmp_path / name)) for name in ("to file", "pipe", "d", "none")] == [None] * 4
 
 

@@ -35,17 +35,17 @@ from glasslog_cli.lab.lookup import LookedUpIn, Places, TrustedIn
 from glasslog_cli.lab.references import References
 from glasslog_host.commands import spell_command
 from glasslog_host.errors import as_operating, refuse
-from glasslog_host.files import write_whole
 from glasslog_lab.cache import Cache, find_cache_folder
 from glasslog_lab.collecting import collecting_seldom
 from glasslog_lab.datasets.croissant import open_croissant
 from glasslog_lab.datasets.facts import Facts, read_croissant_facts, read_facts, read_size
 from glasslog_lab.datasets.job import find_folder
 from glasslog_lab.datasets.kernel import describe_kernel
+from glasslog_lab.datasets.manifest import keep_manifest
 from glasslog_lab.datasets.measure import DatasetMeasured, Means, measure_dataset, open_blinding, read_measured
 from glasslog_lab.datasets.options import READING, ReadOptions, Table
 from glasslog_lab.datasets.sources import EXPANSION_MAX
-from glasslog_lab.datasets.statements import build_statement, check_facts, make_manifest, needs_manifest
+from glasslog_lab.datasets.statements import build_statement, check_facts, needs_manifest
 from glasslog_lab.overlap.index import ENOUGH, ONE_IN, IndexMade, IndexMaker, list_indexes
 from glasslog_lab.progress import show_stages
 
@@ -161,7 +161,7 @@ def attest_dataset(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an a
         (measured, blinding), made = read_measured(from_index, key, croissant=croissant), None
     _tell(measured, notes, kept, key, secret, blinding)
     _tell_index(made)
-    emit([build_statement(measured, declared, said, blinding, None if made is None else made.describe())], to)
+    emit([build_statement(measured, declared, said, None if made is None else made.describe())], to)
 
 
 def _check_options(to: Destination, secret: Path | None, *, plain: bool) -> None:
@@ -268,7 +268,7 @@ def _tell(
         typer.echo(f"the native kernel, which measures faster, is {describe_kernel()}", err=True)
     if needs_manifest(measured):
         listed = Path(f"{kept}.files")
-        write_whole(listed, make_manifest(measured.files, blinding))
+        keep_manifest(listed, measured.manifest, measured.files, blinding)
         typer.echo(f"its files are listed in {listed}: keep it", err=True)
     secrecy = "" if blinding is None else f"its secret is {key}: keep it, and to yourself\n"
     step = spell_command("prove-record", kept, "RECORD", secret=secret, **{"as": _tell_kind(measured.record_form)})

@@ -15,7 +15,7 @@ from glasslog_lab.datasets.options import Notes, ReadOptions, Table
 from glasslog_lab.datasets.planning import plan
 from glasslog_lab.datasets.reading import read_records
 from glasslog_lab.datasets.record import Record
-from glasslog_lab.datasets.sources import find_suffix, list_sources, read_source, select
+from glasslog_lab.datasets.sources import find_suffix, list_sources, read_source
 
 Row: TypeAlias = Mapping[str, Json]
 
@@ -61,7 +61,7 @@ def read_values(path: Path, notes: Notes) -> Iterator[Json]:
     """
     options = ReadOptions(normal=False, format="lines" if find_suffix(path.name) == ".txt" else "auto")
     with _advising():
-        for source, form in plan(select(list_sources(path), [], None), options, None, notes):
+        for source, form in plan(list_sources(path), options, None, notes):
             if form is not None:
                 with read_source(source) as reading:
                     for records in read_records(source, form, reading, options, notes):

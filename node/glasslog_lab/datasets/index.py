@@ -12,12 +12,14 @@ any record, but names of files and columns; without blinding, guesses can be tes
 from __future__ import annotations
 
 import os
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass, field
+from functools import cached_property
+from io import BytesIO
 from itertools import pairwise
 from pathlib import Path
-from typing import BinaryIO, Self
+from typing import BinaryIO, Self, overload
 
 from glasslog import codec
 from glasslog.codec import ArrayReader
@@ -150,12 +152,36 @@ class RecordsIndex:
             raise OperatingError("DATA-26", f"{self._path} is damaged: {error.fact}") from error
         return found
 
-    def own_files(self) -> list[DatasetFile]:
-        """Return what ``files`` does, unchecked and sooner: of an index that is known to be as glasslog wrote it."""
+    def own_files(self, count: int) -> Sequence[DatasetFile]:
+        """Return what ``files`` does, unchecked: of an index that is known to be as glasslog wrote it, with so many."""
+        return _OwnFiles(b"" if self._files is None else self._files.read(0, self._files.size), count)
+
+
+class _OwnFiles(Sequence[DatasetFile]):
+    """Files that are decoded when somebody asks for them: a statement wants few of a million, or none."""
+
+    def __init__(self, data: bytes, count: int) -> None:
+        self._data, self._count = data, count
+
+    def __len__(self) -> int:
+        return self._count
+
+    def __iter__(self) -> Iterator[DatasetFile]:
         import cbor2
 
-        data = b"" if self._files is None else self._files.read(0, self._files.size)
-        return [DatasetFile(*row) for row in cbor2.loads(b"\x9f" + data + b"\xff")]  # as one list
+        decode = cbor2.CBORDecoder(BytesIO(self._data)).decode
+        return (DatasetFile(*decode()) for _ in range(self._count))
+
+    @overload
+    def __getitem__(self, at: int) -> DatasetFile: ...
+    @overload
+    def __getitem__(self, at: slice) -> Sequence[DatasetFile]: ...
+    def __getitem__(self, at: int | slice) -> DatasetFile | Sequence[DatasetFile]:
+        return self._all[at]
+
+    @cached_property
+    def _all(self) -> tuple[DatasetFile, ...]:
+        return tuple(self)
 
 
 def _read_file(item: codec.Value) -> DatasetFile:

@@ -19,11 +19,12 @@ from glasslog_lab.datasets.croissant import Croissant, DeclaredFile, DigestCheck
 from glasslog_lab.datasets.folding import hash_bucket_keys
 from glasslog_lab.datasets.index import DatasetFile, MeasuredAs, RecordsIndex, write_index
 from glasslog_lab.datasets.job import Job, list_leftovers
-from glasslog_lab.datasets.keys import KeysWriter, RecordRoots
+from glasslog_lab.datasets.keys import KeysWriter
+from glasslog_lab.datasets.manifest import total_files
 from glasslog_lab.datasets.options import Notes, Planned, ReadOptions
 from glasslog_lab.datasets.pieces import Keying
-from glasslog_lab.datasets.sources import OnRead, list_sources, select
-from glasslog_lab.datasets.unchanged import LastPass
+from glasslog_lab.datasets.sources import OnRead, find_files, name_sources
+from glasslog_lab.datasets.unchanged import Indexed, LastPass
 from glasslog_lab.progress import READING_BYTES, Steps, count_steps, tell_nobody
 
 if TYPE_CHECKING:
@@ -39,7 +40,7 @@ class DatasetMeasured:
     """What one pass over a data set found. ``record_form`` says what a record is and how it becomes bytes (D3).
 
     ``normal_root`` is over the records' normal forms (D15), None where they were not made; ``reading`` says by which
-    version of the rules files were read (D16).
+    version of the rules files were read (D16). ``manifest`` is the SHA-256 of the list of its files (D8).
     """
 
     name: str
@@ -48,7 +49,8 @@ class DatasetMeasured:
     records: int
     distinct: int
     size: int
-    files: tuple[DatasetFile, ...]
+    files: Sequence[DatasetFile]
+    manifest: bytes
     records_root: bytes
     order_root: bytes | None
     keys_root: bytes | None
@@ -118,22 +120,21 @@ def measure_dataset(  # noqa: PLR0913  all but two are named, and may be left ou
     options, means, notes = options or ReadOptions(), means or Means(), Notes()
     described = None if croissant is None else open_croissant(croissant)
     others = [index, *list_leftovers(index), *apart, *([] if croissant is None else [croissant])]
-    sources = select(list_sources(path), others, described)
-    if not sources and not options.empty:
+    files = find_files(path, others, described)
+    if not files and not options.empty:
         if described is not None:
             refuse("DATA-35", f"{path} holds none of the files that its description names")
         refuse("DATA-35", f"{path} holds no file")
     job, name, last = _make_job(options, blinding, described, sequences), path.name or path.resolve().name, None
     if means.cache is not None and on_records is None and sequences is None and not job.wants_md5:
-        last = LastPass(means.cache, index, sources, job, (name, None if described is None else described.data))
+        last = LastPass(means.cache, index, files, job, (name, None if described is None else described.data))
         if (known := last.find()) is not None:
             means.tell(f"no file has changed since {index} was written, so none was read; --no-cache reads them")
-            declared = _check_declared(described, known.files, {})
-            return _describe(known.about, known.files, known.exact, known.normal, declared, described, known.notes)
-    from glasslog_lab.datasets.planning import name_forms, plan  # not above: what the cache knows takes no reader
+            return _describe(known, _check_declared(described, known.files, {}), described)
+    from glasslog_lab.datasets.planning import plan  # not above: what the cache knows takes no reader
     from glasslog_lab.datasets.resuming import open_work
 
-    planned = plan(sources, options, described, notes)
+    planned = plan(name_sources(files), options, described, notes)
     opened = _open_pass(job, planned, means, on_records, None if last is None else last.list_sizes(planned))
     with opened as reader, open_work(index, job, planned, means.tell) as work:
         keys_root = reader.machine.keying.start(_hash_bucket_keys, job)  # beside the reading, and never on a cluster
@@ -141,13 +142,7 @@ def measure_dataset(  # noqa: PLR0913  all but two are named, and may be left ou
         if not found.records and not options.empty and options.reading != 1:
             refuse("DATA-35", f"{path} holds no records")
         declared = _check_declared(described, found.files, found.md5)
-        about = MeasuredAs(
-            name=name,
-            reading=options.reading,
-            record_form=name_forms(planned) + (f" field {options.field}" if options.field is not None else ""),
-            normal_fields=options.normal_fields,
-            shapes=found.shapes.result(one_line=all(form in {None, "lines"} for _, form in planned)),
-        )
+        about = _say_how(name, options, planned, found)
         writer = KeysWriter(
             keys_root=keys_root(),
             tmp=options.tmp,
@@ -160,9 +155,11 @@ def measure_dataset(  # noqa: PLR0913  all but two are named, and may be left ou
         if sequences is not None:
             sequences.take(exact.records, work.keys[2], found, writer)
         notes.merge(found.notes)
+        totals = total_files(found.files, blinding)
+        indexed = Indexed(about, tuple(found.files), totals, exact, normal, tuple(notes.lines()))
         if last is not None:
-            last.keep(notes.lines())
-    return _describe(about, found.files, exact, normal, declared, described, tuple(notes.lines()))
+            last.keep(indexed)
+    return _describe(indexed, declared, described)
 
 
 def _make_job(
@@ -172,6 +169,18 @@ def _make_job(
     keying = Keying(blinding=blinding, normal=options.normal, normal_fields=options.normal_fields, sequences=wanted)
     options = options if sequences is None else replace(options, texts=True)
     return Job(options, keying, frozenset() if described is None else described.wants_md5)
+
+
+def _say_how(name: str, options: ReadOptions, planned: Planned, found: Found) -> MeasuredAs:
+    from glasslog_lab.datasets.planning import name_forms
+
+    return MeasuredAs(
+        name=name,
+        reading=options.reading,
+        record_form=name_forms(planned) + (f" field {options.field}" if options.field is not None else ""),
+        normal_fields=options.normal_fields,
+        shapes=found.shapes.result(one_line=all(form in {None, "lines"} for _, form in planned)),
+    )
 
 
 def _hash_bucket_keys(job: Job) -> bytes | None:
@@ -226,30 +235,24 @@ def read_measured(
             refuse("DATA-30", f"{index} was measured with another secret than that of {secret}")
         if opened.about is None:
             refuse("DATA-26", f"{index} is of the first release, and has no list of the files")
-        files = opened.files()
+        files = tuple(opened.files())
         normal = None if opened.normal is None else opened.normal.roots
-        declared = _check_declared(described, files, {})
-        return _describe(opened.about, files, roots, normal, declared, described), blinding
+        indexed = Indexed(opened.about, files, total_files(files, blinding), roots, normal)
+        return _describe(indexed, _check_declared(described, files, {}), described), blinding
 
 
-def _describe(
-    about: MeasuredAs,
-    files: Sequence[DatasetFile],
-    exact: RecordRoots,
-    normal: RecordRoots | None,
-    declared: tuple[DeclaredFile, ...],
-    croissant: Croissant | None,
-    notes: tuple[str, ...] = (),
-) -> DatasetMeasured:
+def _describe(found: Indexed, declared: tuple[DeclaredFile, ...], croissant: Croissant | None) -> DatasetMeasured:
     """Return what was measured, from what an index holds of it."""
+    about, files, totals, exact, normal, notes = found
     return DatasetMeasured(
         name=about.name,
         reading=about.reading,
         record_form=about.record_form,
         records=exact.total,
         distinct=exact.distinct,
-        size=sum(file.size for file in files),
-        files=tuple(files),
+        size=totals.size,
+        files=files,
+        manifest=totals.manifest,
         records_root=exact.records,
         order_root=exact.order,
         keys_root=exact.keys_root,

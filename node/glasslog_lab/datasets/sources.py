@@ -10,8 +10,8 @@ import os
 import stat
 from collections.abc import Callable, Generator, Iterator, Sequence
 from contextlib import AbstractContextManager, ExitStack, contextmanager
+from functools import partial
 from hashlib import md5, sha256
-from operator import attrgetter
 from pathlib import Path
 from tempfile import TemporaryFile
 from typing import TYPE_CHECKING, BinaryIO, NamedTuple, Protocol, TypeAlias, cast
@@ -24,7 +24,7 @@ from glasslog_lab.datasets.folders import is_left
 from glasslog_lab.datasets.signatures import HEAD_BYTES
 from glasslog_lab.names import is_name
 from glasslog_lab.unfetched import recognise_pointer
-from glasslog_lab.walking import READ_ONLY, walk
+from glasslog_lab.walking import READ_ONLY, Listing, walk
 
 if TYPE_CHECKING:
     from glasslog_lab.datasets.croissant import Croissant
@@ -109,7 +109,17 @@ class Reading:
 
 
 def list_sources(path: Path) -> list[FoundFile]:
-    """Return the files at or below ``path``, sorted by name as bytes.
+    """Return the files at or below ``path``, sorted by name as bytes; raises as ``find_files``."""
+    return name_sources(find_files(path))
+
+
+def name_sources(files: Listing) -> list[FoundFile]:
+    """Return listed files, sorted by name as bytes."""
+    return [*map(FoundFile._make, files.in_order())]
+
+
+def find_files(path: Path, apart: Sequence[Path] = (), described: Croissant | None = None) -> Listing:
+    """Return a data set's files: not what we keep beside them, and with a description only those it names.
 
     Raises:
         OperatingError: FILE-01 nothing there or not readable, DATA-10 a name that is not UTF-8, DATA-11 a link out of
@@ -117,32 +127,31 @@ def list_sources(path: Path) -> list[FoundFile]:
     """
     try:
         root = Path(os.path.realpath(path, strict=True))
-        if not root.is_dir():
-            return [FoundFile(_check_name(path.name or root.name), _follow(root, root.parent))]
-        # The Hub's own cache: a snapshot is links into the folder of contents beside all snapshots.
-        contents = root.parent.parent / "blobs"
-        roots = (root, contents) if root.parent.name == "snapshots" and contents.is_dir() else (root,)
-        found = list[FoundFile]()
-        for name, place, is_plain in walk(str(root)):
-            if is_plain:
-                found.append(FoundFile(name, place))
-                continue
-            _check_name(name)
-            try:
-                found.append(FoundFile(name, _follow(Path(place), *roots)))
-            except (OperatingError, OSError):
-                if not is_left(name):  # the lock of an editor is a link to nothing, and Git keeps a socket
-                    raise
+        if root.is_dir():
+            # The Hub's own cache: a snapshot is links into the folder of contents beside all snapshots.
+            contents = root.parent.parent / "blobs"
+            roots = (root, contents) if root.parent.name == "snapshots" and contents.is_dir() else (root,)
+            found = walk(str(root), partial(_resolve, roots))
+        else:
+            found = Listing()
+            found.add(_check_name(path.name or root.name), _follow(root, root.parent))
     except OSError as error:
         raise cannot_read(quote(error.filename), error) from error
-    return sorted(found, key=attrgetter("name"))  # the order of letters is that of their UTF-8
+    if described is not None:
+        found.keep(described.select(found))
+    for other in apart:
+        found.remove(other.resolve())
+    return found
 
 
-def select(sources: Sequence[FoundFile], apart: Sequence[Path], described: Croissant | None) -> list[FoundFile]:
-    """Return the data set's files: not what we keep beside them, and with a description only those it names."""
-    others = {str(path.resolve()) for path in apart}
-    chosen = None if described is None else described.select(source.name for source in sources)
-    return [one for one in sources if str(one.place) not in others and (chosen is None or one.name in chosen)]
+def _resolve(roots: Sequence[Path], name: str, place: Path) -> Path | None:
+    _check_name(name)
+    try:
+        return _follow(place, *roots)
+    except (OperatingError, OSError):
+        if is_left(name):  # the lock of an editor is a link to nothing, and Git keeps a socket
+            return None
+        raise
 
 
 def _tell_nobody(_count: int) -> None:

@@ -2,27 +2,24 @@
 
 from __future__ import annotations
 
-import hmac
 import json
 from collections.abc import Sequence
 from hashlib import sha256
+from itertools import islice
 
 from glasslog.errors import DecodeError
 from glasslog.limits import SUBJECTS_MAX
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.values import ORDER, RECORDS
-from glasslog.records import Blinding
 from glasslog.statement import STATEMENT_TYPE, Statement, from_json
 from glasslog_host.errors import OperatingError
 from glasslog_lab.datasets.facts import MEASURED, Facts
-from glasslog_lab.datasets.index import DatasetFile
+from glasslog_lab.datasets.manifest import MANIFEST_TYPE
 from glasslog_lab.datasets.measure import DatasetMeasured
 from glasslog_lab.datasets.normal import NORMAL_FORM
 
 FILES_MAX = 200  # in the statement itself
 _FILE_NAMES_BYTES_MAX = 20_000
-_MANIFEST_SALT = b"glasslog/record-files/v1\x00"
-MANIFEST_TYPE = "text/plain"
 
 
 def check_facts(facts: Facts) -> None:
@@ -43,7 +40,6 @@ def build_statement(
     measured: DatasetMeasured,
     facts: Facts,
     croissant: Facts | None = None,
-    blinding: Blinding | None = None,
     overlap: Facts | None = None,
 ) -> Statement:
     """Return the statement about a measured data set; ``facts`` overrule what ``croissant`` says.
@@ -53,11 +49,9 @@ def build_statement(
     Raises:
         OperatingError: DATA-28 as ``check_facts``.
     """
-    if (blinding is None) == measured.blinded:
-        raise ValueError("measured with one secret, described with another")
     check_facts(facts)
     declared = {name: value for name, value in (croissant or {}).items() if name not in facts}
-    predicate: Facts = {"name": measured.name, **declared, **facts, **_describe(measured, blinding)}
+    predicate: Facts = {"name": measured.name, **declared, **facts, **_describe(measured)}
     if overlap is not None:
         predicate["overlap"] = overlap
     if croissant is not None:
@@ -68,8 +62,9 @@ def build_statement(
     name = predicate["name"] if isinstance(predicate["name"], str) else measured.name
     subjects: list[Facts] = [{"name": name or measured.name, "digest": {RECORDS: measured.records_root.hex()}}]
     if not measured.blinded:
-        subjects += [{"name": file.name, "digest": {"sha256": file.sha256.hex()}} for file in measured.files]
-    return _state(predicate, subjects[:SUBJECTS_MAX])
+        first = islice(measured.files, SUBJECTS_MAX - 1)
+        subjects += [{"name": file.name, "digest": {"sha256": file.sha256.hex()}} for file in first]
+    return _state(predicate, subjects)
 
 
 def _state(predicate: Facts, subjects: Sequence[Facts]) -> Statement:
@@ -84,21 +79,13 @@ def _state(predicate: Facts, subjects: Sequence[Facts]) -> Statement:
     return statement
 
 
-def make_manifest(files: Sequence[DatasetFile], blinding: Blinding | None) -> bytes:
-    """Return the list of a data set's files as ``sha256sum`` reads it, salted where the data set is blinded (D8)."""
-    salt = b"" if blinding is None else hmac.digest(blinding.secret, _MANIFEST_SALT, "sha256")
-    lines = [f"# glasslog files v1 {salt.hex()}".rstrip()]
-    lines += [f"{file.sha256.hex()}  {file.name}" for file in files]
-    return "\n".join([*["\\" + one.replace("\\", "\\\\") if "\\" in one else one for one in lines], ""]).encode()
-
-
 def needs_manifest(measured: DatasetMeasured) -> bool:
     """Whether the files are listed outside the statement: they are too many, or their digests would tell too much."""
     names = (len(file.name.encode()) for file in measured.files)
     return measured.blinded or len(measured.files) > FILES_MAX or sum(names) > _FILE_NAMES_BYTES_MAX
 
 
-def _describe(measured: DatasetMeasured, blinding: Blinding | None) -> Facts:
+def _describe(measured: DatasetMeasured) -> Facts:
     found: Facts = {
         "recordsRoot": {"digest": {RECORDS: measured.records_root.hex()}}, "blinded": measured.blinded,
         "recordForm": measured.record_form, "reading": measured.reading, "records": measured.records,
@@ -112,9 +99,7 @@ def _describe(measured: DatasetMeasured, blinding: Blinding | None) -> Facts:
     if measured.order_root is not None:
         found["orderRoot"] = {"digest": {ORDER: measured.order_root.hex()}}
     if needs_manifest(measured):
-        found["manifest"] = _resource(
-            "files.sha256", sha256(make_manifest(measured.files, blinding)).digest(), MANIFEST_TYPE
-        )
+        found["manifest"] = _resource("files.sha256", measured.manifest, MANIFEST_TYPE)
     else:
         found["files"] = [
             {"name": file.name, "bytes": file.size, "digest": {"sha256": file.sha256.hex()}} for file in measured.files

@@ -1,7 +1,7 @@
 """A data set that has not changed since its index was written is not read again (D27), by the cache's rules (K9).
 
 The record holds no digest of a file or of a record, and no secret: the index has what was found. It holds one digest of
-all that the index depends on, and one of the index itself.
+all that the index depends on, one of the index itself, and what a statement says of all files together.
 """
 
 from __future__ import annotations
@@ -11,6 +11,7 @@ import os
 import time
 from collections.abc import Sequence
 from contextlib import suppress
+from functools import cached_property, partial
 from pathlib import Path
 from typing import NamedTuple
 
@@ -21,9 +22,9 @@ from glasslog_lab.cache import Cache, is_settled
 from glasslog_lab.datasets.index import DatasetFile, MeasuredAs, RecordsIndex
 from glasslog_lab.datasets.job import Job, identify
 from glasslog_lab.datasets.keys import RecordRoots
+from glasslog_lab.datasets.manifest import FileTotals
 from glasslog_lab.datasets.options import Planned
-from glasslog_lab.datasets.sources import FoundFile
-from glasslog_lab.walking import glance_at_all, list_local_devices, look_at, look_at_all
+from glasslog_lab.walking import Listing, PlainKey, glance_at_all, list_local_devices, look_at, look_at_all
 
 KEPT_BYTES_MIN = 4 << 20  # less is read anew in less time than it takes to tell the software apart
 _FILE_BYTES = 4 << 10  # what it costs to open one
@@ -36,9 +37,10 @@ class Indexed(NamedTuple):
 
     about: MeasuredAs
     files: Sequence[DatasetFile]
+    totals: FileTotals
     exact: RecordRoots
     normal: RecordRoots | None
-    notes: tuple[str, ...]
+    notes: tuple[str, ...] = ()
 
 
 class LastPass:
@@ -47,47 +49,54 @@ class LastPass:
     ``told`` is all else that a pass depends on, and has a ``repr`` that says all of it.
     """
 
-    def __init__(self, cache: Cache, index: Path, sources: Sequence[FoundFile], job: Job, told: object) -> None:
-        self._cache, self._index, self._about = cache, index, b""
+    def __init__(self, cache: Cache, index: Path, files: Listing, job: Job, told: object) -> None:
+        self._cache, self._index, self._files = cache, index, files
         self._name = blake3(os.fsencode(index.resolve())).hexdigest(16) + ".index"
-        started_ns, self._record = time.time_ns(), cache.load(self._name)
+        self._started_ns, self._record = time.time_ns(), cache.load(self._name)
+        self._keys = list[PlainKey | None]()
         # A key that a network file system gives without asking may be an old one: it then fits no later run.
-        self._sources, places = sources, [source.place for source in sources]
-        self._keys = glance_at_all(places) if self._record is None else look_at_all(places, list_local_devices())
-        keys = [key for key in self._keys if key and is_settled(key, started_ns)]
-        work = sum([size for _, _, size, _, _ in keys]) + _FILE_BYTES * len(keys)
-        if len(keys) == len(sources) and work >= KEPT_BYTES_MIN:
-            listed = marshal.dumps((keys, "\0".join([source.name for source in sources])), _BY_VALUE)
-            self._about = blake3(identify(job) + f"{told!a}\n".encode() + listed).digest()
+        look = glance_at_all if self._record is None else partial(look_at_all, local=list_local_devices())
+        state = blake3()
+        for names, places in files.in_batches():
+            self._keys += (keys := look(places))
+            state.update(marshal.dumps((keys, "\0".join(names)), _BY_VALUE))
+        is_wanted = self._record is not None or self._is_worth_keeping
+        self._about = blake3(identify(job) + f"{told!a}\n".encode() + state.digest()).digest() if is_wanted else b""
 
     def list_sizes(self, planned: Planned) -> list[int]:
         """Return about how large these of the files are, so that nobody has to look again."""
-        sizes = [0 if key is None else key[2] for key in self._keys]
-        if len(planned) == len(sizes):
-            return sizes
-        by_source = dict(zip(self._sources, sizes, strict=True))
-        return [by_source[source] for source, _ in planned]
+        keys = dict(zip((name for names, _ in self._files.in_batches() for name in names), self._keys, strict=True))
+        return [0 if (key := keys[source.name]) is None else key[2] for source, _ in planned]
 
     def find(self) -> Indexed | None:
         """Return what was found, if the files, the options and the index are as they were; else None."""
         with suppress(OperatingError, OSError, KeyError, TypeError):
-            if not self._about or self._record is None or self._record["about"] != self._about:
+            if self._record is None or self._record["about"] != self._about:
                 return None
             before = look_at(self._index)
             if before is None or _digest(self._index) != self._record["index"]:
                 return None
+            totals = FileTotals(*self._record["totals"])
             with RecordsIndex(self._index) as opened:
-                about, files, exact = opened.about, opened.own_files(), opened.exact.roots
+                about, files, exact = opened.about, opened.own_files(totals.files), opened.exact.roots
                 normal = None if opened.normal is None else opened.normal.roots
             if about is not None and look_at(self._index) == before:
-                return Indexed(about, files, exact, normal, tuple(self._record["notes"]))
+                return Indexed(about, files, totals, exact, normal, tuple(self._record["notes"]))
         return None
 
-    def keep(self, notes: Sequence[str]) -> None:
+    def keep(self, found: Indexed) -> None:
         """Record the index that was just written, while no other pass can write it."""
-        if self._about:
+        if self._is_worth_keeping:
+            record = {"about": self._about, "totals": found.totals, "notes": found.notes}
             with suppress(OSError, UnicodeEncodeError):
-                self._cache.store(self._name, {"about": self._about, "index": _digest(self._index), "notes": notes})
+                self._cache.store(self._name, record | {"index": _digest(self._index)})
+
+    @cached_property
+    def _is_worth_keeping(self) -> bool:
+        """Whether all files had settled, and are enough. Only then is there a record, so who finds one need not ask."""
+        keys = [key for key in self._keys if key and is_settled(key, self._started_ns)]
+        work = sum([size for _, _, size, _, _ in keys]) + _FILE_BYTES * len(keys)
+        return len(keys) == len(self._keys) and work >= KEPT_BYTES_MIN
 
 
 def _digest(path: Path) -> bytes:

@@ -15,7 +15,6 @@ import sys
 import threading
 from collections import deque
 from collections.abc import Callable, Generator, Iterable, Iterator
-from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass
 from functools import partial
@@ -86,6 +85,8 @@ class _Threads:
     """Threads, which begin with the first tasks: for work that lets go of the interpreter."""
 
     def __init__(self, count: int) -> None:
+        from concurrent.futures import ThreadPoolExecutor  # not above: it loads `logging`, and a second run has no task
+
         self.ahead = 2 * count
         self._pool = ThreadPoolExecutor(count, "glasslog")
 

@@ -12,6 +12,7 @@ import stat
 from collections.abc import Callable, Generator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass, field
+from functools import partial
 from pathlib import Path
 
 from glasslog.tensors import Tensor
@@ -161,19 +162,17 @@ def list_files(path: Path, *, follow: bool = False) -> dict[str, str]:
         OperatingError: FILE-01 nothing there or not readable, FILE-02 a link out of the folder or to a folder,
             FILE-03 neither file nor folder, FILE-04 a name that is not UTF-8.
     """
-    found = dict[str, str]()
     try:
         root = Path(os.path.realpath(path, strict=True))
         if not root.is_dir():
             return {_check_name(path.name or root.name): _resolve(root, None)}
         limit = None if follow else root
-        for name, place, is_plain in walk(str(root), _IGNORED):
-            found[name if is_plain else _check_name(name)] = place if is_plain else _resolve(Path(place), limit)
+        found = walk(str(root), partial(_resolve_named, limit=limit), _IGNORED)
     except OSError as error:
         raise cannot_read(error.filename or path, error) from error
     if not found:
         refuse("FILE-01", f"{quote(str(path))} holds no file")
-    return {name: found[name] for name in sorted(found)}  # the order of letters is that of their UTF-8
+    return dict(found.in_order())
 
 
 def find_beside(path: Path, names: Mapping[str, str], *, follow: bool = False) -> dict[str, str]:
@@ -195,6 +194,11 @@ def find_beside(path: Path, names: Mapping[str, str], *, follow: bool = False) -
 def find_size(place: str) -> int:
     """Return how many bytes a listed file has; raises OSError."""
     return Path(place).stat().st_size
+
+
+def _resolve_named(name: str, place: Path, limit: Path | None) -> str:
+    _check_name(name)
+    return _resolve(place, limit)
 
 
 def _resolve(place: Path, limit: Path | None) -> str:

@@ -80,7 +80,6 @@ _TOKEN = re.compile(
     + "|".join(f"(?P<n{number}>{begins})(?:{rest})" for number, (_, begins, rest) in enumerate(_TOKENS))
     + ")"
 )
-_OTHER = tuple((kind, has, re.compile(form)) for kind, has, form in _OTHERS)
 # What each form has in it, whatever else: a long word, a sign between a name and its value, or the dashes of PEM.
 LIKELY = "(?<![A-Za-z0-9_.+/~%=-])[A-Za-z0-9_.+/~%=-]{14}|[:=]|--"
 _LIKELY = re.compile(LIKELY)
@@ -97,7 +96,7 @@ def find_credential(text: str) -> Credential | None:
     if (found := _TOKEN.search(text)) is not None and found.lastgroup is not None:
         return Credential(_TOKENS[int(found.lastgroup[1:])][0], found[found.lastgroup][:_BEGINS_SHOWN])
     small = text.lower()
-    kinds = (kind for kind, has, form in _OTHER if has in small and form.search(text) is not None)
+    kinds = (kind for kind, has, form in _OTHERS if has in small and re.search(form, text) is not None)
     return next((Credential(kind, "") for kind in kinds), None)
 
 

@@ -45,7 +45,7 @@ def _measure(
 ) -> list[Outcome]:
     """Return the first run over ``path`` beside its floor, and the second beside the first. ``tiny`` is start-up."""
     settled = time.monotonic() + _SETTLED_SECONDS
-    start = _attest_twice(setting, partial(spell, tiny))[1].cpu
+    start = median(_attest_twice(setting, partial(spell, tiny))[1].cpu for _ in range(setting.pairs))
     time.sleep(max(0, settled - time.monotonic()))
     pairs = setting.in_turn(partial(_attest_twice, setting, partial(spell, path)), partial(floor, path))
     firsts, least = [first for (first, _), _ in pairs], median(time_looking(path) for _ in pairs)
