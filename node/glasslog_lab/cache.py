@@ -13,7 +13,7 @@ import stat
 import sys
 from contextlib import suppress
 from pathlib import Path
-from threading import get_ident
+from threading import Lock, get_ident
 from typing import Any
 
 from blake3 import blake3
@@ -49,6 +49,8 @@ class Cache:
 
     def __init__(self, folder: Path) -> None:
         self.folder = folder
+        self._lock = Lock()
+        self._room = (0, 0)  # for how many more records and bytes, but for what other processes have stored since
 
     def load(self, name: str) -> Any:  # noqa: ANN401  whatever was stored
         """Return the record of this name; None where there is none that is whole, and this user's alone."""
@@ -70,7 +72,7 @@ class Cache:
         import cbor2
 
         body = cbor2.dumps(record)
-        if len(MAGIC) + 32 + len(body) > RECORD_BYTES_MAX:
+        if (size := len(MAGIC) + 32 + len(body)) > RECORD_BYTES_MAX:
             return
         place = self.folder / f"{name}{_SUFFIX}"
         partial = place.with_name(f"{place.name}.{os.getpid()}.{get_ident()}")
@@ -80,7 +82,7 @@ class Cache:
             with open(descriptor, "wb") as stream:  # noqa: PTH123  a descriptor, not a path
                 stream.write(MAGIC + blake3(body).digest() + body)
             partial.replace(place)
-            self._prune()
+            self._make_room(size)
         except OSError:
             with suppress(OSError):
                 partial.unlink()
@@ -100,14 +102,21 @@ class Cache:
         except OSError:
             return None
 
-    def _prune(self) -> None:
-        """Take the oldest records away where they are too many or too large, until a quarter of the room is free."""
-        records = [entry for entry in os.scandir(self.folder) if entry.name.endswith(_SUFFIX)]
+    def _make_room(self, stored: int) -> None:
+        """Keep the limits once a record is stored. All records are looked at only when the room may be used up."""
+        with self._lock:
+            self._room = self._room[0] - 1, self._room[1] - stored
+            if min(self._room) < 0:
+                self._room = self._prune()
+
+    def _prune(self) -> tuple[int, int]:
+        """Take the oldest records away if there is no room, until a quarter is free; return what room there is."""
+        records = [entry for entry in os.scandir(self.folder) if _SUFFIX in entry.name]  # also what a crash left
         count, size = len(records), sum(entry.stat().st_size for entry in records)
-        if count <= RECORDS_MAX and size <= BYTES_MAX:
-            return
-        for entry in sorted(records, key=lambda entry: entry.stat().st_mtime_ns):
-            if 4 * count <= 3 * RECORDS_MAX and 4 * size <= 3 * BYTES_MAX:
-                break
-            count, size = count - 1, size - entry.stat().st_size
-            Path(entry.path).unlink(missing_ok=True)
+        if count > RECORDS_MAX or size > BYTES_MAX:
+            for entry in sorted(records, key=lambda entry: entry.stat().st_mtime_ns):
+                if 4 * count <= 3 * RECORDS_MAX and 4 * size <= 3 * BYTES_MAX:
+                    break
+                count, size = count - 1, size - entry.stat().st_size
+                Path(entry.path).unlink(missing_ok=True)
+        return RECORDS_MAX - count, BYTES_MAX - size

@@ -86,7 +86,7 @@ class Listing:
     def in_batches(self) -> Iterator[tuple[list[str], list[str]]]:
         """Yield some names at a time, with their real paths: the same batches for the same files."""
         for folder, files in sorted(self._folders.items()):
-            above, names, entries = os.path.join(folder, ""), [*files], [*files.values()]  # noqa: PTH118  a text
+            above, names, entries = folder.removesuffix(os.sep) + os.sep, [*files], [*files.values()]
             for at in range(0, len(names), _BATCH_FILES):
                 yield names[at : at + _BATCH_FILES], [above + entry for entry in entries[at : at + _BATCH_FILES]]
 

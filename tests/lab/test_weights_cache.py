@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import shutil
 from pathlib import Path
+from unittest.mock import Mock
 
 import cbor2
 import pytest
@@ -203,6 +204,20 @@ def test_old_records_go(model: Path, cache: Cache, monkeypatch: pytest.MonkeyPat
     look(model, cache)
     assert sorted(path.name for path in cache.folder.iterdir())[:2] != ["0.digests", "1.digests"]
     assert look(model, cache).reused == 1
+
+
+@pytest.mark.parametrize("limit", ["RECORDS_MAX", "BYTES_MAX"])
+def test_limits_hold_without_a_look_at_all_records_for_each_new_one(
+    cache: Cache, monkeypatch: pytest.MonkeyPatch, limit: str
+) -> None:
+    cache.store("first", bytes(100))
+    monkeypatch.setattr(cache_module, limit, 40 * (1 if limit == "RECORDS_MAX" else find_record(cache).stat().st_size))
+    cache = Cache(cache.folder)
+    monkeypatch.setattr(os, "scandir", looking := Mock(wraps=os.scandir))
+    for number in range(200):
+        cache.store(str(number), bytes(100))
+        assert len([*cache.folder.iterdir()]) <= 40
+    assert looking.call_count <= 200 // 10
 
 
 def test_folder_is_the_users(monkeypatch: pytest.MonkeyPatch) -> None:

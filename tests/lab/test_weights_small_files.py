@@ -24,7 +24,7 @@ from glasslog_lab import cache as cache_module
 from glasslog_lab import walking
 from glasslog_lab.cache import Cache
 from glasslog_lab.walking import SMALL_BYTES, read_small_file, walk
-from glasslog_lab.weights import measuring, small_files
+from glasslog_lab.weights import known, measuring, small_files
 from glasslog_lab.weights.measuring import measure
 from glasslog_lab.weights.statement import check_room, make_model, state_model, write_manifest
 from weights_files import Given, make_npy, make_safetensors
@@ -106,6 +106,30 @@ def test_only_what_changed_is_read_again(model: Path, cache: Cache) -> None:
     assert measure(model, cache=cache).reused == COUNT
     assert find(model, cache=cache) == find(model)
     assert [record.stat().st_mode & 0o777 for record in cache.folder.iterdir()] == [0o600]
+
+
+def test_model_of_more_files_than_the_cache_has_records_is_known_and_pushes_no_other_out(
+    model: Path, cache: Cache, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(cache_module, "RECORDS_MAX", 4)
+    other = model.parent / "other"
+    other.write_bytes(bytes(SMALL_BYTES))
+    for number in range(10):
+        (model / f"{number}.npy").write_bytes(make_npy(Given("U8", (SMALL_BYTES,), bytes([number]) * SMALL_BYTES)))
+    assert [measure(one, cache=cache).reused for one in (other, model, model, other)] == [0, 0, COUNT + 10, 1]
+    assert find(model, cache=cache) == find(model)
+
+
+def test_large_file_among_many_is_known_after_a_reading_that_failed(
+    model: Path, cache: Cache, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(known, "APART_BYTES_MIN", 2 * SMALL_BYTES)
+    (model / "large").write_bytes(bytes(2 * SMALL_BYTES))
+    (model / "z.safetensors").write_bytes(b"123")
+    with pytest.raises(OperatingError, match="TENSOR-"):
+        measure(model, cache=cache)
+    (model / "z.safetensors").unlink()
+    assert [file.name for file in measure(model, cache=cache).files if file.reused] == ["large"]
 
 
 def test_file_of_the_future_is_never_known(model: Path, cache: Cache) -> None:

@@ -1,4 +1,4 @@
-"""What the cache knows of a model's files: a record for each large one, and one for all small ones together (K9)."""
+"""What the cache knows of a model's files: a record for each large one, and one for all where they are many (K9)."""
 
 from __future__ import annotations
 
@@ -15,6 +15,7 @@ from glasslog_lab.weights.files import HashedFile, HashedTensor
 from glasslog_lab.weights.layout import Owner
 
 KEPT_BYTES_MIN = SMALL_BYTES  # a smaller file is read anew in less time than a record of its own
+APART_BYTES_MIN = 64 << 20  # among many files, such a one has its own too: a reading that is stopped keeps it
 _NOT_OURS = (ValueError, KeyError, TypeError)  # a record of our digest, but not of our making
 
 
@@ -27,15 +28,16 @@ def find_file(cache: Cache, name: str, key: FileKey, digests: frozenset[str]) ->
     return None
 
 
-def keep_file(cache: Cache, file: HashedFile, digests: Iterable[str], started_ns: int) -> None:
+def keep_file(cache: Cache, file: HashedFile, digests: Iterable[str], started_ns: int, *, among_many: bool) -> None:
     """Record what was found in a file; ``started_ns`` is when its measuring began, by the clock of its times."""
     keys = [file.key, *(key for _, key in file.beside)]
-    if file.size >= KEPT_BYTES_MIN and all(is_settled(key, started_ns) for key in keys):
+    least = APART_BYTES_MIN if among_many and _stands_alone(file) else KEPT_BYTES_MIN
+    if file.size >= least and all(is_settled(key, started_ns) for key in keys):
         cache.store(_name_record(file.key), _dump(file) | {"digests": sorted(digests)})
 
 
-class KnownSmallFiles:
-    """The small files of the model at a path, as one record has them.
+class KnownFiles:
+    """The many files of the model at a path, as one record has them.
 
     Files that were taken ``as_files`` were not held to what they are, so they serve no other reading.
     """
@@ -44,9 +46,9 @@ class KnownSmallFiles:
         self._cache, self._digests, self._as_files = cache, digests, as_files
         self._name: str | None = None
         self._local = list_local_devices()
-        self._rows = dict[str, list[Any]]()
+        self._rows, self._found = dict[str, list[Any]](), set[str]()
         with suppress(OSError, *_NOT_OURS):
-            self._name = f"{_name_record(FileKey.of(path.stat()))}.small"
+            self._name = f"{_name_record(FileKey.of(path.stat()))}.many"
             record = cache.load(self._name)
             if record and digests <= set(record["digests"]) and (as_files or not record["as files"]):
                 self._rows = dict(record["files"])
@@ -72,19 +74,25 @@ class KnownSmallFiles:
                     if rest is None
                     else _load(name, FileKey(*key), rest, self._digests)
                 )
+        self._found.update(found)
         return found
 
     def keep(self, files: Collection[HashedFile], started_ns: int) -> None:
-        """Record those of all files that are small and say nothing of others, unless nothing is new of them."""
-        small = [file for file in files if file.key.size < KEPT_BYTES_MIN and file.index is None and not file.beside]
-        if self._name is None or not any(not file.reused and is_settled(file.key, started_ns) for file in small):
+        """Record all files that stand alone, unless the record has them already."""
+        new = (file for file in files if file.name not in self._found)
+        if self._name is None or not any(_stands_alone(file) and is_settled(file.key, started_ns) for file in new):
             return
         rows = {
             file.name: (*file.key, file.sha256, file.blake3, None if file.format is None else _dump(file))
-            for file in small
-            if is_settled(file.key, started_ns)
+            for file in files
+            if _stands_alone(file) and is_settled(file.key, started_ns)
         }
         self._cache.store(self._name, {"digests": sorted(self._digests), "as files": self._as_files, "files": rows})
+
+
+def _stands_alone(file: HashedFile) -> bool:
+    """Whether what was found in a file holds whatever becomes of the others."""
+    return file.index is None and not file.beside
 
 
 def _name_record(key: FileKey) -> str:

@@ -39,7 +39,7 @@ from glasslog_lab.weights.joining import (
     set_aside,
     take_weights,
 )
-from glasslog_lab.weights.known import KnownSmallFiles, find_file, keep_file
+from glasslog_lab.weights.known import KnownFiles, find_file, keep_file
 from glasslog_lab.weights.layout import ByteRun, Container, Span, TensorBytes
 from glasslog_lab.weights.small_files import BATCH_FILES, hash_small_files
 
@@ -158,12 +158,16 @@ class _Job:
         """The names of the files, as others may spell them."""
         return Spellings(self.places)
 
+    @property
+    def _shares_record(self) -> bool:
+        return len(self.places) >= BATCH_FILES and not self.watchers
+
     def run(self, path: Path, workers: int) -> tuple[HashedFile, ...]:
         """Digest all files of the model at ``path``; return them in the order of their names."""
         started_ns, found, known = time.time_ns(), dict[str, HashedFile](), None
         if len(self.places) >= BATCH_FILES:
-            if self.cache is not None and not self.watchers:
-                known = KnownSmallFiles(self.cache, path, self.digests, as_files=self.as_files)
+            if self.cache is not None and self._shares_record:
+                known = KnownFiles(self.cache, path, self.digests, as_files=self.as_files)
             found = hash_small_files(
                 self.places, self.digests, known, self.tell, as_files=self.as_files, workers=workers
             )
@@ -252,7 +256,7 @@ class _Job:
             if wants_tensors and is_index(name):
                 return replace(hashed, index=read_index(name, file))
         if self.cache is not None:
-            keep_file(self.cache, hashed, self.digests, started_ns)
+            keep_file(self.cache, hashed, self.digests, started_ns, among_many=self._shares_record)
         return hashed
 
     def _look_into(self, name: str, file: OpenFile) -> Container | None:

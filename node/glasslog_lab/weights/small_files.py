@@ -18,7 +18,7 @@ from glasslog_lab.weights.archives import is_archive
 from glasslog_lab.weights.containers import is_looked_into, is_weights
 from glasslog_lab.weights.files import HashedFile, Progress
 from glasslog_lab.weights.joining import is_index
-from glasslog_lab.weights.known import KnownSmallFiles
+from glasslog_lab.weights.known import KnownFiles
 from glasslog_lab.weights.windows import MemoryWindow
 
 BATCH_FILES = 256  # a model with fewer gains nothing here
@@ -27,13 +27,13 @@ BATCH_FILES = 256  # a model with fewer gains nothing here
 def hash_small_files(
     places: Mapping[str, str],
     digests: Collection[str],
-    known: KnownSmallFiles | None,
+    known: KnownFiles | None,
     on_read: Progress,
     *,
     as_files: bool,
     workers: int,
 ) -> dict[str, HashedFile]:
-    """Return the small files that are known or plain, by name.
+    """Return the files that are known, or small and plain, by name.
 
     Threads only take the interpreter from one another while files come from memory. So ``workers`` of them begin once
     a batch had to wait for a disk or a network.
@@ -56,7 +56,7 @@ def hash_small_files(
 
 def _hash_batch(
     digests: Collection[str],
-    known: KnownSmallFiles | None,
+    known: KnownFiles | None,
     on_read: Progress,
     batch: Sequence[tuple[str, str]],
     *,
