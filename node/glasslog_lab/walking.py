@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import os
 import stat
-from collections.abc import Callable, Collection, Container, Iterable, Iterator
+from collections.abc import Callable, Collection, Container, Iterable, Iterator, Sequence
 from contextlib import suppress
 from itertools import chain
 from operator import attrgetter, itemgetter
@@ -21,6 +21,7 @@ SMALL_BYTES = 256 << 10  # a file below this costs more to open and to describe 
 READ_ONLY = os.O_RDONLY | NOFOLLOW | NONBLOCK | PLAIN  # a link in a file's place is new there; a pipe must not block
 _PATH_CHARACTERS_MAX = 250  # every system takes such a path, however many bytes its letters have
 _BATCH_FILES = 4_096
+_IS_POSIX = os.name == "posix"
 _MOUNTS = Path("/proc/self/mountinfo")
 _LOCAL = {b"btrfs", b"ext2", b"ext3", b"ext4", b"f2fs", b"tmpfs", b"xfs", b"zfs"}  # these have no server to ask
 _ALL_READ = stat.S_IRUSR | stat.S_IRGRP | stat.S_IROTH
@@ -86,7 +87,7 @@ class Listing:
     def in_batches(self) -> Iterator[tuple[list[str], list[str]]]:
         """Yield some names at a time, with their real paths: the same batches for the same files."""
         for folder, files in sorted(self._folders.items()):
-            above, names, entries = folder.removesuffix(os.sep) + os.sep, [*files], [*files.values()]
+            above, names, entries = _as_prefix(folder), [*files], [*files.values()]
             for at in range(0, len(names), _BATCH_FILES):
                 yield names[at : at + _BATCH_FILES], [above + entry for entry in entries[at : at + _BATCH_FILES]]
 
@@ -95,51 +96,88 @@ class Listing:
         return sorted(chain.from_iterable(zip(*batch, strict=True) for batch in self.in_batches()), key=itemgetter(0))
 
 
-def walk(root: str, resolve: Callable[[str, Path], str | Path | None], ignored: str | None = None) -> Listing:
+def walk(
+    root: str,
+    resolve: Callable[[str, Path], str | Path | None],
+    *,
+    within: Sequence[Path] | None,
+    ignored: str | None = None,
+) -> Listing:
     """Return the files below a real path, without those of the folder ``ignored`` at the top.
 
-    A plain file is a regular one whose path is real and whose name is UTF-8. Of all else that is no folder, ``resolve``
-    is given the name and the path: it returns the real path, or None to leave it out. Links to folders are among these.
+    A plain file has a name in UTF-8, and is regular, or is a link straight to a regular one ``within`` these folders;
+    None is anywhere. Of all else that is no folder, ``resolve`` is given the name and the path: it returns the real
+    path, or None to leave it out. Links to folders are among these.
 
     Raises:
         OSError: a folder cannot be read.
     """
-    found, waiting = Listing(), [("", root)]
+    found, waiting, links = Listing(), [("", root, False)], _Links(within)
     while waiting:
-        above, folder = waiting.pop()
-        plain, others = _read_folder(above, folder)
-        found.add_entries(folder, [above + entry for entry in plain], plain)
-        below = list[tuple[str, str]]()
-        for entry in others:
-            is_folder = os.path.isdir(entry)  # noqa: PTH112  which raises nothing
-            if is_folder and not above and entry.name == ignored:
+        above, folder, is_below_real = waiting.pop()
+        with os.scandir(folder) as listing:
+            entries = {entry.name: entry for entry in listing}
+        is_real = _is_real(folder, is_below_real=is_below_real)
+        is_sure = is_real and is_utf8(above + "".join(entries))
+        room = _PATH_CHARACTERS_MAX - len(folder) - 1 if is_sure else 0
+        plain = [name for name, entry in entries.items() if len(name) <= room and entry.is_file(follow_symlinks=False)]
+        plain.sort()  # whatever the system's order is
+        found.add_entries(folder, [above + name for name in plain], plain)
+        below = list[tuple[str, str, bool]]()
+        for name in sorted(entries.keys() - plain) if len(plain) < len(entries) else ():
+            entry = entries[name]
+            if is_sure and entry.is_symlink() and (place := links.follow(folder, entry)) is not None:
+                found.add(above + name, place)
+            elif above + name == ignored and os.path.isdir(entry):  # noqa: PTH112  which raises nothing
                 continue
-            if is_folder and not entry.is_symlink():
-                below.append((f"{above}{entry.name}/", entry.path))
-            elif (place := resolve(above + entry.name, Path(entry))) is not None:
-                found.add(above + entry.name, place)
+            elif not entry.is_symlink() and os.path.isdir(entry):  # noqa: PTH112  which raises nothing
+                below.append((f"{above}{name}/", entry.path, is_real))
+            elif (resolved := resolve(above + name, Path(entry))) is not None:
+                found.add(above + name, resolved)
         waiting += reversed(below)
     return found
 
 
-def _read_folder(above: str, folder: str) -> tuple[list[str], list[os.DirEntry[str]]]:
-    """Return the plain files of a folder by name, and its other entries; both sorted, whatever the system's order."""
-    with os.scandir(folder) as listing:
-        entries = {entry.name: entry for entry in listing}
-    is_sure = _is_real(folder) and is_utf8(above + "".join(entries))
-    room = _PATH_CHARACTERS_MAX - len(folder) - 1 if is_sure else 0
-    plain = [name for name, entry in entries.items() if len(name) <= room and entry.is_file(follow_symlinks=False)]
-    others = entries.keys() - plain if len(plain) < len(entries) else ()
-    return sorted(plain), [entries[name] for name in sorted(others)]
+def _is_real(folder: str, *, is_below_real: bool) -> bool:
+    """Whether no link leads to a folder, and what is in it may be looked at.
 
-
-def _is_real(folder: str) -> bool:
-    """Whether no link leads to a folder, and what is in it may be looked at."""
+    What is no link and lies in a real folder is real. But Windows has junctions too, which pass for folders.
+    """
     try:
         os.lstat(folder + os.sep + os.curdir)
-        return os.path.realpath(folder, strict=True) == folder
+        return (_IS_POSIX and is_below_real) or os.path.realpath(folder, strict=True) == folder
     except OSError:
         return False
+
+
+class _Links:
+    """Follows links, of which thousands may lead into one folder, as in Hugging Face's cache: that is resolved once."""
+
+    def __init__(self, within: Sequence[Path] | None) -> None:
+        self._within = within
+        self._folders = dict[tuple[str, str], str | None]()  # by where a link lies and what it says
+
+    def follow(self, folder: str, link: os.DirEntry[str]) -> str | None:
+        """Return the real path of the regular file that a link names; None for anything else, or out of bounds."""
+        try:
+            way, name = os.path.split(os.readlink(link))  # noqa: PTH115  a path would drop a slash at the end
+            if (folder, way) not in self._folders:
+                self._folders[folder, way] = self._find_folder(Path(folder, way))
+            real = self._folders[folder, way]
+            return real + name if real is not None and stat.S_ISREG(os.lstat(real + name).st_mode) else None
+        except OSError:
+            return None
+
+    def _find_folder(self, place: Path) -> str | None:
+        if not _IS_POSIX:
+            return None
+        real = Path(os.path.realpath(place, strict=True))
+        is_within = self._within is None or any(real.is_relative_to(one) for one in self._within)
+        return _as_prefix(str(real)) if is_within else None
+
+
+def _as_prefix(folder: str) -> str:
+    return folder.removesuffix(os.sep) + os.sep
 
 
 def look_at(place: str | Path) -> FileKey | None:

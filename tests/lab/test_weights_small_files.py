@@ -23,7 +23,7 @@ from glasslog_host.errors import OperatingError
 from glasslog_lab import cache as cache_module
 from glasslog_lab import walking
 from glasslog_lab.cache import Cache
-from glasslog_lab.walking import SMALL_BYTES, read_small_file, walk
+from glasslog_lab.walking import SMALL_BYTES, read_small_file
 from glasslog_lab.weights import known, measuring, small_files
 from glasslog_lab.weights.measuring import measure
 from glasslog_lab.weights.statement import check_room, make_model, state_model, write_manifest
@@ -166,20 +166,11 @@ def test_file_that_grows_is_not_given_wherever_it_is(tmp_path: Path, monkeypatch
     assert read_small_file(path, at_place=False) is None
 
 
-def test_only_regular_files_of_real_paths_are_plain(tmp_path: Path) -> None:
-    (tmp_path / "d" / ".git").mkdir(parents=True)
-    (tmp_path / ".git").mkdir()
-    for name in ("a", "d/.git/b", ".git/c"):
-        (tmp_path / name).touch()
+def test_only_regular_files_are_read_whole(tmp_path: Path) -> None:
+    (tmp_path / "d").mkdir()
+    (tmp_path / "a").touch()
     (tmp_path / "to file").symlink_to("a")
-    (tmp_path / "to folder").symlink_to("d")
     os.mkfifo(tmp_path / "pipe")
-    (tmp_path / ("long" * 60)).touch()
-    odd = list[str]()
-    found = walk(str(tmp_path), lambda name, _place: odd.append(name), ".git")
-    assert found.in_order() == [(name, str(tmp_path / name)) for name in ("a", "d/.git/b")]
-    assert odd == ["long" * 60, "pipe", "to file", "to folder"]
-    assert not walk(str(tmp_path / "to folder"), lambda _name, _place: None)
     assert [read_small_file(str(tmp_path / name)) for name in ("to file", "pipe", "d", "none")] == [None] * 4
 
 

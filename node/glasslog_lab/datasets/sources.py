@@ -131,7 +131,7 @@ def find_files(path: Path, apart: Sequence[Path] = (), described: Croissant | No
             # The Hub's own cache: a snapshot is links into the folder of contents beside all snapshots.
             contents = root.parent.parent / "blobs"
             roots = (root, contents) if root.parent.name == "snapshots" and contents.is_dir() else (root,)
-            found = walk(str(root), partial(_resolve, roots))
+            found = walk(str(root), partial(_resolve, roots), within=roots)
         else:
             found = Listing()
             found.add(_check_name(path.name or root.name), _follow(root, root.parent))

@@ -167,7 +167,9 @@ def list_files(path: Path, *, follow: bool = False) -> dict[str, str]:
         if not root.is_dir():
             return {_check_name(path.name or root.name): _resolve(root, None)}
         limit = None if follow else root
-        found = walk(str(root), partial(_resolve_named, limit=limit), _IGNORED)
+        found = walk(
+            str(root), partial(_resolve_named, limit=limit), within=None if follow else [root], ignored=_IGNORED
+        )
     except OSError as error:
         raise cannot_read(error.filename or path, error) from error
     if not found:
