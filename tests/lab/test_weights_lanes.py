@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import os
 from collections import deque
 from collections.abc import Callable, Generator
@@ -39,9 +40,9 @@ def model(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     """Shards that count as large, on two processors."""
     monkeypatch.setattr(os, "cpu_count", lambda: 2)
     monkeypatch.setattr(measuring, "SMALL_BYTES", 1)
-    monkeypatch.setattr(hashing, "WINDOW_BYTES", 1_000)
+    monkeypatch.setattr(hashing, "WINDOW_BYTES", 500)
     monkeypatch.setattr(hashing, "SLOT_BYTES", 1_500)
-    monkeypatch.setattr("glasslog_kernel.records.name_instructions", lambda: "any")
+    monkeypatch.setattr(lanes, "_WORTH_IT", math.inf)
     for number, size in enumerate(SIZES, 1):
         shard = make_safetensors({f"w{number}": Given("U8", (size,), Random(size).randbytes(size))})
         (tmp_path / f"m-{number}-of-{len(SIZES)}.safetensors").write_bytes(shard)
@@ -121,3 +122,13 @@ def test_fault_waits_for_its_turn_and_a_half_read_file_is_taken_over() -> None:
     with pytest.raises(KeyError):
         faulty.finish(waiting)
     assert last.finish(waiting) == sha256(long).digest()
+
+
+@pytest.mark.parametrize(("passes", "is_taken"), [(0, True), (20, False)])
+def test_lanes_are_taken_only_where_they_gain(monkeypatch: pytest.MonkeyPatch, passes: int, *, is_taken: bool) -> None:
+    def update_with(_lane: Lane, data: bytes, *_others: object) -> None:
+        for _ in range(passes):
+            sha256(data)
+
+    monkeypatch.setattr("glasslog_kernel.files.Lane.update_with", update_with)
+    assert (lanes.find_lanes() is not None) == is_taken

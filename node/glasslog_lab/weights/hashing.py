@@ -27,7 +27,7 @@ Digest: TypeAlias = Literal["sha256", "blake3", "tensors"]
 DIGESTS: frozenset[Digest] = frozenset({"sha256", "blake3", "tensors"})
 
 _WHOLE: dict[str, Callable[[], Any]] = {"sha256": sha256, "blake3": blake3}
-WINDOW_BYTES = 512 << 10  # stays in the cache of one core while all digests pass over it
+WINDOW_BYTES = 256 << 10  # stays in the cache of one core while all digests pass over it
 SLOT_BYTES = 2 << 20  # larger where a thread hands over to another: each handing over may wait for a busy core
 _SLOTS = 4
 Sink: TypeAlias = Callable[[memoryview], object]  # is fed a file's bytes in order
@@ -131,9 +131,10 @@ def hash_in_steps(
     sinks: list[Sink] = [state.update for state in whole.values()]
     if "tensors" in digests:
         sinks.append(by_run.update)
-    if file.size > WINDOW_BYTES:
+    size = WINDOW_BYTES if lane is None else 2 * WINDOW_BYTES  # each call of the kernel costs more
+    if file.size > size:
         file.expect_sequential()
-    window, at = _make_window(min(WINDOW_BYTES, max(file.size, 1))), 0
+    window, at = _make_window(min(size, max(file.size, 1))), 0
     while not (sinks and file.size - at > SLOT_BYTES and has_spare_core()):
         if not (count := file.read_into(window, at)):
             break

@@ -1,4 +1,4 @@
-"""A thread that reads a file takes a waiting one along, since two SHA-256 in step cost little more than one (K7).
+"""A thread that reads a file takes a waiting one along, where two SHA-256 in step cost little more than one (K7).
 
 Each file still has its turn. A thread that is free takes it over wherever it has come to, and only then is its fault
 told. So no core idles for this, and faults come in the order that they would have without it.
@@ -9,25 +9,36 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Callable, Generator
 from concurrent.futures import Future
+from hashlib import sha256
 from threading import Lock
+from timeit import repeat
 from typing import TYPE_CHECKING, Generic, TypeVar
 
 if TYPE_CHECKING:
     from glasslog_kernel.files import Lane
 
 _T = TypeVar("_T")
+_TRIAL_BYTES, _TRIALS = 512 << 10, 3
+_WORTH_IT = 0.85  # of the time without lanes: they need larger windows, and more steps
 
 
 def find_lanes() -> Callable[[], Lane] | None:
-    """Return what makes lanes, where the kernel has the processor's instructions for them."""
+    """Return what makes lanes, where there is a kernel, and they gain on this processor."""
     from glasslog_lab.datasets.kernel import has_kernel
 
     if not has_kernel():
         return None
     from glasslog_kernel.files import Lane
-    from glasslog_kernel.records import name_instructions
 
-    return None if name_instructions() == "portable" else Lane
+    return Lane if _is_faster(Lane(), Lane()) else None
+
+
+def _is_faster(one: Lane, other: Lane) -> bool:
+    """Try whether two in step beat one after the other. No flag of a processor says so, and this takes a moment."""
+    data, state = bytes(_TRIAL_BYTES), sha256()
+    in_step = min(repeat(lambda: one.update_with(data, other, data), number=1, repeat=_TRIALS))
+    alone = min(repeat(lambda: state.update(data), number=1, repeat=_TRIALS))
+    return in_step < _WORTH_IT * 2 * alone
 
 
 class Reading(Generic[_T]):

@@ -11,7 +11,7 @@ _BLOCK_BYTES = 64
 
 
 class Lane:
-    """A SHA-256 under way. Two that are fed together cost little more than one."""
+    """A SHA-256 under way. On some processors, two that are fed together cost little more than one."""
 
     def __init__(self) -> None:
         self._state, self._rest, self._size = b"", b"", 0

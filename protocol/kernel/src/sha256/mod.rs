@@ -1,4 +1,4 @@
-//! SHA-256, with the processor's instructions where it has them. Two messages at once cost little more than one.
+//! SHA-256, with the processor's instructions where it has them. On some, two messages cost little more than one.
 
 #[cfg(any(target_arch = "x86_64", all(target_arch = "aarch64", target_endian = "little")))]
 #[cfg_attr(target_arch = "x86_64", path = "x86.rs")]
