@@ -14,9 +14,10 @@ import trio
 
 from glasslog_host.errors import OperatingError
 from glasslog_host.keys import read_token
+from glasslog_trials.bench.asking import Asker
 from glasslog_trials.bench.gauges import Gauges, Usage
 from glasslog_trials.bench.replica import StatementMaker
-from glasslog_trials.fleet import Fleet, open_client
+from glasslog_trials.fleet import Fleet
 from glasslog_trials.testnet import TestnetNode
 
 WARM_UP_SECONDS = 3.0
@@ -101,9 +102,7 @@ class Driver:
         self._load = load
         self._traffic = traffic
         self._maker = StatementMaker(load.entry_bytes, node.name)
-        self._client = open_client(node.config, timeout=FOLLOW_SECONDS + 10)
-        token = read_token(node.config.token_path)
-        self._headers = {"authorization": f"Bearer {token}", "content-type": "application/cbor"}
+        self._lab = Asker(node.config.http.bind, read_token(node.config.token_path), FOLLOW_SECONDS + 10)
         self._slots = trio.CapacityLimiter(IN_FLIGHT if load.rate is None else 100_000)
         self._recent: deque[str] = deque(maxlen=RECENT)
         self._published = 0
@@ -162,24 +161,24 @@ class Driver:
 
     async def _post(self, body: bytes) -> str:
         while True:
-            response = await self._client.post("/v1/submissions", content=body, headers=self._headers)
-            if response.status_code == 202:
-                return str(response.headers["location"])
-            if response.status_code != 429:
-                raise OperatingError("BENCH-02", f"the lab answered {response.text[:200]}", "read its node.log")
+            answer = await self._lab.ask("/v1/submissions", body)
+            if answer.status == 202:
+                return answer.headers["location"]
+            if answer.status != 429:
+                said = answer.body.decode(errors="replace")[:200]
+                raise OperatingError("BENCH-02", f"the lab answered {said}", "read its node.log")
             self._traffic.refused += 1
             await trio.sleep(_RETRY_SECONDS)
 
     async def _follow(self, location: str) -> dict[str, Any]:
         while True:
-            response = await self._client.get(f"{location}?wait=published&timeout={FOLLOW_SECONDS}")
-            state: dict[str, Any] = response.json()
+            state = (await self._lab.ask(f"{location}?wait=published&timeout={FOLLOW_SECONDS}")).json()
             if state.get("state") == "published":
                 return state
 
-    async def close(self) -> None:
+    def close(self) -> None:
         """Close the connections."""
-        await self._client.aclose()
+        self._lab.close()
 
 
 async def measure(fleet: Fleet, load: Load, tell: Tell) -> Measured:
@@ -213,7 +212,7 @@ async def measure(fleet: Fleet, load: Load, tell: Tell) -> Measured:
         drained = trio.current_time() - ended
         watching.cancel_scope.cancel()
     for driver in drivers:
-        await driver.close()
+        driver.close()
     if traffic.published != traffic.acknowledged:
         lost = traffic.acknowledged - traffic.published
         raise OperatingError("BENCH-03", f"{lost} acknowledged attestations were not published")
@@ -231,7 +230,7 @@ async def fill(fleet: Fleet, entry_bytes: int, count: int) -> None:
         for done in range(0, count, BATCH):
             await driver.offer(following, min(BATCH, count - done))
             following.cancel_scope.deadline = trio.current_time() + STALLED_SECONDS
-    await driver.close()
+    driver.close()
     if following.cancel_scope.cancelled_caught:
         raise OperatingError("BENCH-03", f"what was submitted was not published within {STALLED_SECONDS:g} s")
 
