@@ -33,7 +33,7 @@ LOG_FILE = "node.log"
 class Installation:
     """How a ``glasslog`` is called: the words before its own, and its environment (None: that of this process)."""
 
-    command: tuple[str, ...] = (sys.executable, "-m", "glasslog_node")
+    command: tuple[str, ...] = (sys.executable, "-P", "-m", "glasslog_node")
     environment: Mapping[str, str] | None = None
 
 

@@ -51,7 +51,15 @@ def open_local_cluster(count: int = 2) -> Generator[LocalCluster]:
         told, started = folder / "scheduler.json", list[subprocess.Popen[bytes]]()
 
         def start(part: str, *options: str) -> None:
-            command = [sys.executable, "-m", f"distributed.cli.dask_{part}", "--scheduler-file", str(told), *_LOCAL]
+            command = [
+                sys.executable,
+                "-P",
+                "-m",
+                f"distributed.cli.dask_{part}",
+                "--scheduler-file",
+                str(told),
+                *_LOCAL,
+            ]
             started.append(subprocess.Popen([*command, *options], stderr=subprocess.DEVNULL))  # noqa: S603  our own Python
             stack.callback(_kill, started[-1])
 

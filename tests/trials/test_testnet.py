@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import base64
 import socket
+import subprocess
 from dataclasses import replace
 from pathlib import Path
 
@@ -23,6 +24,7 @@ from glasslog_host.keys import Purpose, decode_token, read_key, read_private_fil
 from glasslog_node.node import make_transport, validator_keys
 from glasslog_node.store import Store
 from glasslog_trials import testnet as testnets
+from glasslog_trials.fleet import THIS
 from glasslog_trials.testnet import JURISDICTIONS, load_testnet, new_testnet
 from node.store_world import genesis_leaves, genesis_members
 
@@ -208,3 +210,9 @@ def test_genesis_file_that_an_editor_saved_anew_is_the_same(tmp_path: Path) -> N
     path = tmp_path / "genesis"
     path.write_bytes(print_genesis(network()).replace("\n", "\r\n").encode("utf-16"))
     assert load_genesis(path) == network()
+
+
+def test_nodes_run_no_module_of_the_folder_that_they_are_started_in(tmp_path: Path) -> None:
+    (tmp_path / "json.py").write_text("raise SystemExit('a file of the user ran')")
+    done = subprocess.run([*THIS.command, "--version"], cwd=tmp_path, capture_output=True, text=True, check=False)
+    assert (done.returncode, done.stderr) == (0, "")

@@ -93,7 +93,7 @@ def _hash_part(replica: Path, number: int, count: int) -> None:
 def _audit(folder: Path, processes: int) -> tuple[float, int]:
     """Return an audit's own seconds, the start of Python not among them, and the most memory of all its processes."""
     words = ["audit", str(folder / "replica"), "--policy", str(folder / "policy"), "--json"]
-    command = [sys.executable, "-m", "glasslog_node", *words, "--processes", str(processes)]
+    command = [sys.executable, "-P", "-m", "glasslog_node", *words, "--processes", str(processes)]
     peak = 0
     with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, text=True) as process:  # noqa: S603 - our own command
         while process.poll() is None:

@@ -36,7 +36,7 @@ class Submitted(NamedTuple):
 
 async def run(module: str, *arguments: str) -> Ended:
     """Run ``python -m module arguments`` and return how it ended."""
-    command = [sys.executable, "-m", module, *arguments]
+    command = [sys.executable, "-P", "-m", module, *arguments]
     process: subprocess.CompletedProcess[bytes] = await trio.run_process(
         command, capture_stdout=True, capture_stderr=True, check=False
     )

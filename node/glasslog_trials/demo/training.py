@@ -53,7 +53,7 @@ async def train(testnet: Testnet, folder: Path, screen: Screen) -> Trained:
     log = folder.with_suffix(".log")
     with log.open("wb") as complaints:
         process = await trio.lowlevel.open_process(
-            [sys.executable, "-m", PROGRAM, "train", str(folder), "--hold", "--json"],
+            [sys.executable, "-P", "-m", PROGRAM, "train", str(folder), "--hold", "--json"],
             stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=complaints,
         )  # fmt: skip
     try:

@@ -132,7 +132,7 @@ class Case:
         )  # fmt: skip
         said, printed, has_drawn = b"", b"", False
         async with trio.open_nursery() as nursery:
-            command = [sys.executable, "-m", "glasslog_node", *words]
+            command = [sys.executable, "-P", "-m", "glasslog_node", *words]
             start = partial(trio.run_process, command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, check=False)
             process: trio.Process = await nursery.start(start)
             assert process.stderr is not None, "it was asked for"

@@ -72,14 +72,14 @@ def warm_up(setting: Setting, form: str, *options: object, kernel: bool = True) 
 
 def time_floor(setting: Setting, floor: str, path: Path) -> float:
     """Return the processor seconds of one of ``floors``."""
-    python = Installation((sys.executable, "-m", floors.__name__), setting.ours.environment)
+    python = Installation((sys.executable, "-P", "-m", floors.__name__), setting.ours.environment)
     few = [] if floor == "sha256" else [make_dataset(setting.data, floor, 10, SHORT)]
     return float(run(python, floor, *few, path).output)
 
 
 def time_looking(path: Path) -> float:
     """Return the processor seconds in which a Python starts and looks at each file once: the least of a second run."""
-    return run(Installation((sys.executable, "-c", _LOOKING)), path).cpu
+    return run(Installation((sys.executable, "-P", "-c", _LOOKING)), path).cpu
 
 
 def time_sha256sum(path: Path) -> float:

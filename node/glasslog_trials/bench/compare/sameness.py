@@ -106,7 +106,15 @@ def _open_cluster(setting: Setting) -> Generator[tuple[str, Popen[bytes]]]:
         output = stack.enter_context(log.open("wb"))
 
         def start(program: str, *words: object) -> Popen[bytes]:
-            command = [sys.executable, "-m", f"distributed.cli.dask_{program}", "--scheduler-file", found, *_LOOPBACK]
+            command = [
+                sys.executable,
+                "-P",
+                "-m",
+                f"distributed.cli.dask_{program}",
+                "--scheduler-file",
+                found,
+                *_LOOPBACK,
+            ]
             return stack.enter_context(
                 started([*map(str, [*command, *words])], setting.ours.environment, output, output)
             )
