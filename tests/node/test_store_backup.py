@@ -109,6 +109,15 @@ def test_a_node_booted_from_a_copy_knows_it_is_one(tmp_path: Path, store: Store,
             copy.commit([])
 
 
+def test_a_copy_that_is_older_than_the_mark_still_says_it_is_a_copy(tmp_path: Path, store: Store) -> None:
+    backup_replica(store, tmp_path / "copy")
+    store.commit([OwnVote(vote(99, VoteKind.NULLIFY, b""))])
+    shutil.copy(default_mark_path(store.environment.path), default_mark_path(tmp_path / "copy"))
+    with Store.open(tmp_path / "copy") as copy:
+        assert (copy.lost_reason, copy.load().lost) == ("restored from a backup", True)
+        assert copy.generation >= store.generation
+
+
 def test_a_full_copy_goes_on_where_the_node_was(tmp_path: Path, store: Store, world: World) -> None:
     backup_full(store, tmp_path / "copy")
     create_mark(default_mark_path(tmp_path / "copy"), world.genesis_hash)

@@ -152,7 +152,7 @@ class Store(Ledger):
 
         def work(txn: WriteTxn) -> None:
             # Written down, for the commits to come overtake the mark; which itself must never go back.
-            txn.put(schema.META_LOST, reason.encode(), db=self._db.meta)
+            txn.put(schema.META_LOST, reason.encode(), db=self._db.meta, overwrite=False)  # a first cause stays
             txn.put(schema.META_GENERATION, schema.u64(max(reached, self.generation)), db=self._db.meta)
 
         self._submit(work).result()
