@@ -103,6 +103,12 @@ def test_data_with_a_file_that_has_not_settled_is_not_recorded(data: Path) -> No
     assert not (data.parent / "cache").exists()
 
 
+def test_file_that_has_not_settled_is_not_recorded_over_an_earlier_record(data: Path) -> None:
+    assert [run(data)[1] for _ in range(2)] == [True, False]
+    os.utime(data / "a.txt", ns=(4 * 10**18, 4 * 10**18))
+    assert [run(data)[1] for _ in range(2)] == [True, True]
+
+
 def test_order_in_which_the_system_lists_files_is_no_change(data: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     assert run(data)[1]
     scandir = os.scandir
