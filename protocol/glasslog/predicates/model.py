@@ -33,6 +33,20 @@ class Operation:
 
 
 @record
+class Derivation:
+    """How the model's tensors follow from other tensors, by a recipe that anyone with the files can redo."""
+
+    sources: tuple[Commitment, ...] = member("The content roots of the tensors that the recipe reads.")
+    recipe: Commitment | None = member("SHA-256 of the recipe; left out where there is none.", default=None)
+    new_parameters: Count = member("How many of the model's parameters come from no source: fresh adapters, heads.")
+    dropped_parameters: Count = member("How many of the sources' parameters the model does not use.")
+    checked: Literal["exact", "rounding", "recorder", "no"] = member(
+        "exact: the author redid the recipe and got these tensors. rounding: the same, within the rounding error of "
+        "sums. recorder: the recorder computed this root from the state in memory. no: self-reported."
+    )
+
+
+@record
 class Model(Predicate):
     """The *content root* depends on names, types, shapes and values of the tensors alone."""
 
@@ -77,5 +91,6 @@ class Model(Predicate):
     operations: tuple[Operation, ...] = member(
         "What was done to `recorded` and `baseModel` to get it, in this order.", default=()
     )
+    derivation: Derivation | None = member("How its tensors follow from other tensors.", default=None)
     license: SpdxExpression | None = member("Licence of the model.", default=None)
     description: Text | None = member("One paragraph.", default=None)
