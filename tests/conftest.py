@@ -6,6 +6,7 @@ import gc
 import os
 from collections.abc import Generator
 from pathlib import Path
+from tempfile import TemporaryDirectory
 
 import pytest
 from hypothesis import settings
@@ -23,8 +24,19 @@ if settings().derandomize:
     assert callable(providers._get_local_constants)
     providers._get_local_constants = lambda: providers._local_constants
 
+# Neither a test nor a process that it starts may see the developer's own contexts, node, log or trust policy.
+# All tests share this empty folder, so a test that saves contexts has to set a folder of its own.
+CONFIGURATION = TemporaryDirectory(prefix="glasslog-tests-", ignore_cleanup_errors=True)
+os.environ["XDG_CONFIG_HOME"] = CONFIGURATION.name
+for variable in ("CONTEXT", "NODE", "LOG", "POLICY", "TOKEN_FILE", "SPOOL"):
+    os.environ.pop(f"GLASSLOG_{variable}", None)
+
 CHAOS = Path(__file__).parent / "chaos"
 YOUNG_OBJECTS = 10_000  # between two runs of the garbage collector; Python's own number is 700
+
+
+def pytest_unconfigure() -> None:
+    CONFIGURATION.cleanup()
 
 
 @pytest.hookimpl(wrapper=True)

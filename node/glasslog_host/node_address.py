@@ -19,11 +19,12 @@ _RIGHT_FILE = "pass the right --config FILE"
 
 @dataclass(frozen=True, slots=True)
 class ConfiguredNode:
-    """A node as its configuration names it: ``http://HOST:PORT`` or ``unix:PATH``, its token's file, its genesis."""
+    """A node as its configuration names it: ``http://HOST:PORT`` or ``unix:PATH``, token file, genesis, replica."""
 
     url: str
     token_file: Path
     genesis: Path
+    data: Path
 
     @classmethod
     def read(cls, path: Path) -> ConfiguredNode:
@@ -46,7 +47,8 @@ class ConfiguredNode:
         if not is_near and http.get("allow_remote") is not True:  # the token would go wherever a slip leads
             raise OperatingError("CONFIG-06", f"{path}: http.bind is not loopback, and allow_remote is not set")
         url = bind if bind.startswith(UNIX_PREFIX) else f"http://{bind}"
-        return cls(url, base / str(http.get("token_file", "token")), base / str(table.get("genesis", "genesis")))
+        genesis, data = (base / str(table.get(key, key)) for key in ("genesis", "data"))
+        return cls(url, base / str(http.get("token_file", "token")), genesis, data)
 
 
 def read_config(path: Path) -> dict[str, Any]:
