@@ -1,0 +1,135 @@
+"""Commands that add an extra or a package to the running installation (specs/install.md).
+
+The name ``glasslog`` on a package index is not this project's, so no command here asks an index for it. glasslog is
+named by the wheel, git URL or directory that it was installed from, as recorded in ``direct_url.json`` (PEP 610).
+Where that source is unknown or gone, the command names the extra's own requirements.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+import shlex
+import sys
+import tomllib
+from collections.abc import Iterable, Sequence
+from importlib.metadata import Distribution, PackageNotFoundError, distribution
+from pathlib import Path
+from typing import Any
+from urllib.parse import urlsplit
+from urllib.request import url2pathname
+
+_NAME = "glasslog"
+_EXTRAS = re.compile(r"\[([\w, -]+)\]")
+
+
+def advise_extra(*extras: str) -> str:
+    """Return the command that adds extras, such as ``lab``, with the installer that installed glasslog."""
+    if (installed := _find_installed()) is None:  # a source tree on PYTHONPATH
+        return f"in glasslog's source tree: {spell_install('.[' + ','.join(extras) + ']')}"
+    source = _read_source(installed)
+    if source is None:
+        return advise_packages(*_list_requirements(installed, extras))
+    if _is_editable(installed):
+        return spell_install("--editable", f"{_to_path(source)}[{','.join(extras)}]")
+    if (command := _reinstall_uv_tool(source, extras, ())) is not None:
+        return command
+    if (pipx := _read_pipx()) is not None and not pipx.get("suffix"):
+        before = _EXTRAS.search(pipx.get("package_or_url") or "")
+        kept = before[1].replace(" ", "").split(",") if before else []
+        return shlex.join(["pipx", "install", "--force", _name_glasslog(source, [*kept, *extras])])
+    return spell_install(_name_glasslog(source, extras))
+
+
+def advise_packages(*packages: str) -> str:
+    """Return the command that adds third-party packages, such as ``torch``, to glasslog's environment."""
+    if _read_pipx() is not None:
+        return shlex.join(["pipx", "inject", Path(sys.prefix).name, *packages])
+    installed = _find_installed()
+    source = None if installed is None or _is_editable(installed) else _read_source(installed)
+    return (source and _reinstall_uv_tool(source, (), packages)) or spell_install(*packages)
+
+
+def spell_install(*arguments: str) -> str:
+    """Return ``pip install ARGUMENTS`` for glasslog's environment, in the spelling of its installer."""
+    installed = _find_installed()
+    if _read_pipx() is not None:
+        installer = ["pipx", "runpip", Path(sys.prefix).name, "install"]
+    elif installed is not None and (installed.read_text("INSTALLER") or "").strip() == "uv":
+        installer = ["uv", "pip", "install", "--python", sys.executable]  # uv's environments have no pip
+    else:
+        installer = [sys.executable, "-m", "pip", "install"]
+    return shlex.join([*installer, *arguments])
+
+
+def _reinstall_uv_tool(source: str, extras: Sequence[str], packages: Sequence[str]) -> str | None:
+    """Return ``uv tool install`` with everything installed before, because it removes what it is not given.
+
+    None outside a uv tool, and where the receipt has a requirement that is more than a name and a version.
+    """
+    try:
+        tool = tomllib.loads(Path(sys.prefix, "uv-receipt.toml").read_text(encoding="utf-8"))["tool"]
+        requirements: dict[str, dict[str, Any]] = {entry["name"]: entry for entry in tool["requirements"]}
+        own = requirements.pop(_NAME)
+    except (OSError, ValueError, KeyError, TypeError):
+        return None
+    if any(entry.keys() - {"name", "specifier"} for entry in requirements.values()):
+        return None
+    others = [*(name + entry.get("specifier", "") for name, entry in requirements.items()), *packages]
+    words = [word for other in others for word in ("--with", other)]
+    return shlex.join(["uv", "tool", "install", _name_glasslog(source, [*own.get("extras", ()), *extras]), *words])
+
+
+def _name_glasslog(source: str, extras: Iterable[str]) -> str:
+    listed = ",".join(dict.fromkeys(extras))
+    return f"{_NAME}[{listed}] @ {source}" if listed else f"{_NAME} @ {source}"
+
+
+def _find_installed() -> Distribution | None:
+    try:
+        return distribution(_NAME)
+    except PackageNotFoundError:
+        return None
+
+
+def _read_json(text: str | None) -> dict[str, Any]:
+    try:
+        value: dict[str, Any] = dict(json.loads(text or "{}"))
+    except (ValueError, TypeError):
+        return {}
+    return value
+
+
+def _read_pipx() -> dict[str, Any] | None:
+    """Return what pipx recorded about this environment's main package; None outside pipx."""
+    try:
+        text = Path(sys.prefix, "pipx_metadata.json").read_text(encoding="utf-8")
+    except (OSError, ValueError):
+        return None
+    return _read_json(text).get("main_package") or {}
+
+
+def _is_editable(installed: Distribution) -> bool:
+    return bool(_read_json(installed.read_text("direct_url.json")).get("dir_info", {}).get("editable"))
+
+
+def _read_source(installed: Distribution) -> str | None:
+    """Return the URL that installs this same glasslog again; None if none was recorded or its path is gone."""
+    recorded = _read_json(installed.read_text("direct_url.json"))
+    url: str | None = recorded.get("url")
+    if url is None or (url.startswith("file:") and not _to_path(url).exists()):
+        return None
+    if vcs := recorded.get("vcs_info"):
+        url = f"{vcs['vcs']}+{url}@{vcs['commit_id']}"  # the commit, so that adding an extra is no upgrade
+    return f"{url}#subdirectory={recorded['subdirectory']}" if "subdirectory" in recorded else url
+
+
+def _to_path(url: str) -> Path:
+    return Path(url2pathname(urlsplit(url).path))
+
+
+def _list_requirements(installed: Distribution, extras: Iterable[str]) -> list[str]:
+    """Return what extras require. The build backend has already expanded ``all`` into third-party packages."""
+    markers = {f"extra == {quote}{extra}{quote}" for extra in extras for quote in "'\""}
+    lines = (line.partition(";") for line in installed.requires or ())
+    return list(dict.fromkeys(requirement.strip() for requirement, _, marker in lines if marker.strip() in markers))
