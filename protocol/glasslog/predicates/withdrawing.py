@@ -1,0 +1,68 @@
+"""Which attestations a withdrawal applies to (specs/claims.md, Q14)."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import Protocol, TypeAlias
+
+from glasslog.predicates.base import Predicate, Subject, read_subjects, statement_id
+from glasslog.predicates.values import HEAD, RECORDS, STATEMENT, TENSORS
+from glasslog.predicates.vocabulary import read_statement
+from glasslog.predicates.withdrawal import Withdrawal
+from glasslog.statement import Statement
+
+Key: TypeAlias = tuple[str, bytes]  # algorithm, digest
+_CONTENT = {"model": TENSORS, "release": TENSORS, "dataset": RECORDS, "training-run": HEAD, "training-segment": HEAD}
+
+
+class LogEntry(Protocol):
+    """An attestation with its place in the log."""
+
+    @property
+    def index(self) -> int:
+        """Its log index."""
+        ...
+
+    @property
+    def author(self) -> str:
+        """Who signed it."""
+        ...
+
+    @property
+    def statement(self) -> Statement:
+        """Its in-toto statement."""
+        ...
+
+
+def withdrawal_applies(withdrawal: LogEntry, attestation: LogEntry) -> bool:
+    """Return whether the first entry withdraws the second, by id or by content. False if it is no withdrawal.
+
+    Raises:
+        DecodeError: PRED-nn or STMT-nn, an entry of the same author is not as its type declares.
+    """
+    if withdrawal.author != attestation.author:
+        return False
+    said, statement = read_statement(withdrawal.statement), attestation.statement
+    if not isinstance(said, Withdrawal) or not reaches(said, withdrawal.index, attestation.index):
+        return False
+    keys = list_keys(read_statement(statement), statement_id(statement), read_subjects(statement))
+    return not list_targets(said, read_subjects(withdrawal.statement)).isdisjoint(keys)
+
+
+def reaches(withdrawal: Withdrawal, withdrawn_at: int, attested_at: int) -> bool:
+    """Return whether the log order lets it apply: an attestation logged after an *error* is its correction."""
+    return withdrawal.reason != "error" or attested_at < withdrawn_at
+
+
+def list_targets(withdrawal: Withdrawal, subjects: Iterable[Subject]) -> set[Key]:
+    """Return the attestation ids that a withdrawal names or, if it names none, the content."""
+    digests = [withdrawal.target.digest or {}, *(subject.digest for subject in subjects)]
+    named = {(name, value) for digest in digests for name, value in digest.items() if isinstance(value, bytes)}
+    return {key for key in named if key[0] == STATEMENT} or {key for key in named if key[0] in _CONTENT.values()}
+
+
+def list_keys(predicate: Predicate | None, identifier: bytes, subjects: Iterable[Subject]) -> list[Key]:
+    """Return what an attestation can be withdrawn by: its id, and its content root, records root or head."""
+    algorithm = "" if predicate is None else _CONTENT.get(predicate.NAME, "")
+    content = [subject.digest.get(algorithm) for subject in subjects]
+    return [(STATEMENT, identifier), *((algorithm, digest) for digest in content if isinstance(digest, bytes))]
