@@ -20,9 +20,9 @@ from glasslog.predicates.base import Predicate
 from glasslog.predicates.schema import list_members
 from glasslog.predicates.vocabulary import PREDICATES, read_statement
 from glasslog.statement import from_json
+from glasslog_api.references import References
 from glasslog_cli.lab.attest import make_command
 from glasslog_cli.lab.facts import explain_kind, print_template, read_facts, read_subjects, state
-from glasslog_cli.lab.references import References
 from glasslog_host.errors import OperatingError
 
 SUBJECT = "m=sha256:" + "ab" * 32

@@ -17,7 +17,8 @@ from typer.testing import CliRunner
 from glasslog.predicates.base import statement_id
 from glasslog.predicates.import_record import ImportRecord
 from glasslog.statement import Statement, encode_statement, from_json, to_json
-from glasslog_cli.lab.formats import export, read_statements
+from glasslog_api.statement_lookup import read_statements
+from glasslog_cli.lab.formats import export
 from glasslog_cli.lab.importing import import_
 from glasslog_cli.lab.publishing import PUBLISHABLE
 from glasslog_cli.output import explain

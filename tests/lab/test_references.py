@@ -24,10 +24,10 @@ from glasslog.predicates.values import HEAD, RECORDS, STATEMENT, TENSORS, Commit
 from glasslog.predicates.vocabulary import PREDICATES
 from glasslog.predicates.withdrawal import Withdrawal
 from glasslog.statement import encode_statement, from_json, to_json
+from glasslog_api.references import References, say_resource
 from glasslog_cli.app import COMMANDS, build_app
 from glasslog_cli.lab.attest import make_command
 from glasslog_cli.lab.record import _data
-from glasslog_cli.lab.references import References, say_resource
 from glasslog_host.errors import OperatingError
 from glasslog_lab.datasets.measure import measure_dataset
 from glasslog_lab.recorder import Memory, Recorder

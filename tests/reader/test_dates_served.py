@@ -15,8 +15,8 @@ from glasslog.bundle.making import make_bundle
 from glasslog.bundle.verifying import Verified, verify_bundle
 from glasslog.dating import DateList
 from glasslog.errors import ProofError
+from glasslog_api.proving import make_from_log
 from glasslog_cli.__main__ import run
-from glasslog_cli.reading.proving import make_from_log
 from glasslog_node.api.app import public_app, serve
 from glasslog_node.reader import StoreReader
 from glasslog_node.store import Store, create_mark, default_mark_path

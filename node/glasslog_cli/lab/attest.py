@@ -28,10 +28,10 @@ from glasslog.predicates.schema import (
 )
 from glasslog.predicates.values import Commitment, Organisation, Resource
 from glasslog.predicates.vocabulary import PREDICATES
+from glasslog_api.references import References, may_be_taken
 from glasslog_cli.lab.emit import Destination, emit, with_destination
 from glasslog_cli.lab.facts import explain_kind, print_template, read_facts, read_subjects, state
 from glasslog_cli.lab.lookup import LookedUpIn, Places, TrustedIn
-from glasslog_cli.lab.references import References, may_be_taken
 from glasslog_host.errors import OperatingError
 
 _PREFIX = "state_"

@@ -21,7 +21,7 @@ from glasslog.predicates.coins import Random
 from glasslog.predicates.schema import ValueKind, list_members
 from glasslog.predicates.vocabulary import list_misspelt
 from glasslog.statement import JSON_BYTES_MAX, STATEMENT_TYPE, Statement, from_json
-from glasslog_cli.lab.references import say_resource
+from glasslog_api.references import say_resource
 from glasslog_host.errors import OperatingError
 from glasslog_host.files import read_small
 from glasslog_host.texts import TextError, parse_table

@@ -2,21 +2,18 @@
 
 from __future__ import annotations
 
-import json as json_text
-from contextlib import suppress
 from datetime import UTC, datetime
 from pathlib import Path
 from shlex import quote
-from typing import TYPE_CHECKING, Annotated, Any, cast
+from typing import TYPE_CHECKING, Annotated, cast
 
 import typer
 
-from glasslog.codec import read_item
-from glasslog.errors import DecodeError
-from glasslog.statement import Statement, decode_statement, from_json, to_json
+from glasslog.statement import Statement, to_json
+from glasslog_api.statement_lookup import FILE_BYTES_MAX, parse_statements, read_file
 from glasslog_host.errors import OperatingError
 from glasslog_host.files import read_small, write_whole
-from glasslog_host.texts import in_utf8, on_one_line
+from glasslog_host.texts import on_one_line
 
 if TYPE_CHECKING:
     from glasslog_lab.formats.cyclonedx_writing import Version
@@ -25,8 +22,6 @@ if TYPE_CHECKING:
     from glasslog_lab.formats.oms_manifest import Serialization
 
 _FORMATS = "oms, dsse, slsa, croissant, cyclonedx, spdx or card"
-_INPUT_BYTES_MAX = 64 << 20
-_CBOR_HEADS = (b"\xa3", b"\xa4")  # a statement is a map of three or four members
 
 
 def export(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an argument
@@ -96,8 +91,7 @@ def _gather_inputs(
 ) -> tuple[list[Statement], list[LoggedStatement]]:
     """Return all statements, and those among them that came out of a log."""
     from glasslog.bundle.form import BUNDLE_HEADS
-    from glasslog_cli.lab.lookup import read_file
-    from glasslog_cli.reading.proving import make_from_log
+    from glasslog_api.proving import make_from_log
     from glasslog_lab.formats.logged import read_logged, read_trusted
 
     trusted = None if log is None else read_trusted(policy)
@@ -108,8 +102,8 @@ def _gather_inputs(
         elif not path.exists() and (named := read_file(str(path))) is not None:
             statements += named
             continue
-        elif (data := read_small(path, _INPUT_BYTES_MAX))[:1] not in BUNDLE_HEADS:
-            statements += _parse_statements(data, path)
+        elif (data := read_small(path, FILE_BYTES_MAX))[:1] not in BUNDLE_HEADS:
+            statements += parse_statements(data, path)
             continue
         logged.append(read_logged(data, str(path), trusted or read_trusted(policy)))
         statements.append(logged[-1].statement)
@@ -162,56 +156,6 @@ def _write_statements(
         return (to_json(write_provenance(*bill.runs[0], builder=builder, outputs=outputs)) + "\n").encode()
     step = f"choose {_FORMATS}, and give one run or data set"
     raise OperatingError("EXPORT-01", f"these statements do not make one {form}", step)
-
-
-def read_statements(path: Path) -> list[Statement]:
-    """Return the statements of a file: one in JSON, a list of them, one a line, or CBOR, as ``-o`` writes them.
-
-    Raises:
-        OperatingError: FILE-nn not readable, EXPORT-01 no statements.
-    """
-    return _parse_statements(read_small(path, _INPUT_BYTES_MAX), path)
-
-
-def _parse_statements(data: bytes, path: Path) -> list[Statement]:
-    from glasslog_lab.formats.reading import load_json
-
-    data = in_utf8(data)
-    try:
-        if data[:1] in _CBOR_HEADS:
-            return _read_sequence(data)
-        if data.lstrip().startswith(b"["):
-            listed = load_json(data, str(path))
-            assert isinstance(listed, list), "what begins with a bracket is a list"
-            return [from_json(json_text.dumps(one)) for one in listed]
-        try:
-            return [from_json(data)]
-        except DecodeError:
-            if (printed := _read_printed(data)) is not None:
-                return printed
-            lines = [one for one in data.splitlines() if one.strip()]
-            if len(lines) < 2:
-                raise
-            return [from_json(one) for one in lines]
-    except DecodeError as error:
-        raise OperatingError("EXPORT-01", f"{path} holds no statements: {error.code} {error.fact}") from error
-
-
-def _read_printed(data: bytes) -> list[Statement] | None:
-    """Return the statements in the one object that ``--json`` prints; None where it is no such object."""
-    with suppress(ValueError, RecursionError, KeyError, TypeError):
-        value: Any = json_text.loads(data)
-        return [from_json(json_text.dumps(one["statement"])) for one in value["statements"]]
-    return None
-
-
-def _read_sequence(data: bytes) -> list[Statement]:
-    found, at = list[Statement](), 0
-    while at < len(data):
-        _, end = read_item(data, at)
-        found.append(decode_statement(data[at:end]))
-        at = end
-    return found
 
 
 def _read_keys(paths: list[Path], new_key: Path | None) -> list[PrivateKey]:

@@ -10,8 +10,8 @@ import typer
 
 from glasslog.predicates.model import Model
 from glasslog.statement import Statement
+from glasslog_api.statement_lookup import read_statements
 from glasslog_cli.lab.emit import Destination, emit, find_rules, with_destination
-from glasslog_cli.lab.formats import read_statements
 from glasslog_cli.lab.publishing import publish_option
 from glasslog_host.errors import OperatingError
 from glasslog_host.files import cannot_write, write_whole

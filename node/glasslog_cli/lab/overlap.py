@@ -23,9 +23,11 @@ from glasslog.predicates.base import Subject
 from glasslog.predicates.schema import dump_record
 from glasslog.predicates.values import RECORDS, Organisation
 from glasslog.records import Blinding, Inclusion, encode_proof
-from glasslog_cli.lab.cases import CaseFolder, CasePolicy, list_files, read_case
+from glasslog_api.cases import list_files, read_case
+from glasslog_cli.lab.cases import CaseFolder, CasePolicy
 from glasslog_cli.lab.data_options import DataOptions, Secret, with_data_options
 from glasslog_cli.lab.emit import Destination, check_destination, emit, with_destination
+from glasslog_cli.output import print_error
 from glasslog_host.commands import spell_command
 from glasslog_host.errors import as_operating, refuse
 from glasslog_host.files import read_small, write_private, write_whole
@@ -65,7 +67,7 @@ def ask(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an argument
     blinding = None if secret is None else open_blinding(secret)
     beside = [output, *list_files(case), *_list_kept(data, secret)]
     files = DataFiles(path=data, options=read_as.read(), blinding=blinding, croissant=read_as.croissant, apart=beside)
-    read = read_case(case, policy)
+    read = read_case(case, policy, print_error)
     with as_operating():
         drawn = draw_questions(files, read, examiner, count=questions, public=public or ())
     encoded = drawn.encode()
@@ -103,7 +105,7 @@ def answer(
     Questions about anything but the owner's logged records are refused: they would sound out your texts.
     """
     data = read_small(questions, QUESTIONS_BYTES_MAX)
-    read = read_case(case, policy)
+    read = read_case(case, policy, print_error)
     with as_operating():
         asked = Questions.decode(data)
         find_asked(read, asked)
@@ -146,7 +148,7 @@ def verify(
     """
     check_destination(to)
     data, answered = read_small(questions, QUESTIONS_BYTES_MAX), read_small(answers, ANSWERS_BYTES_MAX)
-    read = read_case(case, policy)
+    read = read_case(case, policy, print_error)
     with as_operating():
         asked, replies = Questions.decode(data), Answers.decode(answered)
         index = find_asked(read, asked).index

@@ -14,10 +14,10 @@ from glasslog.errors import ProtocolError
 from glasslog.predicates.training_run import TrainingRun
 from glasslog.predicates.values import RECORDS, TENSORS, Resource
 from glasslog.statement import Statement
+from glasslog_api.references import References
 from glasslog_cli.lab.emit import Destination, emit, with_destination
 from glasslog_cli.lab.lookup import LookedUpIn, Places, TrustedIn
 from glasslog_cli.lab.publishing import publish_option
-from glasslog_cli.lab.references import References
 from glasslog_host.errors import OperatingError
 from glasslog_lab.recorder import Recorder
 from glasslog_lab.recorder.environment import (

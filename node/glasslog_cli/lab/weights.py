@@ -363,7 +363,7 @@ def _refer_to_models(words: Sequence[str], places: Places) -> tuple[Resource, ..
         return ()
     from glasslog.predicates.model import Model
     from glasslog.predicates.values import TENSORS
-    from glasslog_cli.lab.references import References
+    from glasslog_api.references import References
 
     refer = partial(References(places).refer, Model, "base_model", many=True, digits=TENSORS)
     return tuple(one for word in words for one in refer(word))

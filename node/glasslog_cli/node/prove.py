@@ -15,9 +15,9 @@ from glasslog.bundle.making import export_tlog_proof
 from glasslog.errors import ProtocolError
 from glasslog.sealing.openings import OPENINGS_BYTES_MAX, decode_openings, select_opening
 from glasslog.sealing.sealed import FieldOpening, Opening, open_field
+from glasslog_api.proving import make_from_log
 from glasslog_cli.node.connection import CONFIG_HELP, TOKEN_HELP, URL_HELP, connect, find_policy
 from glasslog_cli.output import print_json, print_line
-from glasslog_cli.reading.proving import make_from_log
 from glasslog_host.commands import spell_command
 from glasslog_host.errors import RequestError
 from glasslog_host.files import read_small, write_whole

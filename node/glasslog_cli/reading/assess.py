@@ -18,10 +18,10 @@ from glasslog.claims.terms import Terms
 from glasslog.dating import DateOf
 from glasslog.predicates.values import TENSORS
 from glasslog.sentences import say, show_places
+from glasslog_api.proving import Proof, describe_proofs, require_policy, write_proofs
 from glasslog_cli.output import print_json, print_line
 from glasslog_cli.reading.audit import describe_answers, describe_judgement, run_audit
 from glasslog_cli.reading.find import LOG_HELP, POLICY_HELP, read_model
-from glasslog_cli.reading.proving import Proof, describe_proofs, require_policy, write_proofs
 from glasslog_host.commands import spell_command
 from glasslog_host.errors import refuse
 from glasslog_reader.auditing.auditor import Auditor, open_auditor

@@ -13,9 +13,9 @@ from glasslog.audit import Report, Verdict
 from glasslog.claims import Hit, Search, standing_sentence
 from glasslog.dating import show_time
 from glasslog.predicates.values import HEAD, ORDER, RECORDS, SEALED, STATEMENT, STEPS, TENSORS
+from glasslog_api.proving import Proof, describe_proofs, require_policy, write_proofs
 from glasslog_cli.output import print_json, print_line
 from glasslog_cli.reading.audit import run_audit
-from glasslog_cli.reading.proving import Proof, describe_proofs, require_policy, write_proofs
 from glasslog_host.commands import spell_command
 from glasslog_host.errors import refuse
 

@@ -20,7 +20,7 @@ from glasslog.predicates.schema import ListKind, RecordKind, RecordMember, list_
 from glasslog.predicates.values import HEAD, RECORDS, STATEMENT, Commitment, Organisation, Resource
 from glasslog.predicates.vocabulary import BY_TYPE, PredicateType, read_statement
 from glasslog.statement import Statement
-from glasslog_cli.lab.lookup import Places, find_statements, is_id
+from glasslog_api.statement_lookup import Places, find_statements, is_id
 from glasslog_host.commands import spell_command
 from glasslog_host.errors import OperatingError
 from glasslog_lab.evidence import digest_file

@@ -1,0 +1,352 @@
+"""``glasslog.attest_dataset``: commit to the records of a dataset (specs/datasets.md)."""
+
+from __future__ import annotations
+
+from collections.abc import Generator, Sequence
+from contextlib import contextmanager
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+from glasslog.predicates.dataset import Dataset
+from glasslog.records import Blinding
+from glasslog_api.attesting import Attestation, Submitter
+from glasslog_api.calling import (
+    NoteCollector,
+    OneOrMany,
+    OnNote,
+    OnProgress,
+    StrPath,
+    ignore_note,
+    ignore_progress,
+    list_values,
+    optional_path,
+    translate_errors,
+)
+from glasslog_api.cases import list_files, read_case
+from glasslog_api.references import References
+from glasslog_api.statement_lookup import Places, make_places
+from glasslog_host.commands import spell_command
+from glasslog_host.errors import as_operating, refuse
+from glasslog_lab.cache import Cache, find_cache_folder
+from glasslog_lab.collecting import collecting_seldom
+from glasslog_lab.datasets.croissant import open_croissant
+from glasslog_lab.datasets.facts import Facts, read_croissant_facts, read_facts, read_size
+from glasslog_lab.datasets.job import find_folder
+from glasslog_lab.datasets.kernel import describe_kernel
+from glasslog_lab.datasets.manifest import keep_manifest
+from glasslog_lab.datasets.measure import DatasetMeasured, Means, measure_dataset, open_blinding, read_measured
+from glasslog_lab.datasets.options import ReadOptions
+from glasslog_lab.datasets.statements import build_statement, check_facts, needs_manifest
+from glasslog_lab.overlap.index import ENOUGH, ONE_IN, IndexMade, IndexMaker, list_indexes
+
+if TYPE_CHECKING:
+    from glasslog.detection.overlap.case import Case
+
+_MANY_RECORDS = 100_000
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class DatasetAttestation(Attestation):
+    """The attestation of a dataset.
+
+    Attributes:
+        records_root: The Merkle root over the records, in hexadecimal.
+        records: The number of records.
+        index: The path of the index file, from which inclusion proofs are made.
+        secret: The path of the secret that keys the root; None for a plain root.
+    """
+
+    records_root: str
+    records: int
+    index: str
+    secret: str | None
+
+    def to_dict(self) -> dict[str, Any]:
+        """Return the result as JSON values."""
+        own = {"records_root": self.records_root, "records": self.records, "index": self.index, "secret": self.secret}
+        return Attestation.to_dict(self) | own
+
+
+@dataclass(frozen=True, slots=True)
+class IndexedDataset:
+    """A measured dataset with its index file. ``secret`` is None for a plain root."""
+
+    measured: DatasetMeasured = field(repr=False)
+    index: Path
+    secret: Path | None
+    blinding: Blinding | None = field(repr=False)
+    overlap: IndexMade | None = None
+
+    @property
+    def records_root(self) -> bytes:
+        """The Merkle root over the records."""
+        return self.measured.records_root
+
+
+def attest_dataset(  # noqa: PLR0913  keyword arguments, one for each option of the command
+    dataset: StrPath | None = None, *,
+    source: OneOrMany | None = None, name: str | None = None, version: str | None = None,
+    license: str | None = None,  # noqa: A002  the field's name
+    size: OneOrMany | None = None, consent: str | None = None, origin: OneOrMany | None = None,
+    language: OneOrMany | None = None, derived_from: OneOrMany | None = None, rights: OneOrMany | None = None,
+    facts: StrPath | None = None, croissant: StrPath | None = None, options: ReadOptions | None = None,
+    index: StrPath | None = None, from_index: StrPath | None = None, plain: bool = False,
+    secret: StrPath | None = None, exclude: OneOrMany | None = None,
+    overlap: bool = False, one_in: int = ONE_IN, case: StrPath | None = None,
+    jobs: int | None = None, scheduler: str | None = None, cache: bool = True,
+    log: StrPath | None = None, policy: StrPath | None = None,
+    node: StrPath | None = None, token_file: StrPath | None = None, spool: StrPath | None = None,
+    wait: bool = False, as_is: bool = False, dry_run: bool = False,
+    on_progress: OnProgress | None = None, on_note: OnNote | None = None,
+) -> DatasetAttestation:  # fmt: skip
+    """Attest a dataset: its records, its files and what you declare about it.
+
+    Writes an index, and a secret unless there is one. The same data, secret and arguments give the same attestation.
+    It is submitted only if ``node`` or ``spool`` is passed; the environment and the context are not consulted.
+
+    Args:
+        dataset: A file, a folder, ``hf://datasets/ORG/NAME[@REVISION]`` or an object-store URL.
+        source: Where the data comes from: ``public-dataset``, ``licensed-private``, ``other-private``, ``crawled``,
+            ``user-data``, ``synthetic`` or ``other``. Required, here or in ``facts``.
+        name: Its title. Default: the name of the file or folder.
+        version: Its version.
+        license: Its licence, an SPDX expression.
+        size: Sizes such as ``text=1200000``. Only the band is published.
+        consent: The legal basis for personal data.
+        origin: Country codes of where the data comes from.
+        language: Language tags.
+        derived_from: The datasets that it was made from: attestation files, ids, indexes or locations.
+        rights: Rights attestations that cover it: files or ids.
+        facts: A TOML file with further fields. Arguments override it.
+        croissant: Its Croissant description, whose digests are checked.
+        options: How files are split into records. Default: by file type.
+        index: Where to write the index. Default: ``NAME.records`` in the current directory.
+        from_index: An existing index to attest instead of ``dataset``.
+        plain: Use no secret, so that anybody who has the data can compute the root.
+        secret: The secret's file. Default: the index's path with ``.secret`` appended.
+        exclude: Files in the dataset's folder that are not part of it.
+        overlap: Also write an n-gram index for overlap tests.
+        one_in: With ``overlap``, keep one n-gram in this many.
+        case: With ``overlap``, the folder of bundles whose randomness beacon selects the n-grams.
+        jobs: The number of worker processes. Default: one per processor.
+        scheduler: The address of a Dask cluster whose workers see the same files.
+        cache: Reuse the index if no file has changed.
+        log: A log in which references by id or log index are looked up.
+        policy: The trust policy that verifies what is looked up in ``log`` or ``case``.
+        node: Submit to this node: its address or its configuration file.
+        token_file: The node's token, if ``node`` is an address.
+        spool: Keep the attestation in this folder until a node takes it.
+        wait: Return only when a published checkpoint covers the attestation.
+        as_is: Submit even what the pre-submission check refuses.
+        dry_run: Submit nothing. ``node`` and ``spool`` are still used to look up references.
+        on_progress: Called with a stage, the units done and the total.
+        on_note: Called with each of the result's ``notes`` as it arises.
+
+    Returns:
+        The attestation, its records root, the paths of index and secret, and the receipt if it was submitted.
+
+    Raises:
+        OperatingError: DATA-nn unreadable data or an invalid declaration; FILE-nn; ATTEST-nn an invalid reference;
+            GATE-nn refused by the pre-submission check; CLIENT-nn the node refused or did not answer.
+
+    Example:
+        >>> data = glasslog.attest_dataset("train.jsonl", source="synthetic", license="CC0-1.0")
+        >>> data.records, data.state
+        (2, 'unsent')
+    """
+    notes = NoteCollector(on_note)
+    places = make_places(log, policy, node, token_file, spool, notes)
+    submitter = Submitter(places, wait=wait, as_is=as_is, dry_run=dry_run)
+    facts, croissant, index, from_index, secret, case = map(
+        optional_path, (facts, croissant, index, from_index, secret, case)
+    )
+    with translate_errors(), collecting_seldom():
+        submitter.check()
+        if plain and secret is not None:
+            refuse("DATA-34", "--plain and --secret exclude one another", "leave one of them out")
+        ngrams = _plan_overlap(case, places, one_in, from_index, overlap=overlap)
+        declared = _declare(
+            facts, places, name=name, version=version, license=license, sourceCategory=list_values(source),
+            size=list_values(size), consent=consent, originGeography=list_values(origin),
+            languages=list_values(language), derivedFrom=list_values(derived_from), rights=list_values(rights),
+        )  # fmt: skip
+        described, remarks = (None, []) if croissant is None else read_croissant_facts(open_croissant(croissant))
+        if from_index is not None:
+            has_reading = plain or index is not None or options not in (None, ReadOptions())
+            indexed = _open_index(from_index, secret, croissant, has_reading=has_reading or dataset is not None)
+        else:
+            indexed = index_dataset(
+                dataset, index=index, secret=secret, plain=plain, options=options, croissant=croissant, ngrams=ngrams,
+                exclude=[*list_values(facts), *list_values(exclude), *list_files(case)],
+                jobs=jobs, scheduler=scheduler, cache=cache, on_progress=on_progress, on_note=notes,
+            )  # fmt: skip
+        _finish_index(indexed, remarks, secret, notes)
+        ngram_facts = None if indexed.overlap is None else indexed.overlap.describe()
+        statement = build_statement(indexed.measured, declared, described, ngram_facts)
+        receipt = submitter.submit(statement)
+    return DatasetAttestation(
+        raw_statement=statement, receipt=receipt, notes=tuple(notes.lines), records_root=indexed.records_root.hex(),
+        records=indexed.measured.records, index=str(indexed.index),
+        secret=None if indexed.secret is None else str(indexed.secret),
+    )  # fmt: skip
+
+
+def index_dataset(  # noqa: PLR0913  optional keyword arguments
+    dataset: StrPath | None,
+    *,
+    index: Path | None = None,
+    secret: Path | None = None,
+    plain: bool = False,
+    options: ReadOptions | None = None,
+    croissant: Path | None = None,
+    ngrams: _OverlapPlan | None = None,
+    exclude: Sequence[StrPath] = (),
+    jobs: int | None = None,
+    scheduler: str | None = None,
+    cache: bool = True,
+    on_progress: OnProgress | None = None,
+    on_note: OnNote | None = None,
+) -> IndexedDataset:
+    """Read a dataset and write its index, as ``attest_dataset`` does with the same arguments, but attest nothing.
+
+    Raises:
+        OperatingError: DATA-nn, FILE-nn, CLUSTER-nn.
+    """
+    if dataset is None:
+        refuse("DATA-34", "nothing says which data set is meant", "name its file or folder, or --from-index")
+    path = Path(dataset)
+    index = index or Path(f"{path.resolve().name}.records")
+    secret = None if plain else secret or _default_secret(index)
+    means = Means(
+        jobs=jobs,
+        scheduler=scheduler,
+        cache=Cache(find_cache_folder()) if cache else None,
+        on_steps=on_progress or ignore_progress,
+        tell=on_note or ignore_note,
+    )
+    created = [file for file in (secret, index) if file is not None and not file.exists()]
+    blinding = None if secret is None else open_blinding(secret, create=True)
+    apart = [Path(file) for file in (f"{index}.files", secret, *exclude) if file is not None] + [*list_indexes(index)]
+    with _removing_on_failure(created, index):
+        maker = None if ngrams is None else ngrams.prepare(path, index, blinding)
+        measured = measure_dataset(
+            path, index, options=options, blinding=blinding, croissant=croissant, apart=apart, sequences=maker,
+            means=means,
+        )  # fmt: skip
+    return IndexedDataset(measured, index, secret, blinding, None if maker is None else maker.made)
+
+
+def _default_secret(index: Path) -> Path:
+    return Path(f"{index}.secret")
+
+
+def _open_index(index: Path, secret: Path | None, croissant: Path | None, *, has_reading: bool) -> IndexedDataset:
+    """Return what an existing index holds. ``has_reading``: arguments about reading data were given too."""
+    if has_reading:
+        refuse("DATA-34", "--from-index reads no data, and what says which data to read, or how, stands beside it")
+    secret = secret or _default_secret(index)
+    measured, blinding = read_measured(index, secret, croissant=croissant)
+    return IndexedDataset(measured, index, None if blinding is None else secret, blinding)
+
+
+@dataclass(frozen=True, slots=True)
+class _OverlapPlan:
+    """An n-gram index to be written, under the epoch of a case if one is given (specs/overlap.md, H5)."""
+
+    one_in: int
+    epoch: bytes
+    case: Case | None
+
+    def prepare(self, path: Path, index: Path, blinding: Blinding | None) -> IndexMaker:
+        """Return its writer. Each epoch has its own file beside the records index."""
+        from glasslog_lab.overlap.drawing import find_owner
+
+        case = self.case
+        place = Path(f"{index}.overlap" + ("" if case is None else f"-{self.epoch.hex()[:8]}"))
+        return IndexMaker(place, self.epoch, self.one_in, blinding, lambda root: case and find_owner(case, root, path))
+
+
+def _plan_overlap(
+    folder: Path | None, places: Places, one_in: int, from_index: Path | None, *, overlap: bool
+) -> _OverlapPlan | None:
+    if not overlap:
+        if folder is not None or one_in != ONE_IN:
+            refuse("DATA-34", "--case and --one-in say how to make an index of sequences", "add --overlap")
+        return None
+    if from_index is not None:
+        refuse("DATA-34", "--overlap needs the texts, and --from-index reads none", "name the data set itself")
+    from glasslog.detection.overlap.case import PUBLIC_EPOCH  # lazy: it loads the bundle verifier
+
+    if folder is None:
+        return _OverlapPlan(one_in, PUBLIC_EPOCH, None)
+    case = read_case(folder, places.policy, places.on_note)
+    with as_operating():
+        drawn = case.draw_epoch()
+    if drawn.beacon is None:
+        fact = f"{folder} proves no random bytes that an institute drew after both data sets were in the log"
+        step = "add the dated bundles of its first `beacon` drawn after them, and of the one before, and --policy"
+        refuse("OVERLAP-04", fact, step)
+    return _OverlapPlan(one_in, drawn.value, case)
+
+
+def _finish_index(indexed: IndexedDataset, remarks: Sequence[str], named_secret: Path | None, note: OnNote) -> None:
+    """Write the file manifest if one is needed, and note what was read, what to keep and what comes next."""
+    measured = indexed.measured
+    note(f"{measured.records} records, {measured.distinct} of them distinct, in {len(measured.files)} file(s)")
+    checks = [f"{file.name}: {file.checked}" + (f" ({file.why})" if file.why else "") for file in measured.declared]
+    for line in (*measured.notes, *remarks, *checks):
+        note(line)
+    if measured.records >= _MANY_RECORDS:
+        note(f"the native kernel, which measures faster, is {describe_kernel()}")
+    if needs_manifest(measured):
+        manifest = Path(f"{indexed.index}.files")
+        keep_manifest(manifest, measured.manifest, measured.files, indexed.blinding)
+        note(f"its files are listed in {manifest}: keep it")
+    if indexed.secret is not None:
+        note(f"its secret is {indexed.secret}: keep it, and to yourself")
+    kind = {"as": _name_record_kind(measured.record_form)}
+    step = spell_command("prove-record", indexed.index, "RECORD", secret=named_secret, **kind)
+    note(f"Next, to prove that a record is in it, or is not: {step}, where RECORD is its file")
+    if indexed.overlap is not None:
+        _note_overlap(indexed.overlap, note)
+
+
+def _note_overlap(made: IndexMade, note: OnNote) -> None:
+    note(f"{made.kept} of its {made.sequences} word sequences are kept in {made.path}: keep it, to answer questions")
+    if made.without_text:
+        note(f"{made.without_text} of its records hold no text, and nothing of them can be found")
+    if made.kept < ENOUGH and made.one_in > 1:
+        better = max(1, made.one_in * made.kept // (2 * ENOUGH))
+        note(f"a share is told well from {ENOUGH} on: --one-in {better} keeps more")
+
+
+def _name_record_kind(form: str) -> str | None:
+    """Return the value for ``prove-record --as``; None for bytes, its default, and for mixed kinds."""
+    kinds = {part.partition(":")[2] for part in form.split("+")}
+    return next(iter(kinds)) if len(kinds) == 1 and kinds != {"bytes"} and " field " not in form else None
+
+
+def _declare(facts: Path | None, places: Places, **arguments: str | list[str] | None) -> Facts:
+    """Return the fields that the facts file and the arguments declare, with references resolved."""
+    declared = {} if facts is None else read_facts(facts)
+    given: Facts = {name: value for name, value in arguments.items() if value}
+    if "size" in given:
+        given["size"] = [read_size(size) for size in given["size"]]
+    if "consent" in given:
+        given["consent"] = {"basis": given["consent"]}
+    declared = References(places).complete(Dataset, declared | given)
+    check_facts(declared)
+    return declared
+
+
+@contextmanager
+def _removing_on_failure(created: Sequence[Path], index: Path) -> Generator[None]:
+    """Remove a new secret and index after a failure, unless the pass can be resumed."""
+    try:
+        yield
+    except BaseException:
+        if not find_folder(index).is_dir():
+            for file in created:
+                file.unlink(missing_ok=True)
+        raise

@@ -1,0 +1,71 @@
+"""What all API functions share: argument types, callbacks and error translation."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable, Generator, Iterable
+from contextlib import contextmanager
+from pathlib import Path
+from typing import TypeAlias
+
+from glasslog_host.errors import OperatingError
+from glasslog_host.files import give_reason
+
+StrPath: TypeAlias = str | os.PathLike[str]
+"""A path, or a location such as ``hf://ORG/NAME`` where the argument allows one."""
+
+OneOrMany: TypeAlias = StrPath | Iterable[StrPath]
+"""A repeatable argument. A single string is one value, not a sequence of characters."""
+
+OnProgress: TypeAlias = Callable[[str, int, int], None]
+"""Called with the name of a stage, the units done and the total number of units."""
+
+OnNote: TypeAlias = Callable[[str], None]
+"""Called with a line that the command would print on standard error."""
+
+
+def ignore_progress(_stage: str, _done: int, _total: int) -> None:
+    """Discard a progress report."""
+
+
+def ignore_note(_line: str) -> None:
+    """Discard a note."""
+
+
+class NoteCollector:
+    """Collects notes for a result and forwards each to the caller's callback."""
+
+    def __init__(self, on_note: OnNote | None) -> None:
+        self.lines: list[str] = []
+        self._on_note = on_note or ignore_note
+
+    def __call__(self, line: str) -> None:
+        """Add a note."""
+        self.lines.append(line)
+        self._on_note(line)
+
+
+def optional_path(value: StrPath | None) -> Path | None:
+    """Return an optional argument as a path."""
+    return None if value is None else Path(value)
+
+
+def list_values(values: OneOrMany | None) -> list[str]:
+    """Return a repeatable argument as a list of strings."""
+    if values is None:
+        return []
+    if isinstance(values, str | os.PathLike):
+        return [os.fspath(values)]
+    return [os.fspath(value) for value in values]
+
+
+@contextmanager
+def translate_errors() -> Generator[None]:
+    """Raise a failed file operation as FILE-01, so that it has a code, a fact and a next step."""
+    try:
+        yield
+    except OSError as error:
+        if error.filename is None:
+            raise
+        step = "check the path, its permissions and the disk"
+        raise OperatingError("FILE-01", f"{error.filename}: {give_reason(error)}", step) from error

@@ -1,0 +1,222 @@
+"""Find the statements that an argument names: by file, by id or by log entry (V5, V6)."""
+
+from __future__ import annotations
+
+import json
+import os
+import re
+from collections.abc import Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+from urllib.parse import quote
+
+from glasslog.codec import read_item
+from glasslog.errors import DecodeError, ProtocolError
+from glasslog.statement import Statement, decode_statement, from_json
+from glasslog_api.calling import OnNote, StrPath, ignore_note, optional_path
+from glasslog_host.errors import OperatingError
+from glasslog_host.files import read_small
+from glasslog_host.texts import in_utf8
+
+_ID = re.compile("[0-9a-fA-F]{64}")
+_ENTRY = re.compile(r"(?P<index>[0-9]{1,19})|(?!10\.[0-9])(?P<group>[^/:\s]+)/(?P<position>[0-9]{1,9})")
+_MARKS = (b"in-toto.io/Statement/", b"glasslog/bundle/v")
+_HEAD_BYTES = 1 << 16
+FILE_BYTES_MAX = 64 << 20
+_CBOR_HEADS = (b"\xa3", b"\xa4")  # a statement is a map of three or four fields
+
+
+@dataclass(frozen=True, slots=True)
+class Places:
+    """Where statements are looked up, besides files: a log, the user's own node, their spool."""
+
+    log: str | None = None
+    policy: Path | None = None
+    node: str | None = None
+    token_file: Path | None = None
+    spool: Path | None = None
+    on_note: OnNote = ignore_note
+
+
+def make_places(
+    log: StrPath | None,
+    policy: StrPath | None,
+    node: StrPath | None,
+    token_file: StrPath | None,
+    spool: StrPath | None,
+    on_note: OnNote,
+) -> Places:
+    """Return the places that the arguments of an API function name."""
+    log, node = (None if value is None else os.fspath(value) for value in (log, node))
+    return Places(log, optional_path(policy), node, optional_path(token_file), optional_path(spool), on_note)
+
+
+def is_id(word: str) -> bool:
+    """Whether a word can be a statement's id, or another digest of 32 bytes."""
+    return _ID.fullmatch(word) is not None
+
+
+def find_statements(word: str, places: Places) -> Sequence[Statement] | None:
+    """Return what a word names: the statements of a file, or one of them as ``FILE/NUMBER``, or that of an entry.
+
+    None where it names no statement: it may be another file, a name, or an id that nothing here can look up.
+
+    Raises:
+        OperatingError: ATTEST-05 an entry, and no log is named, or it holds no statement to be read; EXPORT-01,
+            IMPORT-nn a file of statements with a fault; EXPORT-05, it does not verify; what the log or the node says.
+    """
+    if (found := read_file(word)) is not None:
+        return found
+    entry = _ENTRY.fullmatch(word)
+    if Path(word).exists() or (entry is None and not is_id(word)):
+        return None
+    if places.log is not None:
+        return [_read_logged(word.lower() if entry is None else word, places.log, places)]
+    if (kept := _read_spool(word.lower(), places.spool)) is not None:
+        return [kept]
+    if entry is None:
+        return None
+    if places.node is None:
+        what = "a log index" if entry["index"] else "an entry of a log"
+        step = "add --in LOG, a copy or an address of it, or --node with your own; a mere name goes into a --facts file"
+        raise OperatingError("ATTEST-05", f"{word} is {what}, and no log is named to look it up in", step)
+    return [_ask_node(entry, places.node, places.token_file)]
+
+
+def read_file(word: str) -> Sequence[Statement] | None:
+    """Return the statements of a file, or one of them as ``FILE/NUMBER``; None where there is no such file.
+
+    Raises:
+        OperatingError: as ``find_statements``.
+    """
+    path = Path(word)
+    if path.is_file():
+        return _read_if_statements(path)
+    place, _, number = word.rpartition("/")
+    if not (place and number.isascii() and number.isdigit() and Path(place).is_file()):
+        return None
+    found = _read_if_statements(Path(place))
+    if found is None or int(number) >= len(found):
+        held = "no statement" if found is None else f"{len(found)} statements, counted from 0"
+        raise OperatingError("ATTEST-05", f"there is no {word}: {place} holds {held}")
+    return [found[int(number)]]
+
+
+def _read_if_statements(path: Path) -> Sequence[Statement] | None:
+    from glasslog.bundle.form import BUNDLE_HEADS
+
+    with path.open("rb") as file:
+        head = file.read(_HEAD_BYTES)
+    plain = head.replace(b"\0", b"").replace(b"\\/", b"/")  # without the zeros of UTF-16, and as other writers escape
+    if not any(mark in plain for mark in _MARKS):
+        return None
+    if head[:1] in BUNDLE_HEADS:
+        return [_open_bundle(read_small(path, FILE_BYTES_MAX), str(path))]
+    return read_statements(path)
+
+
+def read_statements(path: Path) -> list[Statement]:
+    """Return the statements of a file: one in JSON, a list of them, one a line, or CBOR, as ``-o`` writes them.
+
+    Raises:
+        OperatingError: FILE-nn not readable, EXPORT-01 no statements.
+    """
+    return parse_statements(read_small(path, FILE_BYTES_MAX), path)
+
+
+def parse_statements(data: bytes, path: Path) -> list[Statement]:
+    """Return the statements in the contents of a file; raises as ``read_statements``."""
+    from glasslog_lab.formats.reading import load_json
+
+    data = in_utf8(data)
+    try:
+        if data[:1] in _CBOR_HEADS:
+            return _read_sequence(data)
+        if data.lstrip().startswith(b"["):
+            listed = load_json(data, str(path))
+            assert isinstance(listed, list), "what begins with a bracket is a list"
+            return [from_json(json.dumps(one)) for one in listed]
+        try:
+            return [from_json(data)]
+        except DecodeError:
+            if (printed := _read_printed(data)) is not None:
+                return printed
+            lines = [one for one in data.splitlines() if one.strip()]
+            if len(lines) < 2:
+                raise
+            return [from_json(one) for one in lines]
+    except DecodeError as error:
+        raise OperatingError("EXPORT-01", f"{path} holds no statements: {error.code} {error.fact}") from error
+
+
+def _read_printed(data: bytes) -> list[Statement] | None:
+    """Return the statements in the one object that ``--json`` prints; None where it is no such object."""
+    with suppress(ValueError, RecursionError, KeyError, TypeError):
+        value: Any = json.loads(data)
+        return [from_json(json.dumps(one["statement"])) for one in value["statements"]]
+    return None
+
+
+def _read_sequence(data: bytes) -> list[Statement]:
+    found, at = list[Statement](), 0
+    while at < len(data):
+        _, end = read_item(data, at)
+        found.append(decode_statement(data[at:end]))
+        at = end
+    return found
+
+
+def _read_spool(word: str, spool: Path | None) -> Statement | None:
+    """Return a statement that waits in a spool, or was sent from there: by its id, or as ``SUBMISSION/POSITION``."""
+    from glasslog_lab.spool import Spool
+
+    key, _, position = word.partition("/")
+    if spool is None or not is_id(key):
+        return None
+    for folder in (spool, spool / "done"):
+        waiting = Spool(folder).read(f"{key}.cbor") if folder.is_dir() else None
+        if waiting is None or (not position and waiting.ids != (key,)):  # several together have a key, and no one id
+            continue
+        at, before = 0, int(position or 0)
+        if before < len(waiting.ids):
+            for _ in range(before):
+                _, at = read_item(waiting.body, at)
+            return decode_statement(waiting.body[at : read_item(waiting.body, at)[1]])
+    return None
+
+
+def _read_logged(word: str, log: str, places: Places) -> Statement:
+    from glasslog_api.proving import make_from_log
+    from glasslog_lab.formats.logged import read_logged, read_trusted
+
+    bundle = make_from_log(log, word)
+    if places.policy is not None:
+        return read_logged(bundle, word, read_trusted(places.policy)).statement
+    places.on_note(f"{word} is taken as {log} has it, and not verified: no --policy is given")
+    return _open_bundle(bundle, word)
+
+
+def _open_bundle(data: bytes, where: str) -> Statement:
+    """Return the statement that a bundle is of; nothing is verified but the form."""
+    from glasslog.bundle.form import Bundle
+    from glasslog.entry import StatementEntry, decode_leaf
+
+    try:
+        leaf = decode_leaf(Bundle.decode(data).entry)
+        if isinstance(leaf, StatementEntry):
+            return decode_statement(leaf.statement)
+    except ProtocolError as error:
+        raise OperatingError("ATTEST-05", f"{where} is a bundle with a fault: {error}", "fetch it again") from error
+    step = "give the statement's own file or its id"
+    raise OperatingError("ATTEST-05", f"{where} is an entry that shows no statement: it is sealed, or another's", step)
+
+
+def _ask_node(entry: re.Match[str], node: str, token_file: Path | None) -> Statement:
+    from glasslog_lab.client import Client
+
+    submission, position = quote(entry["group"] or "", safe=""), entry["position"]
+    path = f"/v1/bundles/{entry['index']}" if entry["index"] else f"/v1/submissions/{submission}/bundles/{position}"
+    with Client(node, token_file=token_file) as client:
+        return _open_bundle(client.fetch(path), entry[0])
