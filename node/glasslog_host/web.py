@@ -1,4 +1,4 @@
-"""The one HTTP client that logs, mirrors and witnesses are read with. It has no connection to keep or to close.
+"""The one HTTP client that logs, mirrors and witnesses are read with. Only ``KeptConnections`` has anything to close.
 
 An answer that says "later" and a connection that breaks are tried again, a few times, and not before the server wants
 it. What comes back is a whole answer, whatever its status, or an error that says what stood in the way.
@@ -19,10 +19,12 @@ from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from datetime import datetime
 from email.utils import parsedate_to_datetime
+from functools import cached_property
 from html import unescape
 from ipaddress import IPv6Address, ip_address
-from threading import Timer
+from threading import Lock, Timer
 from types import MappingProxyType
+from typing import cast
 from urllib.error import HTTPError
 from urllib.parse import urlsplit
 from urllib.request import (
@@ -34,8 +36,11 @@ from urllib.request import (
     ProxyHandler,
     Request,
     UnknownHandler,
+    getproxies,
     proxy_bypass,
 )
+
+from glasslog_host.node_address import UNIX_PREFIX
 
 TRIES = 4
 SILENCE_SECONDS = 30.0  # the longest wait for a single byte
@@ -44,6 +49,7 @@ PAUSE_SECONDS = 0.5  # before the second try; doubles
 WAIT_SECONDS_MAX = 60.0  # a server that asks for more is left alone, and that is said
 _ACCEPTED = "gzip, identity"
 _PART_BYTES = 64 << 10
+_REDIRECTS = (301, 302, 303, 307, 308)
 _LATER = frozenset((429, 502, 503, 504))
 _BROKEN = (ConnectionResetError, ConnectionAbortedError, BrokenPipeError, http.client.IncompleteRead, ssl.SSLEOFError)
 _PAGE = re.compile(rb"(?:\xef\xbb\xbf)?\s*<(?:!doctype html|html|head|!--)\b", re.IGNORECASE)
@@ -56,6 +62,7 @@ class Answer:
     """A whole answer: at most one byte more than was asked for, from ``url``, where redirects led.
 
     ``retry_after`` is how many seconds the server asks to be left alone; ``proxy`` what stands between, if anything.
+    ``received`` counts the bytes of headers and body as they were sent, compressed or not.
     """
 
     url: str
@@ -63,6 +70,7 @@ class Answer:
     body: bytes
     retry_after: float | None = None
     proxy: str | None = None
+    received: int = 0
 
     @property
     def page(self) -> str | None:
@@ -91,7 +99,7 @@ class _Redirects(HTTPRedirectHandler):
 
     def http_response(self, request: Request, response: http.client.HTTPResponse) -> http.client.HTTPResponse:
         """Go on to where a redirect leads."""
-        if response.status not in (301, 302, 303, 307, 308):
+        if response.status not in _REDIRECTS:
             return response
         response.close()  # unread: its body may be endless
         code, reason = response.status, response.reason
@@ -117,6 +125,10 @@ def ask(
     Raises:
         UnansweredError: there is none, or no whole one in time.
     """
+    return _retry(lambda until: _ask_once(url, size_max, body, headers, until), ends, tries)
+
+
+def _retry(ask_once: Callable[[float], Answer], ends: float | None, tries: int) -> Answer:
     attempt = 0
     while True:
         attempt += 1
@@ -124,7 +136,7 @@ def ask(
         until = time.monotonic() + ANSWER_SECONDS if ends is None else ends
         answer: Answer | UnansweredError
         try:
-            answer = _ask_once(url, size_max, body, headers, until)
+            answer = ask_once(until)
         except _BrokenOffError as error:
             answer = error
         else:
@@ -146,23 +158,27 @@ def _ask_once(url: str, size_max: int, body: bytes | None, headers: Mapping[str,
     try:
         request = Request(url, body, {"accept-encoding": _ACCEPTED, **headers})  # noqa: S310 - no other scheme is opened
         with _open_until(request, ends, SILENCE_SECONDS, handlers) as response:
-            return _read(response, size_max, proxies.used)
+            return _read(response, response.url, size_max, proxies.used)
     except HTTPError as error:
         error.close()
         raise UnansweredError(f"it redirects, and leads nowhere ({error.code})", proxies.used) from error
     except (OSError, ValueError, http.client.HTTPException) as error:
-        reason = getattr(error, "reason", error)
-        if time.monotonic() >= ends:
-            raise UnansweredError("no whole answer in time", proxies.used) from error
-        if isinstance(reason, TimeoutError):
-            raise UnansweredError(f"silence for {SILENCE_SECONDS:g} seconds", proxies.used) from error
-        if isinstance(reason, _BROKEN):
-            raise _BrokenOffError("the connection broke off", proxies.used) from error
-        raise UnansweredError(str(reason).lower() or type(reason).__name__, proxies.used) from error
+        raise _explain(error, ends, proxies.used) from error
 
 
-def _read(response: http.client.HTTPResponse, size_max: int, proxy: str | None) -> Answer:
-    headers = response.headers
+def _explain(error: Exception, ends: float, proxy: str | None) -> UnansweredError:
+    reason = getattr(error, "reason", error)
+    if time.monotonic() >= ends:
+        return UnansweredError("no whole answer in time", proxy)
+    if isinstance(reason, TimeoutError):
+        return UnansweredError(f"silence for {SILENCE_SECONDS:g} seconds", proxy)
+    if isinstance(reason, _BROKEN):
+        return _BrokenOffError("the connection broke off", proxy)
+    return UnansweredError(str(reason).lower() or type(reason).__name__, proxy)
+
+
+def _read(response: http.client.HTTPResponse, url: str, size_max: int, proxy: str | None) -> Answer:
+    headers, announced = response.headers, response.length
     try:
         body = read_encoded(response, headers.get("content-encoding", ""), size_max)
     except ValueError:
@@ -171,7 +187,8 @@ def _read(response: http.client.HTTPResponse, size_max: int, proxy: str | None) 
     if len(body) <= size_max:
         _require_whole(response)
     pause = _read_pause(headers.get("retry-after", ""), headers.get("date", ""))
-    return Answer(response.url, response.status, body, pause, proxy)
+    head = len(f"HTTP/1.1 200 {response.reason}\r\n\r\n") + sum(len(f"{k}: {v}\r\n") for k, v in headers.items())
+    return Answer(url, response.status, body, pause, proxy, head + (len(body) if announced is None else announced))
 
 
 def _require_whole(response: http.client.HTTPResponse) -> None:
@@ -317,6 +334,16 @@ class _Watched(http.client.HTTPConnection):
         self.watch.add(self.sock)
 
 
+class _WatchedUnix(_Watched):
+    path: str
+
+    def connect(self) -> None:
+        self.sock = socket.socket(socket.AF_UNIX)
+        self.sock.settimeout(self.timeout)
+        self.sock.connect(self.path)
+        self.watch.add(self.sock)
+
+
 class _WatchedTls(http.client.HTTPSConnection, _Watched):
     """``HTTPSConnection.connect`` calls the next class's first, so the watch begins before the handshake."""
 
@@ -371,3 +398,92 @@ def _open_until(
                 raise TimeoutError("the time is over")  # what was read ends where the connection was shut
     finally:
         watch.close()
+
+
+# --- many requests to one server ----------------------------------------------------------------
+
+
+class KeptConnections:
+    """Sends GET requests below one address over connections that stay open. Several threads may share it.
+
+    The address is ``http://``, ``https://`` or ``unix:PATH``. Requests that go through a proxy or are redirected
+    use ``ask``, with a connection each. ``received`` counts the bytes of all responses.
+    """
+
+    def __init__(self, address: str) -> None:
+        self.received = 0
+        self._address = address
+        self._idle: list[_Watched] = []
+        self._lock = Lock()
+
+    def ask(self, path: str, *, size_max: int, headers: Mapping[str, str], ends: float | None = None) -> Answer:
+        """Return the response for a path below the address. Retries and errors are those of ``ask``."""
+        answer = _retry(lambda until: self._ask_once(path, size_max, headers, until), ends, TRIES)
+        with self._lock:
+            self.received += answer.received
+        return answer
+
+    def close(self) -> None:
+        """Close the idle connections."""
+        while self._idle:
+            self._idle.pop().close()
+
+    @cached_property
+    def _is_direct(self) -> bool:
+        if self._address.startswith(UNIX_PREFIX):
+            return True
+        url = urlsplit(self._address)
+        host = url.hostname or ""
+        return url.scheme not in getproxies() or is_here(host) or bool(proxy_bypass(host))
+
+    def _ask_once(self, path: str, size_max: int, headers: Mapping[str, str], ends: float) -> Answer:
+        try:
+            answer = self._ask_directly(path, size_max, headers, ends) if self._is_direct else None
+        except (OSError, ValueError, http.client.HTTPException) as error:
+            raise _explain(error, ends, None) from error
+        return answer or _ask_once(f"{self._address}/{path}", size_max, None, headers, ends)
+
+    def _ask_directly(self, path: str, size_max: int, headers: Mapping[str, str], ends: float) -> Answer | None:
+        """Return the response, or None for a redirect."""
+        with self._lock:
+            kept = self._idle.pop() if self._idle else None
+        if kept is not None:
+            with suppress(*_BROKEN):  # servers close idle connections at any time
+                return self._exchange(kept, path, size_max, headers, ends)
+        return self._exchange(self._connect(), path, size_max, headers, ends)
+
+    def _connect(self) -> _Watched:
+        if self._address.startswith(UNIX_PREFIX):
+            connection = _WatchedUnix("node", timeout=SILENCE_SECONDS)
+            connection.path = self._address.removeprefix(UNIX_PREFIX)
+            return connection
+        url = urlsplit(self._address)
+        if not url.hostname:
+            raise ValueError("no host given")
+        return (_WatchedTls if url.scheme == "https" else _Watched)(url.netloc, timeout=SILENCE_SECONDS)
+
+    def _exchange(
+        self, connection: _Watched, path: str, size_max: int, headers: Mapping[str, str], ends: float
+    ) -> Answer | None:
+        is_unix, is_reusable = isinstance(connection, _WatchedUnix), False
+        connection.watch = _Watch(ends)
+        try:
+            if (connected := cast("socket.socket | None", connection.sock)) is not None:
+                connection.watch.add(connected)
+            below = "" if is_unix else urlsplit(self._address).path
+            connection.request("GET", f"{below}/{path}", headers={"accept-encoding": _ACCEPTED, **headers})
+            with connection.getresponse() as response:
+                if response.status in _REDIRECTS and not is_unix:
+                    return None
+                answer = _read(response, f"{self._address}/{path}", size_max, None)
+                if time.monotonic() >= ends:
+                    raise TimeoutError("the time is over")
+                is_reusable = response.isclosed() and not response.will_close
+                return answer
+        finally:
+            connection.watch.close()
+            if is_reusable:
+                with self._lock:
+                    self._idle.append(connection)
+            else:
+                connection.close()

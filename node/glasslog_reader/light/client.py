@@ -266,9 +266,21 @@ class LightClient:
             error.next_step = f"ask another replica or mirror, and compare: {step}, where LOG is its address"
 
 
-def _follow(trusted: TrustedLog, source: Upstream, hand_overs: Sequence[bytes] = ()) -> TrustedLog:
+def verify_checkpoint(policy: Path, source: Upstream, reader: SourceReader) -> TrustedLog:
+    """Verify a log's checkpoint against a trust policy, following epoch transitions, and keep no state.
+
+    Raises:
+        LightError: as ``LightClient.update``.
+        OperatingError: the policy or the log cannot be read.
+    """
+    return _follow(_begin(policy, None, None), source, reader=reader)
+
+
+def _follow(
+    trusted: TrustedLog, source: Upstream, hand_overs: Sequence[bytes] = (), reader: SourceReader | None = None
+) -> TrustedLog:
     """Follow a log, by its own hand-overs where it is in a later epoch than is known. They are believed in nothing."""
-    reader = SourceReader(source)
+    reader = reader or SourceReader(source)
     try:
         return trusted.follow(reader, hand_overs)
     except LightError as error:

@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+from functools import partial
 from time import monotonic
 
 from glasslog.light.epochs import HANDOVER_BYTES_MAX
 from glasslog.limits import MESSAGE_BYTES_MAX
 from glasslog_host.errors import OperatingError
-from glasslog_host.web import Answer, UnansweredError, ask
+from glasslog_host.web import Answer, KeptConnections, UnansweredError, ask
 from glasslog_reader.sources.tlog import TlogSource
 
 _NEXT = "check the address and repeat this, or audit a copy of the replica"
@@ -16,15 +17,21 @@ _CHECKPOINT = "checkpoint"
 _EXPLORER = "index.html"  # the one file of a copy that is a web page
 
 
+def base_address(url: str) -> str:
+    """Return the address below which a log's files are served, given that address or its checkpoint's."""
+    return url.rstrip("/").removesuffix(f"/{_CHECKPOINT}")
+
+
 class LogAddress(TlogSource):
     """Reads the paths below an ``http`` or ``https`` address.
 
     ``patience`` is how many seconds all reads together may take. Without it only silence ends one: an audit of a large
-    log takes as long as it takes.
+    log takes as long as it takes. With ``connections`` to the same address, that may also be ``unix:PATH``.
     """
 
-    def __init__(self, url: str, patience: float | None = None) -> None:
-        self.label = url.rstrip("/").removesuffix(f"/{_CHECKPOINT}")
+    def __init__(self, url: str, patience: float | None = None, connections: KeptConnections | None = None) -> None:
+        self.label = base_address(url)
+        self._connections = connections
         self._patience = patience
         self._ends = None if patience is None else monotonic() + patience
         if self.checkpoint() is None:
@@ -45,8 +52,9 @@ class LogAddress(TlogSource):
             OperatingError: SOURCE-02, it cannot be had; SOURCE-05, not in time.
         """
         url = f"{self.label}/{path}"
+        request = partial(ask, url) if self._connections is None else partial(self._connections.ask, path)
         try:
-            answer = ask(url, size_max=size_max, headers={"user-agent": "glasslog-audit"}, ends=self._ends)
+            answer = request(size_max=size_max, headers={"user-agent": "glasslog-audit"}, ends=self._ends)
         except UnansweredError as error:
             if self._ends is not None and monotonic() >= self._ends:
                 fact = f"{self.label} took more than {self._patience:g} seconds to answer"

@@ -75,17 +75,14 @@ class SourceReader:
 
     def locate(self, index: int) -> BlockPlace | None:
         """Return where the block lies that the leaf is in, by its header, the next one from there on."""
-        for at in range(index, min(self._source.size, index + BLOCK_ENTRIES_MAX + 1)):
-            leaf = self.entry(at)
-            if leaf is None:
-                return None
-            if leaf.startswith(HEADER_START):
-                try:
-                    count = decode_header_leaf(leaf)[0].count
-                except ProtocolError:
-                    return None
-                return BlockPlace(at - count, count + 1) if at - count <= index else None
-        return None
+        at = self._find(range(index, min(self._source.size, index + BLOCK_ENTRIES_MAX + 1)), (HEADER_START,))
+        if at is None:
+            return None
+        try:
+            count = decode_header_leaf(self.entry(at) or b"")[0].count
+        except ProtocolError:
+            return None
+        return BlockPlace(at - count, count + 1) if at - count <= index else None
 
     def tile(self, level: int, index: int, width: int) -> bytes | None:
         """Return the first ``width`` hashes of a tile."""

@@ -41,8 +41,13 @@ _KINDS = (b"digest\0", b"digest\0", b"digest\0", b"word\0", b"author\0", b"autho
 _ROLES = tuple(bytes((role,)) for role in Role)
 
 
+def make_key(role: Role, value: bytes) -> bytes:
+    """Return the first bytes of a value's key, which are all that the index stores."""
+    return sha256(_KINDS[role] + value).digest()[:KEY_BYTES]
+
+
 def _begin_mark(role: Role, value: bytes) -> bytes:
-    return sha256(_KINDS[role] + value).digest()[:KEY_BYTES] + _ROLES[role]
+    return make_key(role, value) + _ROLES[role]
 
 
 _CLOSING = {
@@ -87,34 +92,43 @@ def read_entry(leaf: bytes) -> tuple[str, Value, int] | None:
 
 
 def _mark_content(statement: Map) -> Iterator[bytes]:
+    for role, value in list_searchable(statement):
+        if isinstance(value, str):
+            yield from _mark_text(role, value)
+        else:
+            yield _begin_mark(role, value)
+
+
+def list_searchable(statement: Map) -> Iterator[tuple[Role, bytes | str]]:
+    """Yield a statement's digests as bytes and its names as text, each with its role."""
     subjects, predicate = statement.get("subject"), statement.get("predicate")
     for subject in subjects if isinstance(subjects, list) else ():
         if isinstance(subject, dict):
-            yield from _mark_text(Role.WORD, subject.get("name"))
-            yield from _mark_digests(Role.SUBJECT, subject.get("digest"))
+            if isinstance(name := subject.get("name"), str):
+                yield Role.WORD, name
+            yield from _list_digests(Role.SUBJECT, subject.get("digest"))
     if isinstance(predicate, dict):
-        yield from _mark_text(Role.WORD, predicate.get("name"))
+        if isinstance(name := predicate.get("name"), str):
+            yield Role.WORD, name
         inner: list[Value] = [predicate]
         for value in inner:  # it grows
             if isinstance(value, dict):
                 inner += value.values()
                 if "digest" in value:
-                    yield from _mark_digests(Role.MENTION, value["digest"])
+                    yield from _list_digests(Role.MENTION, value["digest"])
             elif isinstance(value, list):
                 inner += value
 
 
-def _mark_digests(role: Role, digests: Value) -> Iterator[bytes]:
-    for one in digests.values() if isinstance(digests, dict) else ():
-        if isinstance(one, bytes) and one:
-            yield _begin_mark(role, one)
-        elif isinstance(one, str) and one:
-            yield _begin_mark(role, bytes.fromhex(one) if _HEX.fullmatch(one) else one.encode())
+def _list_digests(role: Role, digests: Value) -> Iterator[tuple[Role, bytes]]:
+    for digest in digests.values() if isinstance(digests, dict) else ():
+        if isinstance(digest, bytes) and digest:
+            yield role, digest
+        elif isinstance(digest, str) and digest:
+            yield role, bytes.fromhex(digest) if _HEX.fullmatch(digest) else digest.encode()
 
 
-def _mark_text(role: Role, text: Value) -> tuple[bytes, ...]:
-    if not isinstance(text, str):
-        return ()
+def _mark_text(role: Role, text: str) -> tuple[bytes, ...]:
     return (_mark_known if len(text) <= _REMEMBERED_CHARACTERS_MAX else _mark_anew)(role, text)
 
 

@@ -83,7 +83,7 @@ class Head:
         for leaf in leaves:
             if leaf.startswith(MEMBERSHIP_START) and isinstance(admitted := decode_leaf(leaf), MembershipLeaf):
                 self._admit(admitted)
-            elif _TYPE_BYTES in leaf and (stated := _read_stated(self.read, leaf)) and stated.author in self.validators:
+            elif _TYPE_BYTES in leaf and (stated := read_stated(self.read, leaf)) and stated.author in self.validators:
                 found.append(stated)
                 if stated.is_possible:
                     self.last[stated.author] = stated
@@ -126,7 +126,8 @@ class Head:
         return head
 
 
-def _read_stated(index: int, leaf: bytes) -> Stated | None:
+def read_stated(index: int, leaf: bytes) -> Stated | None:
+    """Return the list that a leaf attests, whoever its author is; None for any other leaf."""
     match read_entry(leaf) if leaf.startswith(STATEMENT_START) else None:
         case (
             author,

@@ -1,0 +1,100 @@
+"""What a lookup searches for, and the entries that it returns (specs/search.md, J2 and J13)."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, field
+from functools import cached_property
+from hashlib import sha256
+from typing import cast
+
+from glasslog import codec
+from glasslog.entry import STATEMENT_START
+from glasslog.errors import DecodeError
+from glasslog.predicates.base import Predicate
+from glasslog.predicates.vocabulary import read_statement
+from glasslog.searching.keys import Role, list_searchable, read_entry
+from glasslog.searching.words import list_words
+from glasslog.statement import Statement
+
+DIGEST_ROLES = frozenset((Role.SUBJECT, Role.MENTION, Role.ID))
+SUBJECT_ROLES = frozenset((Role.SUBJECT, Role.ID))
+
+
+@dataclass(frozen=True)
+class Entry:
+    """An attestation in the log. ``id`` is the SHA-256 of its statement, and ``leaf`` is what the tree hashes."""
+
+    index: int
+    author: str
+    id: bytes
+    statement: Statement = field(repr=False, compare=False)
+    leaf: bytes = field(repr=False)
+
+    @classmethod
+    def parse(cls, index: int, leaf: bytes) -> Entry | None:
+        """Return the attestation in a leaf; None for any other kind of leaf."""
+        match read_entry(leaf) if leaf.startswith(STATEMENT_START) else None:
+            case (author, {"predicateType": str()} as statement, at):
+                return cls(index, author, sha256(leaf[at:]).digest(), cast("Statement", statement), leaf)
+            case _:
+                return None
+
+    @property
+    def type(self) -> str:
+        """The statement's ``predicateType``."""
+        return str(self.statement["predicateType"])
+
+    @cached_property
+    def predicate(self) -> Predicate | None:
+        """The typed predicate; None if its type is not one of glasslog's or it does not match its declaration."""
+        try:
+            return read_statement(self.statement)
+        except DecodeError:
+            return None
+
+
+@dataclass(frozen=True)
+class Query:
+    """Matches attestations with any of ``digests`` in one of ``roles``, all ``words``, any of ``types`` and ``author``.
+
+    A condition that is empty or None matches everything.
+    """
+
+    digests: frozenset[bytes] = frozenset()
+    roles: frozenset[Role] = DIGEST_ROLES
+    words: frozenset[str] = frozenset()
+    types: frozenset[str] = frozenset()
+    author: str | None = None
+
+    def select(self, first: int, leaves: Sequence[bytes]) -> Iterator[Entry]:
+        """Yield the matching entries among consecutive leaves, the first of which has log index ``first``."""
+        start = STATEMENT_START + (b"" if self.author is None else codec.encode(self.author))
+        types = [uri.encode() for uri in self.types] or [b""]
+        for index, leaf in enumerate(leaves, first):
+            if leaf.startswith(start) and any(map(leaf.__contains__, types)) and self._may_have_digest(leaf):
+                entry = Entry.parse(index, leaf)
+                if entry is not None and self._matches(entry):
+                    yield entry
+
+    @cached_property
+    def _hex_digests(self) -> list[bytes]:
+        return [digest.hex().encode() for digest in self.digests]
+
+    def _may_have_digest(self, leaf: bytes) -> bool:
+        """Rule out most leaves without decoding them."""
+        if not self.digests or any(map(leaf.__contains__, self.digests)):
+            return True
+        if any(map(leaf.lower().__contains__, self._hex_digests)):
+            return True
+        _, length, at = codec.read_head(leaf, 2)
+        return sha256(leaf[codec.read_head(leaf, at + length)[2] :]).digest() in self.digests
+
+    def _matches(self, entry: Entry) -> bool:
+        if self.types and entry.type not in self.types:
+            return False
+        values = [(Role.ID, entry.id), *list_searchable(entry.statement)]
+        if self.digests and not any(role in self.roles and value in self.digests for role, value in values):
+            return False
+        names = [value for _, value in values if isinstance(value, str)]
+        return not self.words or self.words <= {word for name in names for word in list_words(name)}

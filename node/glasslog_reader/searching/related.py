@@ -1,0 +1,244 @@
+"""The attestations that a model's lineage, or a set of pending attestations, depends on (specs/search.md, J16).
+
+The search goes upward only: from a model to its runs, datasets and bases, never to their other users.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass
+from typing import Protocol
+
+from glasslog.claims.claim import digest_of, list_mentions
+from glasslog.predicates.base import TYPE_PREFIX, read_subjects
+from glasslog.predicates.training_run import TrainingRun
+from glasslog.predicates.training_segment import TrainingSegment
+from glasslog.predicates.values import HEAD, RECORDS, STATEMENT, TENSORS
+from glasslog.searching.keys import Role
+from glasslog.tiles import TILE_WIDTH
+from glasslog_reader.searching.query import DIGEST_ROLES, Entry, Query
+
+OTHERS_BUNDLES_MAX = 256  # entry bundles read for all other members' attestations together
+OTHERS_ENTRIES_MAX = 4_096
+OTHERS_DIGESTS_MAX = 256
+EARLIEST_BUNDLES = 4  # read for one search across all authors
+EARLIEST_ENTRIES = 16  # kept of each type and subject from such a search
+
+
+def _uris(*names: str) -> frozenset[str]:
+    return frozenset(f"{TYPE_PREFIX}{name}:v1" for name in names)
+
+
+_ORIGINS = _uris("model", "dataset", "training-run", "training-segment", "release", "rights")
+_RESULTS = _uris("evaluation", "evaluation-bar", "imprint", "content-summary")
+_FOLLOWED = _uris("model", "dataset", "training-run", "release", "evaluation", "content-summary")
+_MODEL, _RUN, _SEGMENT = _uris("model"), _uris("training-run"), _uris("training-segment")
+_REPLAY, _WITHDRAWAL = _uris("replay"), _uris("withdrawal")
+_SUBJECT, _ID = frozenset([Role.SUBJECT]), frozenset([Role.ID])
+
+
+class Searcher(Protocol):
+    """The part of ``Lookup`` that is used here."""
+
+    def search(self, query: Query) -> list[Entry]:
+        """Return every match."""
+        ...
+
+    def plan(self, query: Query) -> tuple[set[int], set[int]]:
+        """Return the entry bundles that the index names, and those that it does not cover."""
+        ...
+
+    def read(self, query: Query, bundles: Iterable[int]) -> list[Entry]:
+        """Return the matches in these entry bundles."""
+        ...
+
+
+@dataclass(frozen=True, slots=True)
+class Related:
+    """Entries in log order. ``omitted`` is empty unless a limit on other members' attestations was reached."""
+
+    entries: list[Entry]
+    omitted: list[str]
+
+
+def find_lineage(log: Searcher, root: bytes, author: str | None) -> Related:
+    """Return what a content root's lineage rests on; ``author`` defaults to the first who attested the root."""
+    for types in (_MODEL, _ORIGINS | _RESULTS) if author is None else ():
+        query = Query(frozenset([root]), _SUBJECT, types=types)
+        named, unindexed = log.plan(query)
+        first = next((entry for number in sorted(named | unindexed) for entry in log.read(query, [number])), None)
+        if first is not None:
+            author = first.author
+            break
+    if author is None:
+        return Related([], [])
+    walk = _Walk(log, author)
+    walk.start([root])
+    return walk.finish()
+
+
+def find_related(log: Searcher, pending: Sequence[Entry], author: str) -> Related:
+    """Return the logged attestations that the custody rules need to judge pending ones, and their logged copies."""
+    walk = _Walk(log, author)
+    walk.add(
+        log.search(
+            Query(
+                frozenset(entry.id for entry in pending),
+                _ID,
+                types=frozenset(entry.type for entry in pending),
+                author=author,
+            )
+        )
+    )
+    others = [entry for entry in pending if entry.type not in _SEGMENT]
+    walk.start([digest for entry in others for digest in _list_subjects(entry)])
+    if datasets := frozenset(digest for entry in others for digest in _list_subjects(entry, (RECORDS,))):
+        walk.add(log.search(Query(datasets, DIGEST_ROLES, types=_RUN, author=author)))
+    for entry in pending:
+        walk.follow(entry, is_pending=True)
+    return walk.finish()
+
+
+def _list_subjects(entry: Entry, algorithms: Sequence[str] = (TENSORS, RECORDS, HEAD)) -> list[bytes]:
+    digests = (subject.digest.get(name) for subject in read_subjects(entry.statement) for name in algorithms)
+    return [digest for digest in digests if isinstance(digest, bytes)]
+
+
+@dataclass(slots=True)
+class _Wanted:
+    """What one author's attestations refer to. ``shared`` are the subjects that another member may have attested."""
+
+    subjects: set[bytes]
+    shared: set[bytes]
+    ids: set[bytes]
+    runs: set[bytes]
+
+
+class _Walk:
+    """Collects one author's attestations completely, and other members' within limits that they cannot exceed."""
+
+    def __init__(self, log: Searcher, author: str) -> None:
+        self._log = log
+        self._author = author
+        self._entries: dict[int, Entry] = {}
+        self._waiting: dict[str, _Wanted] = defaultdict(lambda: _Wanted(set(), set(), set(), set()))
+        self._asked: set[tuple[Query, bytes]] = set()
+        self._omitted: list[str] = []
+        self._bundles: set[int] = set()
+        self._others_entries = self._others_digests = 0
+
+    def start(self, subjects: Sequence[bytes]) -> None:
+        """Begin with these models or datasets, whose evaluations and fingerprints belong to the result too."""
+        self.add(self._by_author(self._author, subjects, _SUBJECT, _RESULTS))
+        self._waiting[self._author].subjects.update(subjects)
+        self._waiting[self._author].shared.update(subjects)
+
+    def add(self, entries: Iterable[Entry]) -> None:
+        """Keep entries, and queue what they refer to."""
+        for entry in entries:
+            if entry.index not in self._entries:
+                self._entries[entry.index] = entry
+                self.follow(entry)
+
+    def follow(self, entry: Entry, *, is_pending: bool = False) -> None:
+        """Queue what an entry refers to."""
+        predicate, wanted = entry.predicate, self._waiting[entry.author]
+        if isinstance(predicate, TrainingSegment):  # its other digests are intermediate states
+            wanted.subjects.update(filter(None, [digest_of(predicate.run, HEAD)]))
+        elif predicate is not None and (is_pending or entry.type in _FOLLOWED):
+            if isinstance(predicate, TrainingRun):
+                wanted.runs.update(_list_subjects(entry, (HEAD,)))
+            for mention in list_mentions(predicate):
+                (wanted.ids if mention.algorithm == STATEMENT else wanted.subjects).add(mention.digest)
+                if mention.algorithm != STATEMENT and mention.wants_statement:
+                    wanted.shared.add(mention.digest)
+
+    def finish(self) -> Related:
+        """Follow all references, then add the withdrawals of what was found."""
+        while self._waiting:
+            author = self._author if self._author in self._waiting else next(iter(self._waiting))
+            self._expand(author, self._waiting.pop(author))
+        by_author: dict[str, list[Entry]] = defaultdict(list)
+        for entry in self._entries.values():
+            by_author[entry.author].append(entry)
+        found: dict[int, Entry] = {}
+        for author, entries in by_author.items():
+            digests = {digest for entry in entries for digest in (entry.id, *_list_subjects(entry))}
+            withdrawals = self._search_within_limits(Query(frozenset(digests), types=_WITHDRAWAL, author=author))
+            if withdrawals is not None:  # an attestation is never returned without its withdrawal
+                found |= {entry.index: entry for entry in (*entries, *withdrawals)}
+        return Related([found[index] for index in sorted(found)], list(dict.fromkeys(self._omitted)))
+
+    def _expand(self, author: str, wanted: _Wanted) -> None:
+        self.add(self._by_author(author, wanted.subjects, _SUBJECT, _ORIGINS))
+        self.add(self._by_author(author, wanted.runs, DIGEST_ROLES, _SEGMENT))
+        known = self._list_ids()
+        self.add(self._by_author(author, wanted.ids - known, _ID, _ORIGINS | _RESULTS))
+        own = [entry for entry in self._entries.values() if entry.author == author]
+        heads = {digest for entry in own for digest in _list_subjects(entry, (HEAD,))}
+        searches = (
+            (wanted.shared - heads, _SUBJECT, _ORIGINS),
+            (wanted.ids - self._list_ids(), _ID, frozenset[str]()),
+            (wanted.runs, DIGEST_ROLES, _REPLAY),
+        )
+        for digests, roles, types in searches:
+            for digest in sorted(digests):
+                if query := self._new_query([digest], roles, types, None):
+                    self.add(self._search_earliest(query, author))
+
+    def _list_ids(self) -> set[bytes]:
+        return {entry.id for entry in self._entries.values()}
+
+    def _new_query(
+        self, digests: Iterable[bytes], roles: frozenset[Role], types: frozenset[str], author: str | None
+    ) -> Query | None:
+        """Return the query for those digests that were not searched in this way before."""
+        kind = Query(roles=roles, types=types, author=author)
+        new = frozenset(digest for digest in digests if (kind, digest) not in self._asked)
+        self._asked.update((kind, digest) for digest in new)
+        return Query(new, roles, types=types, author=author) if new else None
+
+    def _by_author(
+        self, author: str, digests: Iterable[bytes], roles: frozenset[Role], types: frozenset[str]
+    ) -> list[Entry]:
+        query = self._new_query(digests, roles, types, author)
+        return [] if query is None else self._search_within_limits(query) or []
+
+    def _search_within_limits(self, query: Query) -> list[Entry] | None:
+        """Return all matches by one author, or None: part of a run's segments would look like a gap in it."""
+        if query.author == self._author:
+            return self._log.search(query)
+        is_withdrawal = query.types == _WITHDRAWAL
+        if is_withdrawal or self._may_search(len(query.digests)):
+            named, unindexed = self._log.plan(query)
+            if len(self._bundles | named) <= OTHERS_BUNDLES_MAX + is_withdrawal * EARLIEST_BUNDLES:
+                self._bundles |= named
+                found = self._log.read(query, named | unindexed)
+                if len(found) <= OTHERS_ENTRIES_MAX - (0 if is_withdrawal else self._others_entries):
+                    self._others_entries += len(found)
+                    return found
+        self._omitted.append(f"{query.author} has too many related attestations; some are left out")
+        return None
+
+    def _may_search(self, digests: int) -> bool:
+        self._others_digests += digests
+        return self._others_digests <= OTHERS_DIGESTS_MAX
+
+    def _search_earliest(self, query: Query, referrer: str) -> list[Entry]:
+        """Return the earliest matches by any author: the first attester matters, and anybody can add later ones."""
+        if referrer != self._author and not self._may_search(1):
+            self._omitted.append(f"{referrer} has too many related attestations; some are left out")
+            return []
+        named, unindexed = self._log.plan(query)
+        known = {index // TILE_WIDTH for index in self._entries}
+        unread = sorted(named - known)
+        found = self._log.read(query, {*unread[:EARLIEST_BUNDLES], *(named & known), *unindexed})
+        by_type: dict[str, list[Entry]] = defaultdict(list)
+        for entry in found:
+            if entry.index not in self._entries:
+                by_type[entry.type].append(entry)
+        if unread[EARLIEST_BUNDLES:] or any(entries[EARLIEST_ENTRIES:] for entries in by_type.values()):
+            digest = min(query.digests).hex()[:16]
+            self._omitted.append(f"many attestations refer to {digest}; only the earliest are included")
+        return [entry for entries in by_type.values() for entry in entries[:EARLIEST_ENTRIES]]

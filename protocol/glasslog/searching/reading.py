@@ -1,0 +1,89 @@
+"""Parsing the search index's lists and shards, and deciding which ranges validators attested (specs/search.md, J15)."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterable, Mapping
+from struct import Struct
+from typing import NamedTuple, TypeAlias
+
+from glasslog import codec, merkle
+from glasslog.errors import DecodeError
+from glasslog.searching.keys import KEY_BYTES, TYPE_BYTES
+from glasslog.searching.lists import Listed, encode_list
+from glasslog.searching.shards import Range, cut_ranges
+
+LIST_BYTES_MAX = 1 << 18
+SHARD_BYTES_MAX = 16 << 20
+INDEX_LEAVES_MAX = 1 << 28
+
+_ROW = Struct(f">{KEY_BYTES - 1}sB{TYPE_BYTES}sHB")
+
+
+class Row(NamedTuple):
+    """The entry bundles in which a key occurs in one role, in attestations of one type."""
+
+    role: int
+    type_tag: bytes
+    bundles: frozenset[int]
+
+
+Shard: TypeAlias = Mapping[bytes, list[Row]]
+"""A shard's rows, by their key without its first byte."""
+
+
+def parse_list(data: bytes, size: int) -> dict[Range, Listed]:
+    """Return the ranges of a list (J7).
+
+    Raises:
+        DecodeError: CBOR-nn or WIRE-01, it is not a list of this size.
+    """
+    spans = cut_ranges(size) if size <= INDEX_LEAVES_MAX else []
+    match codec.decode(data, size_max=LIST_BYTES_MAX):
+        case [_, _, list() as items]:
+            listed = [found for item in items if (found := _read_listed(item)) is not None]
+        case _:
+            listed = []
+    if len(listed) != len(spans) or encode_list(size, listed) != data:
+        raise DecodeError("WIRE-01", f"it is not the list of a search index of {size} entries")
+    return dict(zip(spans, listed, strict=True))
+
+
+def _read_listed(item: codec.Value) -> Listed | None:
+    match item:
+        case [bytes() as root, int() as sealed, int() as signed] if len(root) == merkle.HASH_BYTES:
+            return Listed(root, sealed, signed)
+        case _:
+            return None
+
+
+def agree_on_ranges(lists: Iterable[Mapping[Range, Listed]], least: int) -> dict[Range, Listed]:
+    """Return the ranges that at least ``least`` of these lists, one per validator, describe identically."""
+    votes = Counter(item for ranges in lists for item in ranges.items())
+    return {span: listed for (span, listed), count in votes.items() if count >= least}
+
+
+def shard_number(span: Range, key: bytes) -> int:
+    """Return the number of the shard that holds a key (J5)."""
+    return int.from_bytes(key[:2], "big") * span.shards >> 16
+
+
+def verify_shard(data: bytes, span: Range, number: int, root: bytes) -> Shard:
+    """Return the rows of a shard file, which has to lead to its range's root (J6).
+
+    Raises:
+        ProtocolError: it leads to another root, or its rows are malformed.
+    """
+    at = (span.shards.bit_length() - 1) * merkle.HASH_BYTES
+    if not at <= len(data) <= SHARD_BYTES_MAX:
+        raise DecodeError("WIRE-01", f"it has fewer than {at} or more than {SHARD_BYTES_MAX} bytes")
+    merkle.verify_inclusion(number, span.shards, merkle.hash_leaf(data[at:]), merkle.split_path(data[:at]), root)
+    rows: dict[bytes, list[Row]] = {}
+    while at + _ROW.size < len(data):
+        key, role, type_tag, _, further = _ROW.unpack_from(data, at)
+        start, at = at + _ROW.size, at + _ROW.size + further + 1
+        bundles = frozenset(span.bundles.start + place for place in data[start:at])
+        rows.setdefault(key, []).append(Row(role, type_tag, bundles))
+    if at != len(data):
+        raise DecodeError("WIRE-01", "it ends inside a row")
+    return rows
