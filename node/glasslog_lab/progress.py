@@ -5,8 +5,12 @@ from __future__ import annotations
 import sys
 import time
 from collections.abc import Callable, Generator
-from contextlib import ExitStack, contextmanager
-from typing import TypeAlias
+from contextlib import ExitStack, contextmanager, suppress
+from threading import Lock
+from typing import TYPE_CHECKING, TypeAlias
+
+if TYPE_CHECKING:
+    from glasslog_lab.locations import Where
 
 PROGRESS_BYTES_MIN = 256 << 20  # below, the work is done before a bar is read
 BAR_SECONDS, LINE_SECONDS = 1.0, 60.0  # before the first is shown
@@ -92,6 +96,38 @@ def show_progress(measure: Callable[[], int]) -> Generator[Callable[[int], None]
     with progress.Progress(*columns, console=Console(stderr=True), transient=True) as bar:
         task = bar.add_task("", total=total)
         yield lambda count: bar.advance(task, count)
+
+
+@contextmanager
+def show_reading(where: Where) -> Generator[Callable[[int], None]]:
+    """Show how much of a model was read; yield the ``on_read`` for ``measure``.
+
+    A transfer can be slow at any size, so an object store gets a bar after a second, or a line a minute in a log.
+    """
+    from glasslog_host.errors import OperatingError
+    from glasslog_lab.locations import as_location
+    from glasslog_lab.walking import find_size
+    from glasslog_lab.weights.joining import list_model
+
+    location = as_location(where)
+
+    def sum_sizes() -> int:
+        with suppress(OperatingError, OSError):  # the reader reports it
+            return sum(map(find_size, list_model(location, follow=True).values()))
+        return 0
+
+    if location.objects is None:
+        with show_progress(sum_sizes) as on_read:
+            yield on_read
+        return
+    with show_stages() as on_steps:
+        advance, lock = count_steps(on_steps, READING_BYTES, sum_sizes()), Lock()
+
+        def on_transfer(count: int) -> None:
+            with lock:
+                advance(count)
+
+        yield on_transfer
 
 
 @contextmanager

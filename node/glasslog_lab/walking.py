@@ -12,10 +12,13 @@ from contextlib import suppress
 from itertools import chain
 from operator import attrgetter, itemgetter
 from pathlib import Path
-from typing import NamedTuple, TypeAlias
+from typing import TYPE_CHECKING, NamedTuple, TypeAlias
 
 from glasslog_host.files import NOFOLLOW, NONBLOCK, PLAIN
 from glasslog_lab.names import is_utf8
+
+if TYPE_CHECKING:
+    from glasslog_lab.object_stores import StoredObject
 
 SMALL_BYTES = 256 << 10  # a file below this costs more to open and to describe than to hash
 READ_ONLY = os.O_RDONLY | NOFOLLOW | NONBLOCK | PLAIN  # a link in a file's place is new there; a pipe must not block
@@ -26,6 +29,7 @@ _MOUNTS = Path("/proc/self/mountinfo")
 _LOCAL = {b"btrfs", b"ext2", b"ext3", b"ext4", b"f2fs", b"tmpfs", b"xfs", b"zfs"}  # these have no server to ask
 _ALL_READ = stat.S_IRUSR | stat.S_IRGRP | stat.S_IROTH
 
+Place: TypeAlias = "str | Path | StoredObject"  # where a listed file is: its real path, or an object in a store
 PlainKey: TypeAlias = tuple[int, int, int, int, int]  # equals a `FileKey`, and costs less
 _read_key: Callable[[os.stat_result], PlainKey] = attrgetter(
     "st_dev", "st_ino", "st_size", "st_mtime_ns", "st_ctime_ns"
@@ -242,11 +246,18 @@ def list_local_devices() -> set[int]:
     return found
 
 
-def read_small_file(place: str | Path, *, at_place: bool = True) -> tuple[PlainKey, bytes] | None:
+def find_size(place: Place) -> int:
+    """Return how many bytes a listed file has; raises OSError."""
+    return os.stat(place).st_size if isinstance(place, str | Path) else place.size  # noqa: PTH116  a Path costs more
+
+
+def read_small_file(place: Place, *, at_place: bool = True) -> tuple[PlainKey, bytes] | None:
     """Return the key and all bytes of a small regular file; None for anything else, and where it changed meanwhile.
 
     With ``at_place``, it has also changed if another file has taken its place.
     """
+    if not isinstance(place, str | Path):
+        return None
     try:
         descriptor = os.open(place, READ_ONLY)
         try:

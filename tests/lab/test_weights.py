@@ -366,9 +366,9 @@ def test_link_within_the_folder_is_read_and_any_other_refused(tmp_path: Path) ->
     assert refuse(folder).code == "FILE-01"
 
 
-def test_index_in_a_cache_of_links_is_followed_on_demand(tmp_path: Path) -> None:
+def test_index_in_a_folder_of_links_is_followed_on_demand(tmp_path: Path) -> None:
     index = write_shards(tmp_path / "blobs", MODEL, 2)
-    snapshot = tmp_path / "snapshots" / "1"
+    snapshot = tmp_path / "linked" / "1"
     snapshot.mkdir(parents=True)
     for file in index.parent.iterdir():
         (snapshot / file.name).symlink_to(file)

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Sequence
 from dataclasses import dataclass
-from pathlib import Path
 from threading import Lock
 
 import numpy as np
@@ -14,6 +13,7 @@ from glasslog_lab.imprints.chance import MATCH, Projected, compare_signs, correc
 from glasslog_lab.imprints.matrices import Matrix, Rows, Sample, list_matrices
 from glasslog_lab.imprints.signs import EPOCH, count_signs, draw_directions, read_signs
 from glasslog_lab.imprints.taking import SEALED, Imprinted
+from glasslog_lab.locations import Where, as_location
 from glasslog_lab.weights.files import Progress
 from glasslog_lab.weights.measuring import ModelMeasured, measure
 from glasslog_lab.weights.numbers import Array, read_numbers
@@ -58,7 +58,7 @@ class Compared:
 
 
 def compare_weights(
-    path: Path,
+    path: Where,
     imprints: Sequence[Sequence[Imprinted]],
     *,
     main: str | None = None,
@@ -70,6 +70,7 @@ def compare_weights(
     Raises:
         OperatingError: as ``measure``.
     """
+    path = as_location(path)
     matches = [[Match() for _ in one] for one in imprints]
     wanted = defaultdict[tuple[int, int], list[tuple[Imprinted, Match]]](list)
     for imprint, found in zip(imprints, matches, strict=True):

@@ -6,12 +6,12 @@ import re
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from math import prod
-from pathlib import Path
 from typing import TypeVar
 
 import numpy as np
 
 from glasslog_lab.imprints.signs import SIDE_MAX, choose
+from glasslog_lab.locations import Where
 from glasslog_lab.weights.contents import find_tensors
 from glasslog_lab.weights.layout import TensorBytes
 from glasslog_lab.weights.numbers import COUNTS, PACKINGS, Array, read_numbers
@@ -53,7 +53,7 @@ def flatten(shape: Sequence[int]) -> tuple[int, int] | None:
     return None
 
 
-def list_matrices(path: Path, *, main: str | None = None, follow: bool = False) -> list[Matrix]:
+def list_matrices(path: Where, *, main: str | None = None, follow: bool = False) -> list[Matrix]:
     """Return the matrices of the models at ``path`` in the order of their names, layer 2 before layer 10.
 
     Only those whose numbers can be read: not 4-bit numbers in words of 32, as GPTQ and AWQ pack them.

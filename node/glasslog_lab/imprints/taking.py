@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
-from pathlib import Path
 
 from glasslog_host.errors import refuse
 from glasslog_host.texts import quote
@@ -13,6 +12,7 @@ from glasslog_lab.imprints.chance import MATCH, compare_signs
 from glasslog_lab.imprints.formulas import name_formula
 from glasslog_lab.imprints.matrices import Matrix, Rows, Sample, flatten, list_matrices, spread
 from glasslog_lab.imprints.signs import EPOCH, count_signs, read_signs
+from glasslog_lab.locations import Location, Where, as_location
 from glasslog_lab.weights.files import Progress
 from glasslog_lab.weights.measuring import ModelMeasured, measure
 from glasslog_lab.weights.numbers import Array
@@ -57,7 +57,7 @@ class TakenImprint:
 
 
 def take_imprint(
-    path: Path,
+    path: Where,
     *,
     dimensions: int = PUBLIC,
     like: Collection[str] = (),
@@ -73,6 +73,7 @@ def take_imprint(
     Raises:
         OperatingError: IMPRINT-01 too few matrices; as ``measure``; WEIGHTS-07 no tensors are read of it.
     """
+    path = as_location(path)
     listed = list_matrices(path, main=main, follow=follow)
     named = [one for one in listed if one.name in like]
     wanted = named if len(named) >= LEFT_MIN else listed
@@ -112,7 +113,7 @@ def _is_idle(one: Imprinted, before: Sequence[Imprinted], epoch: str) -> bool:
     return is_double or name_formula(one.rows, one.columns, one.signs, epoch) is not None
 
 
-def _describe_few(path: Path, measured: ModelMeasured, listed: Sequence[Matrix], count: int) -> str:
+def _describe_few(path: Location, measured: ModelMeasured, listed: Sequence[Matrix], count: int) -> str:
     has = f"{quote(str(path))} has {count} matrices that an imprint could be made of, and {LEFT_MIN} are needed"
     if listed:
         return has

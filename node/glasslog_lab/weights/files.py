@@ -1,31 +1,38 @@
 """The regular files of an artifact, and how each is read: by descriptor, in windows, and refused where it changes.
 
-Nothing outside the path is read: a symbolic link may lead to a file inside it and nowhere else, unless links are to be
-followed (K5). Files are never mapped: one that is cut short meanwhile must end in a refusal, not in a signal. What
-stands where a file was never fetched is refused by name.
+Nothing outside the path is read: a symbolic link may lead to a file inside it, or into a cache snapshot's blobs, and
+nowhere else unless links are to be followed (K5). Files are never mapped: one that is cut short meanwhile must end in a
+refusal, not in a signal. What stands where a file was never fetched is refused by name.
 """
 
 from __future__ import annotations
 
 import os
 import stat
-from collections.abc import Callable, Generator, Mapping
-from contextlib import contextmanager
+from collections.abc import Callable, Generator, Mapping, Sequence
+from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
+from typing import TYPE_CHECKING, NamedTuple, TypeVar
 
 from glasslog.tensors import Tensor
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.files import cannot_read, read_at, read_into
 from glasslog_host.texts import quote
-from glasslog_lab.names import is_name, locate
+from glasslog_lab.locations import Location, Skip, Where, as_location, is_download_metadata, list_link_targets
+from glasslog_lab.names import is_name, leads_out, locate
 from glasslog_lab.unfetched import HEAD_BYTES, Readable, recognise, recognise_pointer
-from glasslog_lab.walking import READ_ONLY, FileKey, walk
+from glasslog_lab.walking import READ_ONLY, FileKey, Place, walk
+from glasslog_lab.walking import find_size as find_size  # noqa: PLC0414  re-exported
 from glasslog_lab.weights.layout import Owner
+
+if TYPE_CHECKING:
+    from glasslog_lab.object_stores import StoredObject
 
 Progress = Callable[[int], None]  # told of each number of bytes read, from any thread
 
+_T = TypeVar("_T")
 _IGNORED = ".git"  # at the top only: not the model's, and twice its size where weights are in git-lfs
 
 
@@ -112,34 +119,61 @@ class OpenFile:
         return not self.key == FileKey.of(os.fstat(self._descriptor)) == FileKey.of(at_path)
 
 
+class _OpenObject(OpenFile):
+    """An object in a store, open for reading. Its key has only the size, and must never reach the digest cache."""
+
+    def __init__(self, name: str, stored: StoredObject) -> None:
+        from glasslog_lab.object_stores import ObjectReader
+
+        self.name = name
+        self.key = FileKey(0, 0, stored.size, 0, 0)
+        self.reader = ObjectReader(stored)
+
+    def read_at(self, offset: int, count: int) -> bytes:
+        return self.reader.read_at(offset, count)
+
+    def read_into(self, target: memoryview, offset: int) -> int:
+        return self.reader.read_into(target, offset)
+
+    def expect_sequential(self) -> None:
+        self.reader.expect_sequential()
+
+    def has_changed(self) -> bool:
+        return self.reader.stored.has_changed()
+
+
 @contextmanager
-def open_file(name: str, path: str | Path, *, as_file: bool = False) -> Generator[OpenFile]:
+def open_file(name: str, place: Place, *, as_file: bool = False) -> Generator[OpenFile]:
     """Open a file whose links are resolved already; refuse it at the end where it changed meanwhile.
 
     With ``as_file``, a page or a server's message is taken for the file itself.
 
     Raises:
-        OperatingError: FILE-01 not readable, FILE-03 no regular file, FILE-05 it changed, FILE-06 it was not fetched.
+        OperatingError: FILE-01 not readable, FILE-03 no regular file, FILE-05 it changed, FILE-06 it was not fetched;
+            LOCATION-nn.
     """
     try:
-        descriptor = os.open(path, READ_ONLY)
-        try:
-            if not stat.S_ISREG(os.fstat(descriptor).st_mode):
-                refuse("FILE-03", f"{quote(name)} is not a regular file")
-            file = OpenFile(name, path, descriptor)
+        with ExitStack() as stack:
+            if isinstance(place, str | Path):
+                descriptor = os.open(place, READ_ONLY)
+                stack.callback(os.close, descriptor)
+                if not stat.S_ISREG(os.fstat(descriptor).st_mode):
+                    refuse("FILE-03", f"{quote(name)} is not a regular file")
+                file = OpenFile(name, place, descriptor)
+            else:
+                file = opened = _OpenObject(name, place)
+                stack.enter_context(opened.reader)
             try:
                 check_fetched(name, file, as_file=as_file)
                 yield file
             except OperatingError as error:
-                if error.code == "FILE-05" or not file.has_changed():
+                if error.code.startswith(("FILE-05", "LOCATION")) or not file.has_changed():
                     raise
                 raise _changed(name) from error  # what is wrong with it may be half of what is being written
             if file.has_changed():
                 raise _changed(name)
-        finally:
-            os.close(descriptor)
     except OSError as error:
-        raise cannot_read(error.filename or path, error) from error
+        raise cannot_read(error.filename or place, error) from error
 
 
 def check_fetched(name: str, file: Readable, *, as_file: bool = False) -> None:
@@ -153,64 +187,132 @@ def check_fetched(name: str, file: Readable, *, as_file: bool = False) -> None:
         raise OperatingError("FILE-06", f"{quote(name)} is {found.what}", found.next_step)
 
 
-def list_files(path: Path, *, follow: bool = False) -> dict[str, str]:
-    """Return the files at or below ``path``: POSIX name, in bytewise order, to real path.
+class Entry(NamedTuple):
+    """A name below a model's folder: a readable file with its ``size``, or else the ``problem`` that refuses it."""
 
-    With ``follow``, a link to a file outside is read as the file it leads to, as in a Hugging Face cache.
+    name: str
+    size: int | None
+    problem: OperatingError | None = None
+
+
+def list_entries(where: Where, *, skip: Skip | None = None) -> list[Entry]:
+    """Return what ``measure`` would find in a folder, sorted by name, without reading any file.
+
+    Links out of the folder or to folders, dangling links, pipes and bad names are listed, each with its problem.
+
+    Raises:
+        OperatingError: FILE-01 the folder, or one below it, cannot be listed; LOCATION-nn.
+    """
+    problems = dict[str, OperatingError]()
+    entries = list[Entry]()
+    for name, place in _list(as_location(where), False, skip, problems.__setitem__).items():
+        try:
+            entries.append(Entry(name, find_size(place)))
+        except OSError as error:
+            problems[name] = cannot_read(place, error)
+    entries += [Entry(name, None, problem) for name, problem in problems.items()]
+    return sorted(entries, key=lambda entry: entry.name)
+
+
+def list_files(where: Where, *, follow: bool = False, skip: Skip | None = None) -> dict[str, Place]:
+    """Return the files at or below a location: POSIX name, in bytewise order, to real path or object.
+
+    A folder's ``.git``, download metadata and proof are left out, and so are the names that ``skip`` accepts.
+    With ``follow``, a link to a file outside is read as the file it leads to.
 
     Raises:
         OperatingError: FILE-01 nothing there or not readable, FILE-02 a link out of the folder or to a folder,
-            FILE-03 neither file nor folder, FILE-04 a name that is not UTF-8.
+            FILE-03 neither file nor folder, FILE-04 a name that is not UTF-8; LOCATION-nn.
     """
+
+    def fail(_name: str, problem: OperatingError) -> None:
+        raise problem
+
+    location = as_location(where)
+    return _list(location, follow, skip, fail) or refuse("FILE-01", f"{quote(location.text)} holds no file")
+
+
+def _list(
+    location: Location, follow: bool, skip: Skip | None, on_problem: Callable[[str, OperatingError], None]
+) -> dict[str, Place]:
+    def is_left_out(name: str) -> bool:
+        return location.is_folder and (is_download_metadata(name) or (skip is not None and skip(name)))
+
+    def check(name: str, find: Callable[[], _T]) -> _T | None:
+        try:
+            if not is_left_out(name):
+                _check_name(name)
+                return find()
+        except OSError as error:
+            on_problem(name, cannot_read(error.filename or name, error))
+        except OperatingError as error:
+            on_problem(name, error)
+        return None
+
+    if not isinstance(path := location.storage, Path):
+        objects = {name: stored for name, stored in path.list_objects().items() if not name.startswith(f"{_IGNORED}/")}
+        return {name: stored for name, stored in objects.items() if check(name, partial(_check_object, stored))}
     try:
         root = Path(os.path.realpath(path, strict=True))
         if not root.is_dir():
             return {_check_name(path.name or root.name): _resolve(root, None)}
-        limit = None if follow else root
+        limits = None if follow else list_link_targets(root)
         found = walk(
-            str(root), partial(_resolve_named, limit=limit), within=None if follow else [root], ignored=_IGNORED
+            str(root),
+            lambda name, place: check(name, partial(_resolve, place, limits)),
+            within=limits,
+            ignored=_IGNORED,
         )
     except OSError as error:
         raise cannot_read(error.filename or path, error) from error
-    if not found:
-        refuse("FILE-01", f"{quote(str(path))} holds no file")
-    return dict(found.in_order())
+    return {name: place for name, place in found.in_order() if not is_left_out(name)}
 
 
-def find_beside(path: Path, names: Mapping[str, str], *, follow: bool = False) -> dict[str, str]:
-    """Return the real paths of named files below the folder that ``path`` is in; each name's value says who names it.
+def list_siblings(location: Location) -> list[str]:
+    """Return the other names in the folder of a single file."""
+    storage = location.storage
+    names = [path.name for path in storage.parent.iterdir()] if isinstance(storage, Path) else storage.list_siblings()
+    return [name for name in names if name != location.name]
+
+
+def find_beside(location: Location, names: Mapping[str, str], *, follow: bool = False) -> dict[str, Place]:
+    """Return the named files below the folder that a single file is in; each name's value says who names it.
 
     Raises:
         OperatingError: FILE-01 one is not there, FILE-02 one is a link out of the folder, FILE-03 one is no file.
     """
-    folder = Path(os.path.realpath(path.parent))  # of the link, where the path is one
-    found = dict[str, str]()
+    storage, found = location.storage, dict[str, "Place"]()
     for name, by in names.items():
-        try:
-            found[_check_name(name)] = _resolve(locate(folder, name), None if follow else folder)
-        except OSError as error:
-            raise OperatingError("FILE-01", f"{quote(by)} names {quote(name)}, which is not there") from error
+        absent = OperatingError("FILE-01", f"{quote(by)} names {quote(name)}, which is not there")
+        if isinstance(storage, Path):
+            folder = Path(os.path.realpath(storage.parent))  # of the link, where the path is one
+            try:
+                found[_check_name(name)] = _resolve(locate(folder, name), None if follow else list_link_targets(folder))
+            except OSError as error:
+                raise absent from error
+        elif (stored := storage.find(_check_name(name))) is None:
+            raise absent
+        else:
+            found[name] = _check_object(stored)
     return found
 
 
-def find_size(place: str) -> int:
-    """Return how many bytes a listed file has; raises OSError."""
-    return Path(place).stat().st_size
+def _check_object(stored: StoredObject) -> StoredObject:
+    if not stored.is_regular:
+        refuse("FILE-03", f"{stored} is not a regular file")
+    if leads_out(stored.name) or not {"", "."}.isdisjoint(stored.name.split("/")):
+        refuse("FILE-04", f"{stored} has a key that is not a relative file path", "rename or delete the object")
+    return stored
 
 
-def _resolve_named(name: str, place: Path, limit: Path | None) -> str:
-    _check_name(name)
-    return _resolve(place, limit)
-
-
-def _resolve(place: Path, limit: Path | None) -> str:
+def _resolve(place: Path, limits: Sequence[Path] | None) -> str:
     try:
         real = Path(os.path.realpath(place, strict=True))
     except FileNotFoundError:
         if place.is_symlink() and (pointer := recognise_pointer(os.fsencode(place.readlink()))) is not None:
             raise OperatingError("FILE-06", f"{quote(str(place))} is {pointer.what}", pointer.next_step) from None
         raise
-    if limit is not None and not real.is_relative_to(limit):
+    if limits is not None and not any(real.is_relative_to(limit) for limit in limits):
         refuse("FILE-02", f"{quote(str(place))} is a link out of the folder")
     mode = real.stat().st_mode
     if stat.S_ISDIR(mode):

@@ -11,17 +11,19 @@ import json
 import re
 import shlex
 from collections import Counter
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Container, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from pathlib import Path, PurePosixPath
+from pathlib import PurePosixPath
 from typing import cast
 
 from glasslog.tensors import Tensor, content_root
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.texts import quote
+from glasslog_lab.locations import STANDARD_WEIGHTS, Location, Skip, Where, as_location
 from glasslog_lab.names import Spellings
+from glasslog_lab.walking import Place, find_size
 from glasslog_lab.weights.containers import is_unread_model, is_weights, read_container
-from glasslog_lab.weights.files import HashedFile, HashedTensor, find_beside, find_size, list_files, open_file
+from glasslog_lab.weights.files import HashedFile, HashedTensor, find_beside, list_files, list_siblings, open_file
 from glasslog_lab.weights.layout import AVERAGES, TENSORS_MAX, WEIGHTS, Owner, is_below
 from glasslog_lab.weights.windows import Window
 
@@ -44,16 +46,19 @@ class FoundModel:
     metadata: Mapping[str, str] = field(default_factory=dict[str, str])
 
 
-def list_model(path: Path, *, follow: bool = False, as_files: bool = False) -> dict[str, str]:
-    """Return the files that belong to ``path``, name to real path: with an index its shards, with ONNX its data.
+def list_model(
+    where: Where, *, follow: bool = False, as_files: bool = False, skip: Skip | None = None
+) -> dict[str, Place]:
+    """Return the files that belong to a model, name to place: with an index its shards, with ONNX its data.
 
     With a shard come the others that its name counts, unless it is meant ``as_files``.
 
     Raises:
         OperatingError: FILE-nn, INDEX-nn, WEIGHTS-nn.
     """
-    listed = list_files(path, follow=follow)
-    if len(listed) > 1 or path.is_dir():
+    path = as_location(where)
+    listed = list_files(path, follow=follow, skip=skip)
+    if len(listed) > 1 or path.is_folder:
         return listed
     [(name, place)] = listed.items()
     if is_index(name):
@@ -61,7 +66,7 @@ def list_model(path: Path, *, follow: bool = False, as_files: bool = False) -> d
             named = sorted(set(read_index(name, file).values()))
         return listed | find_beside(path, dict.fromkeys(named, name), follow=follow)
     if name.lower().endswith(".onnx"):
-        beside = dict[str, str]()
+        beside = dict[str, "Place"]()
 
         def find_other(other: str) -> int:
             if other not in beside:
@@ -72,11 +77,16 @@ def list_model(path: Path, *, follow: bool = False, as_files: bool = False) -> d
             read_container(name, file, find_other)
         return listed | dict(sorted(beside.items()))
     if not as_files and is_weights(name) and (part := _PART.fullmatch(name)):
-        others = [one.name for one in path.parent.iterdir() if one.name != name]
+        others = list_siblings(path)
         named = [one for one in others if (other := _PART.fullmatch(one)) and _whole(other) == _whole(part)]
         found = listed | find_beside(path, dict.fromkeys(named, name), follow=follow)
         return dict(sorted(found.items(), key=lambda item: item[0].encode()))
     return listed
+
+
+def find_main(location: Location, names: Container[str]) -> str | None:
+    """Return the weights that ``from_pretrained`` loads from a Hub repository, which often has exports beside them."""
+    return None if location.pin is None else next((name for name in STANDARD_WEIGHTS if name in names), None)
 
 
 def is_index(name: str) -> bool:
@@ -119,7 +129,7 @@ def _build_map(pairs: list[tuple[str, object]]) -> dict[str, object]:
     return built
 
 
-def choose_model(path: Path, files: Sequence[HashedFile], main: str | None) -> FoundModel:
+def choose_model(path: Location, files: Sequence[HashedFile], main: str | None) -> FoundModel:
     """Return the one model among the files, or the one that is in the file ``main``; an empty one where there is none.
 
     Raises:
@@ -135,6 +145,8 @@ def choose_model(path: Path, files: Sequence[HashedFile], main: str | None) -> F
         if not found:
             refuse("MODEL-02", f"{quote(main)} is no file of {quote(str(path))} that holds a model's tensors")
     if len(found) > 1 and len({content_root(one.tensors) for one in found}) > 1:
+        if main is None and (standard := find_main(path, {name for model in found for name in model.files})):
+            return next(model for model in found if standard in model.files)
         names = ", ".join(quote(one.files[0]) for one in found[:4]) + (", ..." if len(found) > 4 else "")
         refuse("MODEL-01", f"{quote(str(path))} holds {len(found)} models that differ: {names}")
     return found[0] if found else FoundModel()

@@ -10,7 +10,7 @@ from typing import Any, cast
 
 from glasslog.tensors import Tensor
 from glasslog_lab.cache import Cache, is_settled
-from glasslog_lab.walking import SMALL_BYTES, FileKey, list_local_devices, look_at_all
+from glasslog_lab.walking import SMALL_BYTES, FileKey, Place, list_local_devices, look_at_all
 from glasslog_lab.weights.files import HashedFile, HashedTensor
 from glasslog_lab.weights.layout import Owner
 
@@ -53,13 +53,13 @@ class KnownFiles:
             if record and digests <= set(record["digests"]) and (as_files or not record["as files"]):
                 self._rows = dict(record["files"])
 
-    def find(self, places: Mapping[str, str]) -> dict[str, HashedFile]:
+    def find(self, places: Mapping[str, Place]) -> dict[str, HashedFile]:
         """Return what is known of those files that have not changed, by name."""
         names = [name for name in places if name in self._rows]
         wants_sha256, wants_blake3 = "sha256" in self._digests, "blake3" in self._digests
         found = dict[str, HashedFile]()
         with suppress(*_NOT_OURS):
-            for name, key in zip(names, look_at_all([places[name] for name in names], self._local), strict=True):
+            for name, key in zip(names, look_at_all([str(places[name]) for name in names], self._local), strict=True):
                 *known, sha256, blake3, rest = self._rows[name]
                 if key is None or key != tuple(known):
                     continue

@@ -23,11 +23,12 @@ from glasslog.tensors import Tensor, content_root, sort_tensors
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.texts import quote
 from glasslog_lab.cache import Cache
+from glasslog_lab.locations import Location, Skip, Where, as_location
 from glasslog_lab.names import Spellings
-from glasslog_lab.walking import SMALL_BYTES, FileKey
+from glasslog_lab.walking import SMALL_BYTES, FileKey, Place, find_size
 from glasslog_lab.weights.archives import check_members
 from glasslog_lab.weights.containers import read_container
-from glasslog_lab.weights.files import HashedFile, HashedTensor, OpenFile, Progress, find_size, open_file
+from glasslog_lab.weights.files import HashedFile, HashedTensor, OpenFile, Progress, open_file
 from glasslog_lab.weights.hashing import DIGESTS, Digest, Sink, hash_in_steps, take_steps
 from glasslog_lab.weights.joining import (
     FoundModel,
@@ -89,7 +90,7 @@ class ModelMeasured:
 
 
 def measure(  # noqa: PLR0913  each says another thing about one reading
-    path: Path,
+    path: Where,
     *,
     digests: Iterable[Digest] = DIGESTS,
     cache: Cache | None = None,
@@ -99,6 +100,7 @@ def measure(  # noqa: PLR0913  each says another thing about one reading
     weights: str | None = None,
     follow: bool = False,
     as_files: bool = False,
+    skip: Skip | None = None,
     threads: int | None = None,
     watchers: Mapping[TensorBytes, Sink] | None = None,
 ) -> ModelMeasured:
@@ -110,21 +112,23 @@ def measure(  # noqa: PLR0913  each says another thing about one reading
     threads. ``threads`` is the number of files read at once, by default one for each core; 1 computes everything in
     the calling thread. ``watchers`` are fed the canonical bytes of some tensors while these are hashed, where no cache
     knows them. ``on_listed`` is told the names of the files and what will be computed, before they are digested.
+    ``skip`` leaves out files of a folder by name. ``cache`` is not used for objects in a store.
 
     Raises:
-        OperatingError: FILE-nn, INDEX-nn, MODEL-01, MODEL-10, TENSOR-nn, WEIGHTS-nn.
+        OperatingError: FILE-nn, INDEX-nn, MODEL-01, MODEL-10, TENSOR-nn, WEIGHTS-nn, LOCATION-nn.
     """
+    location = as_location(path)
     wanted = frozenset(digests) - ({"tensors"} if as_files else set())
-    listed = list_model(path, follow=follow, as_files=as_files)
+    listed = list_model(location, follow=follow, as_files=as_files, skip=skip)
     on_listed(listed.keys(), wanted)
     cores = 1 if threads == 1 else os.cpu_count() or 1
-    job = _Job(listed, wanted, cache, on_read, as_files, cores, watchers or {})
-    files = set_aside(job.run(path, min(threads or cores, _WORKERS_MAX)), main)
+    job = _Job(listed, wanted, cache if location.objects is None else None, on_read, as_files, cores, watchers or {})
+    files = set_aside(job.run(location, threads), main)
     if weights is not None and "tensors" in wanted:
         files = take_weights(files, weights)
-    model = choose_model(path, files, main) if "tensors" in wanted else FoundModel()
+    model = choose_model(location, files, main) if "tensors" in wanted else FoundModel()
     return ModelMeasured(
-        name=path.name or path.resolve().name,
+        name=location.name,
         format=model.format,
         tensors=tuple(sort_tensors(model.tensors)),
         optimizer=tuple(sort_tensors(name_optimizer(files))),
@@ -142,7 +146,7 @@ class _StoppedError(Exception):
 class _Job:
     """One reading of all files of an artifact; ``stop`` ends it where one of them fails."""
 
-    places: Mapping[str, str]
+    places: Mapping[str, Place]
     digests: frozenset[Digest]
     cache: Cache | None
     tell: Progress
@@ -162,10 +166,15 @@ class _Job:
     def _shares_record(self) -> bool:
         return len(self.places) >= BATCH_FILES and not self.watchers
 
-    def run(self, path: Path, workers: int) -> tuple[HashedFile, ...]:
-        """Digest all files of the model at ``path``; return them in the order of their names."""
+    def run(self, location: Location, threads: int | None) -> tuple[HashedFile, ...]:
+        """Digest all files of the model at ``location``; return them in the order of their names."""
         started_ns, found, known = time.time_ns(), dict[str, HashedFile](), None
-        if len(self.places) >= BATCH_FILES:
+        workers = min(threads or self.cores, _WORKERS_MAX)
+        if not isinstance(path := location.storage, Path):
+            workers = min(workers, path.store.connections)
+            small = [name for name, place in self.places.items() if find_size(place) < SMALL_BYTES]
+            found = self._hash_small_objects(small, min(threads or path.store.connections, path.store.connections))
+        elif len(self.places) >= BATCH_FILES:
             if self.cache is not None and self._shares_record:
                 known = KnownFiles(self.cache, path, self.digests, as_files=self.as_files)
             found = hash_small_files(
@@ -181,6 +190,13 @@ class _Job:
         if known is not None:
             known.keep(files, started_ns)
         return files
+
+    def _hash_small_objects(self, names: Sequence[str], connections: int) -> dict[str, HashedFile]:
+        """Digest objects whose cost is a request's latency, so many more at once than there are cores."""
+        from concurrent.futures import ThreadPoolExecutor
+
+        with ThreadPoolExecutor(connections) as pool:
+            return dict(zip(names, pool.map(self._hash, names), strict=True))
 
     def _hash_at_once(self, sizes: Mapping[str, int], workers: int) -> dict[str, HashedFile]:
         if len(sizes) < 2:

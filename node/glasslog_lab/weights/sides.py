@@ -15,6 +15,8 @@ from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.files import read_small
 from glasslog_host.texts import in_utf8, quote
 from glasslog_lab.cache import Cache
+from glasslog_lab.locations import Location, Where, as_location
+from glasslog_lab.names import split_suffix
 from glasslog_lab.weights.containers import describe_unread
 from glasslog_lab.weights.files import Progress
 from glasslog_lab.weights.joining import is_index
@@ -33,25 +35,28 @@ class KnownModel:
 
 
 def read_side(
-    path: Path, *, main: str | None = None, follow: bool = False, cache: Cache | None, on_read: Progress
+    path: Where, *, main: str | None = None, follow: bool = False, cache: Cache | None, on_read: Progress
 ) -> KnownModel:
     """Return what ``path`` says of a model: weights are read, a list of tensors or a statement believed.
 
     Raises:
         OperatingError: WEIGHTS-07 it is none of these; as ``measure``; as the readers of lists and statements.
     """
+    path = as_location(path)
     if is_document(path):
         return _read_document(path)
     measured = measure(path, digests={"tensors"}, main=main, follow=follow, cache=cache, on_read=on_read)
     return KnownModel(require_tensors(path, measured), measured.tensors, len(measured.tensors))
 
 
-def is_document(path: Path) -> bool:
+def is_document(path: Where) -> bool:
     """Whether a path is by its name a list of tensors or a statement, and no weights."""
-    return path.is_file() and path.suffix.lower() in {".json", ".cbor"} and not is_index(path.name)
+    location = as_location(path)
+    is_file = not location.is_folder if location.path is None else location.path.is_file()
+    return is_file and split_suffix(location.name)[1] in {".json", ".cbor"} and not is_index(location.name)
 
 
-def require_tensors(path: Path, measured: ModelMeasured) -> bytes:
+def require_tensors(path: Path | Location, measured: ModelMeasured) -> bytes:
     """Return the content root of what was measured.
 
     Raises:
@@ -66,21 +71,22 @@ def require_tensors(path: Path, measured: ModelMeasured) -> bytes:
     return measured.content_root
 
 
-def list_digests(path: Path) -> Mapping[str, bytes]:
+def list_digests(path: Where) -> Mapping[str, bytes]:
     """Return the content root of the weights at ``path``, and its own sha256 where it is a file.
 
     Raises:
         OperatingError: FILE-nn, INDEX-nn, MODEL-01, TENSOR-nn, WEIGHTS-nn, WEIGHTS-07 a folder of no known tensors.
     """
+    path = as_location(path)
     try:
         measured = measure(path, digests=("sha256", "tensors"))
     except OperatingError as error:
-        if error.code != "INDEX-05" or path.is_dir():
+        if error.code != "INDEX-05" or path.is_folder:
             raise
         measured = measure(path, digests=("sha256",), as_files=True)  # one shard alone is known by its bytes
     found = {} if measured.content_root is None else {TENSORS: measured.content_root}
     alone = len(measured.files) == 1
-    own = next((file for file in measured.files if alone or (path.is_file() and file.name == path.name)), None)
+    own = next((file for file in measured.files if alone or (not path.is_folder and file.name == path.name)), None)
     if own is not None:
         found |= own.digest
     if not found:
@@ -90,13 +96,15 @@ def list_digests(path: Path) -> Mapping[str, bytes]:
     return found
 
 
-def _read_document(path: Path) -> KnownModel:
-    data = read_small(path, max(LIST_BYTES_MAX, JSON_BYTES_MAX))
+def _read_document(path: Location) -> KnownModel:
+    size_max = max(LIST_BYTES_MAX, JSON_BYTES_MAX)
+    data = (path.read_file(path.name, size_max) or b"") if path.path is None else read_small(path.path, size_max)
+    is_json = split_suffix(path.name)[1] == ".json"
     try:
         if LIST_LABEL.encode() in data[:_HEAD_BYTES]:
             tensors = decode_list(data)
             return KnownModel(content_root(tensors), tuple(tensors), len(tensors))
-        model = Model.read(from_json(in_utf8(data)) if path.suffix.lower() == ".json" else decode_statement(data))
+        model = Model.read(from_json(in_utf8(data)) if is_json else decode_statement(data))
     except ProtocolError as error:
         fact = f"{quote(str(path))} is neither a tensor list nor a statement about a model: {error}"
         raise OperatingError("WEIGHTS-07", fact) from error
@@ -115,7 +123,7 @@ def read_root(text: str | None, statement: Path | None) -> bytes:
     if (text is None) == (statement is None):
         refuse("WEIGHTS-09", "either a root or the statement that has it is needed")
     if statement is not None:
-        return _read_document(statement).root
+        return _read_document(as_location(statement)).root
     return parse_root(text) or refuse("WEIGHTS-09", f"{quote(text)} is no content root")
 
 

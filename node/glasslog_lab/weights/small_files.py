@@ -13,7 +13,7 @@ from hashlib import sha256
 from blake3 import blake3
 
 from glasslog_lab.unfetched import recognise, recognise_pointer
-from glasslog_lab.walking import FileKey, read_small_file
+from glasslog_lab.walking import FileKey, Place, read_small_file
 from glasslog_lab.weights.archives import is_archive
 from glasslog_lab.weights.containers import is_looked_into, is_weights
 from glasslog_lab.weights.files import HashedFile, Progress
@@ -25,7 +25,7 @@ BATCH_FILES = 256  # a model with fewer gains nothing here
 
 
 def hash_small_files(
-    places: Mapping[str, str],
+    places: Mapping[str, Place],
     digests: Collection[str],
     known: KnownFiles | None,
     on_read: Progress,
@@ -58,7 +58,7 @@ def _hash_batch(
     digests: Collection[str],
     known: KnownFiles | None,
     on_read: Progress,
-    batch: Sequence[tuple[str, str]],
+    batch: Sequence[tuple[str, Place]],
     *,
     as_files: bool,
 ) -> dict[str, HashedFile]:

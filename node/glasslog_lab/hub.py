@@ -1,0 +1,118 @@
+"""``hf://`` locations: a Hub repository, pinned to one commit and downloaded into the Hugging Face cache."""
+
+from __future__ import annotations
+
+import re
+import sys
+from contextlib import nullcontext
+from glob import escape
+from importlib import import_module
+from pathlib import Path
+from typing import Any
+from urllib.parse import unquote
+
+from glasslog_host.errors import OperatingError, refuse
+from glasslog_host.files import cannot_write
+from glasslog_lab.locations import STANDARD_WEIGHTS, HubPin, Kind
+from glasslog_lab.names import leads_out
+
+_URL = re.compile(
+    r"hf://(?:(?P<kind>model|dataset)s/)?(?P<repository>[\w.-]+(?:/[\w.-]+)?)"
+    r"(?:@(?P<revision>refs/(?:pr|convert)/[^/]+|[^/]+))?(?:/(?P<below>[^?]*))?",
+    re.ASCII | re.IGNORECASE,
+)
+_LOG_IN = "run `hf auth login` or set HF_TOKEN"
+
+
+def download(url: str, kind: Kind, *, weights_only: bool) -> tuple[HubPin, Path, str]:
+    """Return the commit that a URL resolves to, its snapshot folder, and the path that the URL names inside it.
+
+    Raises:
+        OperatingError: LOCATION-01 malformed, LOCATION-02 not found, LOCATION-03 gated, LOCATION-04 offline or
+            unreachable; FILE-08 the cache cannot be written; EXTRA-01.
+    """
+    found = _URL.fullmatch(url)
+    if found is None or leads_out(f"{found['repository']}/{unquote(found['revision'] or '')}/{found['below']}"):
+        step = f"write hf://{'datasets/' if kind == 'dataset' else ''}ORG/NAME[@REVISION][/PATH], with no token in it"
+        refuse("LOCATION-01", f"{url} does not name a Hub repository", step)
+    try:
+        hub: Any = import_module("huggingface_hub")
+    except ImportError as error:
+        from glasslog_host.installation import advise_extra
+
+        raise OperatingError("EXTRA-01", f"{url} needs the package huggingface_hub", advise_extra("lab")) from error
+    repository, below = found["repository"], (found["below"] or "").strip("/")
+    repo_type: Kind = "dataset" if (found["kind"] or "").lower() == "dataset" else "model"
+    revision = unquote(found["revision"]) if found["revision"] else None
+    try:
+        pinned = hub.resolve_revision(repository, repo_type=repo_type, revision=revision)
+        pin = HubPin(repository, pinned.resolved, repo_type)
+        patterns = _choose_files(hub, pin, below, weights_only=weights_only)
+        with nullcontext() if sys.stderr.isatty() else hub.utils.disable_progress_bars():
+            snapshot = hub.snapshot_download(repository, repo_type=repo_type, revision=pinned, allow_patterns=patterns)
+    except OperatingError:
+        raise
+    except Exception as error:
+        raise _explain(hub, error, url, is_other_kind=kind == "dataset" and repo_type == "model") from error
+    return pin, Path(snapshot), below
+
+
+def _choose_files(hub: Any, pin: HubPin, below: str, *, weights_only: bool) -> list[str] | None:  # noqa: ANN401  a module
+    """Return patterns for the files to download; None for all."""
+    try:
+        names = [
+            file.path for file in hub.get_cached_repo_tree(pin.repository, repo_type=pin.kind, revision=pin.commit)
+        ]
+    except import_module("huggingface_hub.errors").CachedRepoTreeNotFoundError:
+        # Without the commit's file list, an offline client would pass off a partial snapshot as the repository.
+        if weights_only and hub.is_offline_mode():
+            return None
+        names = hub.list_repo_files(pin.repository, repo_type=pin.kind, revision=pin.commit)
+    if below in names:
+        # An index, a shard or an ONNX graph needs the files beside it.
+        folder = below[: below.rfind("/") + 1]
+        if (whole := re.fullmatch(r"(.*)-\d+-of-\d+(\.[^/]+)", below)) is not None and pin.kind == "model":
+            return [f"{escape(whole[1])}-*-of-*{escape(whole[2])}"]
+        if below.endswith(".index.json"):
+            return [escape(below), f"{escape(folder)}*{Path(below.removesuffix('.index.json')).suffix}"]
+        return [f"{escape(folder)}*" if below.lower().endswith(".onnx") else escape(below)]
+    if below:
+        if not any(name.startswith(f"{below}/") for name in names):
+            refuse("LOCATION-02", f"{pin.url} has no file or folder {below}", "check the path and the revision")
+        return [f"{escape(below)}/*"]
+    if weights_only and any(name in names for name in STANDARD_WEIGHTS):
+        return [escape(name) for name in names if re.fullmatch(r"model[^/]*\.safetensors|[^/]*\.json", name)]
+    return None
+
+
+def _explain(hub: Any, error: Exception, url: str, *, is_other_kind: bool) -> OperatingError:  # noqa: ANN401  a module
+    """Return the client's exception as an error that names the cause."""
+    errors: Any = import_module("huggingface_hub.errors")
+    cause: BaseException = error
+    while isinstance(cause, errors.LocalEntryNotFoundError | errors.RevisionResolutionError) and cause.__cause__:
+        cause = cause.__cause__
+    status = cause.response.status_code if isinstance(cause, errors.HfHubHTTPError) else None
+    if isinstance(cause, errors.HFValidationError):
+        code, fact, step = "LOCATION-01", f"{url} is not a valid repository name: {cause}", None
+    elif isinstance(cause, errors.GatedRepoError):
+        code, fact, step = "LOCATION-03", f"{url} is gated", f"request access on its Hub page, then {_LOG_IN}"
+    elif isinstance(cause, errors.RevisionNotFoundError):
+        code, fact, step = (
+            "LOCATION-02",
+            f"{url}: the repository has no such revision",
+            "check the branch, tag or commit",
+        )
+    elif isinstance(cause, errors.RepositoryNotFoundError) or status == 404:
+        code, fact = "LOCATION-02", f"{url} does not exist on the Hub, or is private"
+        step = f"for a dataset repository, write hf://datasets/{url[5:]}" if is_other_kind else None
+    elif status in {401, 403}:
+        code, fact, step = "LOCATION-03", f"the Hub denied access to {url} (HTTP {status})", _LOG_IN
+    elif hub.is_offline_mode():
+        code, fact = "LOCATION-04", f"offline mode is on, and the cache has no complete copy of {url}"
+        step = "unset HF_HUB_OFFLINE, or give the path of a downloaded folder or snapshot"
+    elif isinstance(cause, OSError) and status is None and cause.strerror:
+        return cannot_write("the Hugging Face cache", cause, "make room there, or set HF_HUB_CACHE to another folder")
+    else:  # the client's own text may quote a signed download URL
+        reason = f"HTTP {status}" if status else type(cause).__name__
+        code, fact, step = "LOCATION-04", f"cannot download {url}: {reason}", "check the network and HF_ENDPOINT"
+    return OperatingError(code, fact, step)
