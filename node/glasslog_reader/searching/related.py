@@ -7,10 +7,10 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Protocol
 
-from glasslog.claims.claim import digest_of, list_mentions
+from glasslog.claims.claim import list_mentions
 from glasslog.predicates.base import TYPE_PREFIX, read_subjects
 from glasslog.predicates.training_run import TrainingRun
 from glasslog.predicates.training_segment import TrainingSegment
@@ -30,11 +30,13 @@ def _uris(*names: str) -> frozenset[str]:
     return frozenset(f"{TYPE_PREFIX}{name}:v1" for name in names)
 
 
-_ORIGINS = _uris("model", "dataset", "training-run", "training-segment", "release", "rights")
+_ORIGINS = _uris("model", "dataset", "training-run", "training-segment", "release")
+_WORKS, _RIGHTS, _ANY = _uris("model", "dataset"), _uris("rights"), _uris()
 _RESULTS = _uris("evaluation", "evaluation-bar", "imprint", "content-summary")
-_FOLLOWED = _uris("model", "dataset", "training-run", "release", "evaluation", "content-summary")
+_FOLLOWED = _ORIGINS | _uris("evaluation", "content-summary")
 _MODEL, _RUN, _SEGMENT = _uris("model"), _uris("training-run"), _uris("training-segment")
 _REPLAY, _WITHDRAWAL = _uris("replay"), _uris("withdrawal")
+_BASES = ("parent", "base_model")  # fields in which even a pinned base may have been attested by a member
 _SUBJECT, _ID = frozenset([Role.SUBJECT]), frozenset([Role.ID])
 
 
@@ -81,20 +83,12 @@ def find_lineage(log: Searcher, root: bytes, author: str | None) -> Related:
 def find_related(log: Searcher, pending: Sequence[Entry], author: str) -> Related:
     """Return the logged attestations that the custody rules need to judge pending ones, and their logged copies."""
     walk = _Walk(log, author)
-    walk.add(
-        log.search(
-            Query(
-                frozenset(entry.id for entry in pending),
-                _ID,
-                types=frozenset(entry.type for entry in pending),
-                author=author,
-            )
-        )
-    )
-    others = [entry for entry in pending if entry.type not in _SEGMENT]
-    walk.start([digest for entry in others for digest in _list_subjects(entry)])
-    if datasets := frozenset(digest for entry in others for digest in _list_subjects(entry, (RECORDS,))):
-        walk.add(log.search(Query(datasets, DIGEST_ROLES, types=_RUN, author=author)))
+    ids, types = frozenset(entry.id for entry in pending), frozenset(entry.type for entry in pending)
+    walk.add(log.search(Query(ids, _ID, types=types, author=author)))
+    whole = [entry for entry in pending if entry.type not in _SEGMENT]
+    walk.start([digest for entry in whole for digest in _list_subjects(entry)])
+    if datasets := frozenset(digest for entry in whole for digest in _list_subjects(entry, (RECORDS,))):
+        walk.add(log.search(Query(datasets, types=_RUN, author=author)))  # a dataset must precede its runs
     for entry in pending:
         walk.follow(entry, is_pending=True)
     return walk.finish()
@@ -107,12 +101,17 @@ def _list_subjects(entry: Entry, algorithms: Sequence[str] = (TENSORS, RECORDS, 
 
 @dataclass(slots=True)
 class _Wanted:
-    """What one author's attestations refer to. ``shared`` are the subjects that another member may have attested."""
+    """What one author's attestations refer to.
 
-    subjects: set[bytes]
-    shared: set[bytes]
-    ids: set[bytes]
-    runs: set[bytes]
+    ``subjects`` are searched among that author's attestations, ``shared`` among everybody's, and ``heads`` and ``ids``
+    among everybody's if the author has none. ``runs`` are the runs whose segments and replays are needed.
+    """
+
+    subjects: set[bytes] = field(default_factory=set[bytes])
+    shared: set[bytes] = field(default_factory=set[bytes])
+    heads: set[bytes] = field(default_factory=set[bytes])
+    ids: set[bytes] = field(default_factory=set[bytes])
+    runs: set[bytes] = field(default_factory=set[bytes])
 
 
 class _Walk:
@@ -122,7 +121,8 @@ class _Walk:
         self._log = log
         self._author = author
         self._entries: dict[int, Entry] = {}
-        self._waiting: dict[str, _Wanted] = defaultdict(lambda: _Wanted(set(), set(), set(), set()))
+        self._waiting: dict[str, _Wanted] = defaultdict(_Wanted)
+        self._known: set[tuple[str, bytes]] = set()  # the ids and heads of the entries so far
         self._asked: set[tuple[Query, bytes]] = set()
         self._omitted: list[str] = []
         self._bundles: set[int] = set()
@@ -144,21 +144,29 @@ class _Walk:
     def follow(self, entry: Entry, *, is_pending: bool = False) -> None:
         """Queue what an entry refers to."""
         predicate, wanted = entry.predicate, self._waiting[entry.author]
-        if isinstance(predicate, TrainingSegment):  # its other digests are intermediate states
-            wanted.subjects.update(filter(None, [digest_of(predicate.run, HEAD)]))
-        elif predicate is not None and (is_pending or entry.type in _FOLLOWED):
-            if isinstance(predicate, TrainingRun):
-                wanted.runs.update(_list_subjects(entry, (HEAD,)))
-            for mention in list_mentions(predicate):
-                (wanted.ids if mention.algorithm == STATEMENT else wanted.subjects).add(mention.digest)
-                if mention.algorithm != STATEMENT and mention.wants_statement:
-                    wanted.shared.add(mention.digest)
+        self._known |= {(STATEMENT, entry.id), *((HEAD, head) for head in _list_subjects(entry, (HEAD,)))}
+        if predicate is None or not (is_pending or entry.type in _FOLLOWED):
+            return
+        if isinstance(predicate, TrainingRun):
+            wanted.runs.update(_list_subjects(entry, (HEAD,)))
+        for mention in list_mentions(predicate):
+            if mention.algorithm == STATEMENT:
+                wanted.ids.add(mention.digest)
+            elif mention.algorithm == HEAD:
+                wanted.heads.add(mention.digest)
+            if isinstance(predicate, TrainingSegment) and mention.member != "run":
+                continue  # intermediate states, and heads that come with the run's segments
+            if mention.algorithm != STATEMENT:
+                wanted.subjects.add(mention.digest)
+            if mention.algorithm in (TENSORS, RECORDS) and (mention.names or mention.member in _BASES):
+                wanted.shared.add(mention.digest)
 
     def finish(self) -> Related:
         """Follow all references, then add the withdrawals of what was found."""
         while self._waiting:
             author = self._author if self._author in self._waiting else next(iter(self._waiting))
-            self._expand(author, self._waiting.pop(author))
+            if (wanted := self._waiting.pop(author)) != _Wanted():
+                self._expand(author, wanted)
         by_author: dict[str, list[Entry]] = defaultdict(list)
         for entry in self._entries.values():
             by_author[entry.author].append(entry)
@@ -172,23 +180,22 @@ class _Walk:
 
     def _expand(self, author: str, wanted: _Wanted) -> None:
         self.add(self._by_author(author, wanted.subjects, _SUBJECT, _ORIGINS))
-        self.add(self._by_author(author, wanted.runs, DIGEST_ROLES, _SEGMENT))
-        known = self._list_ids()
-        self.add(self._by_author(author, wanted.ids - known, _ID, _ORIGINS | _RESULTS))
-        own = [entry for entry in self._entries.values() if entry.author == author]
-        heads = {digest for entry in own for digest in _list_subjects(entry, (HEAD,))}
+        self.add(self._by_author(author, wanted.subjects, DIGEST_ROLES, _RIGHTS))
+        runs = wanted.runs | self._waiting[author].runs  # now, so that their segments' heads are known below
+        self.add(self._by_author(author, runs, DIGEST_ROLES, _SEGMENT))
+        ids = [digest for digest in wanted.ids if (STATEMENT, digest) not in self._known]
+        self.add(self._by_author(author, ids, _ID, _ORIGINS | _RESULTS | _RIGHTS))
         searches = (
-            (wanted.shared - heads, _SUBJECT, _ORIGINS),
-            (wanted.ids - self._list_ids(), _ID, frozenset[str]()),
-            (wanted.runs, DIGEST_ROLES, _REPLAY),
+            (wanted.shared, _SUBJECT, _WORKS),
+            (wanted.shared, DIGEST_ROLES, _RIGHTS),
+            ({digest for digest in wanted.heads if (HEAD, digest) not in self._known}, _SUBJECT, _ANY),
+            ({digest for digest in wanted.ids if (STATEMENT, digest) not in self._known}, _ID, _ANY),
+            (runs, DIGEST_ROLES, _REPLAY),
         )
         for digests, roles, types in searches:
             for digest in sorted(digests):
                 if query := self._new_query([digest], roles, types, None):
                     self.add(self._search_earliest(query, author))
-
-    def _list_ids(self) -> set[bytes]:
-        return {entry.id for entry in self._entries.values()}
 
     def _new_query(
         self, digests: Iterable[bytes], roles: frozenset[Role], types: frozenset[str], author: str | None
