@@ -242,7 +242,7 @@ def _write(part: ShownPart, terms: str, name_lines: int) -> tuple[tuple[str, ...
     above = wrap(f"{part.kind}, {terms}" if terms else part.kind, _SMALL, 3)
     name = wrap(part.name, _LETTERS, name_lines) or (f"{part.digest[:16]}…",)
     dated = () if part.date is None else (f"{part.date[:10]}, {part.date_basis}",)
-    return above, name, (*(wrap(part.author, _SMALL, 2) or ("no statement",)), *dated)
+    return above, name, (*(wrap(part.author, _SMALL, 2) or ("pinned base" if part.pin else "no statement",)), *dated)
 
 
 def fit(text: str, most: int) -> str:

@@ -44,6 +44,8 @@ def write_prov_json(
         if node.leaf is not None:
             stated = date(node.leaf, node.time)
             said |= {"glasslog:leaf": node.leaf, "glasslog:date": stated.moment, "glasslog:date_basis": stated.basis}
+        if node.pin is not None:
+            said |= {"glasslog:purl": node.pin.base.purl, "glasslog:pinned_by": node.pin.author}
         if digest in terms:
             one = terms[digest]
             said["glasslog:source"], said["glasslog:license"] = ", ".join(one.sources), ", ".join(one.licences)

@@ -57,6 +57,7 @@ def answer_about(
     """
     if report.verdict is Verdict.BROKEN or report.is_partial:
         return (Answer(say("model.same"), say("model.cannot"), (report.sentence,), is_answered=False),)
+    effective, claims = claims.effective(), claims.logged  # what was withdrawn is reported as withdrawn
     stated = claims.about(TENSORS, lineage.root)
     if not stated:
         more = [say("model.unknown"), say("model.searched", size=claims.size)]
@@ -65,7 +66,8 @@ def answer_about(
         more += [say("model.foreign", count=claims.others)] if claims.others else []
         more += [say("model.sealed", count=claims.sealed_entries)] if claims.sealed_entries else []
         return (Answer(say("model.same"), say("model.cannot"), tuple(more), is_answered=False),)
-    first = next((one for one in stated if isinstance(one.said, Model)), stated[0])
+    models = [claim for claim in stated if isinstance(claim.said, Model)]
+    first = next(filter(effective.counts, models), (models or stated)[0])
     history = _History.of(lineage)
     owners = {one.author for one in stated if isinstance(one.said, Model | Release)}
     owners |= {lineage.runs[head].author for head in history.runs}
@@ -74,8 +76,8 @@ def answer_about(
     return (
         _answer_same(report, first, stated, _list_withdrawals(claims, first.author, stated)),
         _answer_data(lineage, history),
-        _answer_right(history.parts.values(), list_terms(claims, lineage)),
-        _collect(say("model.quality"), _list_results(claims, first.author, stated)),
+        _answer_right(history.parts.values(), list_terms(effective, lineage)),
+        _collect(say("model.quality"), _list_results(effective, first.author, stated)),
         _answer_checked(claims, history, stated, owners, examinations),
         *([used] if looked_for else []),
     )
@@ -163,7 +165,9 @@ def _tell_source(lineage: Lineage, edge: Derivation) -> Iterator[_Told]:
     source, target = lineage.nodes[edge.source], lineage.nodes[edge.target]
     is_later = source.leaf is not None and source.leaf > edge.index and source.author != edge.author
     name = _cut(edge.called if is_later else source.name) or f"{source.digest.hex()[:16]}…"
-    if source.kind is PartKind.MODEL and target.kind is not PartKind.DATASET:
+    if source.kind is PartKind.MODEL and target.kind is not PartKind.DATASET and edge.pin is not None:
+        yield say("model.data.pinned", author=edge.author, name=edge.pin), edge.index
+    elif source.kind is PartKind.MODEL and target.kind is not PartKind.DATASET:
         yield say("model.data.base", author=edge.author, name=name), edge.index
     elif source.kind is PartKind.DATASET and target.kind is PartKind.RUN:
         stated = lineage.datasets.get(source.digest)
@@ -189,6 +193,8 @@ def _answer_right(parts: Iterable[Node], terms: Mapping[bytes, Terms]) -> Answer
     """Tell licences, sources and grants of the model and of what went into it, as stated: by its authors first."""
     told, added = list[_Told](), list[_Told]()
     for node in parts:
+        if node.leaf is None and node.pin is not None:
+            told.append((say("model.right.pinned", name=node.pin.base), node.pin.index))
         if node.kind is PartKind.RUN or node.leaf is None:
             continue
         name, found = _cut(node.name), terms[node.digest]
@@ -209,7 +215,8 @@ def _answer_right(parts: Iterable[Node], terms: Mapping[bytes, Terms]) -> Answer
 
 def _list_results(claims: Claims, author: str, stated: Sequence[Claim[Predicate]]) -> Iterator[_Told]:
     """Yield what was measured of the model: first what its ``author`` released it on, then its other results."""
-    released = {one.digest.get(STATEMENT) for release in stated if isinstance(release.said, Release)
+    released = {one.digest.get(STATEMENT) for release in filter(claims.counts, stated)
+                if isinstance(release.said, Release)
                 for one in release.said.evaluations if one.digest is not None and release.author == author}  # fmt: skip
     results = [one for one in stated if isinstance(one.said, Evaluation)]
     results.sort(key=lambda one: (bool(claims.withdrawing(one)), one.id not in released, one.author != author))

@@ -7,15 +7,17 @@ from dataclasses import dataclass
 
 from glasslog.audit.report import Report, Verdict
 from glasslog.claims.answers import Answer, answer_about
-from glasslog.claims.claim import list_mentions
+from glasslog.claims.claim import digest_of, list_mentions
+from glasslog.claims.derivations import derive_start
 from glasslog.claims.findings import Examination, list_examinations
 from glasslog.claims.ledger import Claims
-from glasslog.claims.lineage import Lineage, list_segments, trace
+from glasslog.claims.lineage import Lineage, follow, list_segments, trace
 from glasslog.claims.profiles import Coverage, Documented, Requirement, Requirements
 from glasslog.claims.terms import Terms, list_terms
 from glasslog.claims.verdicts import ClaimsVerdict, Judgement, judge_claims
 from glasslog.dating import Date, day_of
-from glasslog.predicates.examining import Replay
+from glasslog.predicates.evaluation import Evaluation
+from glasslog.predicates.examining import Finding, GradedFinding, Replay
 from glasslog.predicates.rights import Rights
 from glasslog.predicates.values import STATEMENT
 
@@ -95,8 +97,9 @@ class Assessment:
 
 def assess(claims: Claims, report: Report, root: bytes, profile: Requirements = ()) -> Assessment:
     """Follow a model upwards, run every rule where it or its lineage is concerned, and ask a profile's questions."""
+    claims = claims.effective()
     lineage = trace(claims, root)
-    concerned = _concerned(claims, lineage)
+    concerned = _concerned(claims, lineage) | _list_lasting_checks(claims, root)
     judgement = judge_claims(claims, report, within=concerned)
     documented = tuple((requirement, requirement.judge(claims, lineage)) for requirement in profile)
     examinations, terms = tuple(list_examinations(claims, lineage)), list_terms(claims, lineage)
@@ -123,4 +126,24 @@ def _concerned(claims: Claims, lineage: Lineage) -> frozenset[int]:
             found.update(one.index for one in named if one is not None)
     for run in lineage.runs.values():
         found.update(segment.index for segment in list_segments(claims, run))
+        start = derive_start(claims, run)
+        found.update(() if start is None else start.indices)
+    found.update(attested.withdrawal.index for attested in lineage.withdrawn if attested.withdrawal is not None)
     return frozenset(found)
+
+
+def _list_lasting_checks(claims: Claims, root: bytes) -> set[int]:
+    """Return the replays, findings and thresholds of the model's history as logged: no withdrawal sheds them (Q14)."""
+    if not claims.has_errors:
+        return set()
+    logged = follow(claims.logged, root)
+    found = set[int]()
+    for digest in (root, *(edge.source for edge in logged.split()[0])):
+        algorithm = logged.nodes[digest].kind.algorithm
+        about = claims.about(algorithm, digest)
+        found.update(claim.index for claim in about if isinstance(claim.said, Replay | Finding | GradedFinding))
+        found.update(replay.index for replay in claims.mentioning(Replay, algorithm, digest))
+        for result in claims.logged.of(Evaluation, algorithm, digest):
+            bar = claims.by_id(digest_of(result.said.bar, STATEMENT))
+            found.update(() if bar is None else (result.index, bar.index))
+    return found

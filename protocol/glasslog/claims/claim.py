@@ -18,6 +18,7 @@ from glasslog.codec import Map
 from glasslog.dating import day_of
 from glasslog.entry import LeafKind, entry_prefix
 from glasslog.predicates.base import Predicate, Subject, read_subjects
+from glasslog.predicates.pinning import read_pin
 from glasslog.predicates.schema import ListKind, RecordKind, list_members, rebuild_record
 from glasslog.predicates.values import HEAD, RECORDS, STATEMENT, TENSORS, Commitment, Resource
 from glasslog.predicates.vocabulary import BY_TYPE
@@ -92,7 +93,7 @@ def digest_of(what: object, algorithm: str) -> bytes | None:
 class Mention(NamedTuple):
     """A digest that a statement refers to something by, and the member in which it stands.
 
-    ``names`` is False for a commitment, which fixes something that need not be shown.
+    ``names`` is False for a commitment, which fixes something that need not be shown, and for a pinned base (Q13).
     """
 
     member: str
@@ -126,7 +127,7 @@ def _gather(said: object, path: str, found: list[Mention]) -> None:
                 for algorithm in _FOLLOWED:
                     digest = one.digest.get(algorithm)
                     if isinstance(digest, bytes):
-                        found.append(Mention(path + name, algorithm, digest, names))
+                        found.append(Mention(path + name, algorithm, digest, names and read_pin(one) is None))
 
 
 @cache

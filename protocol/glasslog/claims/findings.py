@@ -73,6 +73,7 @@ def list_examinations(claims: Claims, lineage: Lineage | None) -> list[Examinati
     Without a lineage, return all. One examiner's on one suspect follow one another, in the order of the log
     (specs/findings.md, Z4).
     """
+    claims = claims.logged  # a withdrawn finding is listed as withdrawn
     found: Iterable[Claim[GradedFinding]] = claims.every(GradedFinding)
     if lineage is not None:
         parts = [node for node in lineage.nodes.values() if node.kind in _SUSPECTS]

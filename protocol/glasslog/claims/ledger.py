@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from copy import copy
 from dataclasses import dataclass
 from hashlib import sha256
 from itertools import islice
@@ -17,12 +18,15 @@ from glasslog.entry import SEALED_START, STATEMENT_START, Genesis, LeafKind, ent
 from glasslog.errors import ProtocolError
 from glasslog.membership import Membership
 from glasslog.predicates.base import TYPE_PREFIX, Predicate, Subject, read_subjects
-from glasslog.predicates.keys import ValidatorRules
+from glasslog.predicates.evaluation import EvaluationBar
+from glasslog.predicates.keys import CompromiseNotice, ValidatorRules
+from glasslog.predicates.rights import Rights
 from glasslog.predicates.schema import load_record
 from glasslog.predicates.search_index import SearchIndex
 from glasslog.predicates.values import HEAD, ORDER, RECORDS, SEALED, STATEMENT, STEPS, TENSORS
 from glasslog.predicates.vocabulary import BY_TYPE
 from glasslog.predicates.withdrawal import Withdrawal
+from glasslog.predicates.withdrawing import Key, list_keys, list_targets, reaches
 from glasslog.statement import Statement
 
 _SOUGHT_MAX = 10_000  # ids of statements of other types: anybody may refer to as many as there are
@@ -114,6 +118,8 @@ class Claims(Listener):
         self._reader = ClaimsReader(up_to)
         self._part = reader(up_to)
         self._near: tuple[int, Height | None] = (0, None)  # a leaf and its height: its neighbours are asked for next
+        self._logged: Claims | None = None  # set in an effective view
+        self._errors: Mapping[tuple[str, Key], int] = {}  # the last withdrawal as an error, by author and target
 
     # --- filling --------------------------------------------------------------------------------
 
@@ -185,6 +191,39 @@ class Claims(Listener):
         self.shelve()
         return self._shelf
 
+    # --- withdrawn errors (Q14) -----------------------------------------------------------------
+
+    def effective(self) -> Claims:
+        """Return a read-only view whose queries leave out what its author has so far withdrawn as an error."""
+        if self._logged is not None:
+            return self
+        errors = {
+            (withdrawal.author, target): withdrawal.index
+            for withdrawal in self.every(Withdrawal)
+            if withdrawal.said.reason == "error"
+            for target in list_targets(withdrawal.said, withdrawal.subjects)
+        }
+        view = copy(self)
+        view._logged, view._errors = self, errors  # noqa: SLF001 - a copy of this object
+        return view
+
+    @property
+    def logged(self) -> Claims:
+        """Everything in the log, withdrawn or not."""
+        return self if self._logged is None else self._logged
+
+    def counts(self, claim: Claim[Predicate]) -> bool:
+        """Return whether this view includes an attestation."""
+        if not self._errors or _is_irrevocable(claim.said):
+            return True
+        keys = list_keys(claim.said, claim.id, claim.subjects)
+        return all(self._errors.get((claim.author, key), -1) < claim.index for key in keys)
+
+    @property
+    def has_errors(self) -> bool:
+        """Whether this view may leave anything out."""
+        return bool(self._errors)
+
     # --- asking ---------------------------------------------------------------------------------
 
     @property
@@ -224,13 +263,16 @@ class Claims(Listener):
 
     def every(self, predicate: type[P]) -> Iterator[Claim[P]]:
         """Yield every statement of one predicate, in the order of the log."""
-        for index in self.shelf.every(predicate.type_uri()):
-            yield self._typed(index, predicate)
+        return self._typed(self.shelf.every(predicate.type_uri()), predicate)
 
     def by_id(self, statement: bytes | str | None) -> Claim[Predicate] | None:
         """Return the first entry of a statement, by its id."""
         index = self.shelf.named(statement) if isinstance(statement, bytes) else None
-        return None if index is None else self._read(index)
+        first = None if index is None else self._read(index)
+        if first is None or self.counts(first):
+            return first
+        again = (claim for digest in _list_digests(first.subjects)[:1] for claim in self.about(*digest))
+        return next((claim for claim in again if claim.id == first.id), None)
 
     def stated(self, predicate: type[P], statement: bytes | str | None) -> Claim[P] | None:
         """Return the first entry of a statement of one predicate, by its id."""
@@ -239,28 +281,34 @@ class Claims(Listener):
 
     def about(self, algorithm: str, digest: bytes) -> list[Claim[Predicate]]:
         """Return what has a subject of this digest, in the order of the log."""
-        return [self._read(index) for index in self.shelf.about((algorithm, digest))]
+        return list(self._read_all(self.shelf.about((algorithm, digest))))
 
     def of(self, predicate: type[P], algorithm: str, digest: bytes | str | None) -> list[Claim[P]]:
         """Return the statements of one predicate that have a subject of this digest."""
         found = self.shelf.about((algorithm, digest), predicate.type_uri()) if isinstance(digest, bytes) else ()
-        return [self._typed(index, predicate) for index in found]
+        return list(self._typed(found, predicate))
 
     def mentioning(self, predicate: type[P], algorithm: str, digest: bytes | str | None) -> list[Claim[P]]:
         """Return the statements of one predicate that refer to this digest, in the order of the log."""
         found = self.shelf.mentioning((algorithm, digest), predicate.type_uri()) if isinstance(digest, bytes) else ()
-        return [self._typed(index, predicate) for index in found]
+        return list(self._typed(found, predicate))
 
     def naming(self, algorithm: str, digest: bytes) -> list[Claim[Predicate]]:
         """Return what refers to this digest, in the order of the log."""
-        return [self._read(index) for index in self.shelf.mentioning((algorithm, digest))]
+        return list(self._read_all(self.shelf.mentioning((algorithm, digest))))
 
     def withdrawing(self, claim: Claim[Predicate]) -> list[Claim[Withdrawal]]:
-        """Return what its own author took a statement back by (Q6): its id is the subject of these, or their target."""
-        naming = self.mentioning(Withdrawal, STATEMENT, claim.id)
-        found = {one.index: one for one in naming if digest_of(one.said.target, STATEMENT) == claim.id}
-        found |= {one.index: one for one in self.of(Withdrawal, STATEMENT, claim.id)}
-        return [found[index] for index in sorted(found) if found[index].author == claim.author]
+        """Return the withdrawals that apply to an attestation (Q14), in the order of the log."""
+        keys = list_keys(claim.said, claim.id, claim.subjects)
+        found = {
+            withdrawal.index: withdrawal
+            for key in keys
+            for withdrawal in (*self.of(Withdrawal, *key), *self.mentioning(Withdrawal, *key))
+            if withdrawal.author == claim.author
+            and reaches(withdrawal.said, withdrawal.index, claim.index)
+            and key in list_targets(withdrawal.said, withdrawal.subjects)
+        }
+        return [found[index] for index in sorted(found)]
 
     def is_stated(self, algorithm: str, digest: bytes, *, besides: int | None = None) -> bool:
         """Say whether a statement has this id, or one is about this digest that does not stand at ``besides``."""
@@ -270,11 +318,11 @@ class Claims(Listener):
 
     def dangling(self) -> Iterator[Claim[Predicate]]:
         """Yield what should find another statement in the log and does not (``Shelf.dangling``), in its order."""
-        return map(self._read, self.shelf.dangling())
+        return self._read_all(self.shelf.dangling())
 
     def all(self) -> Iterator[Claim[Predicate]]:
         """Yield every statement of ours, in the order of the log."""
-        return map(self._read, self.shelf.every())
+        return self._read_all(self.shelf.every())
 
     def statement(self, claim: Claim[Predicate]) -> Statement:
         """Return a claim's whole statement, members that its predicate does not declare included."""
@@ -285,13 +333,22 @@ class Claims(Listener):
         height = self.shelf.height_with(root) if isinstance(root, bytes) else None
         return None if height is None else height.size
 
-    def _typed(self, index: int, predicate: type[P]) -> Claim[P]:
-        claim = self._read(index)
-        assert isinstance(claim.said, predicate), "filed by its type"
-        return cast("Claim[P]", claim)
+    def _typed(self, indices: Iterable[int], predicate: type[P]) -> Iterator[Claim[P]]:
+        for claim in self._read_all(indices):
+            assert isinstance(claim.said, predicate), "filed by its type"
+            yield cast("Claim[P]", claim)
+
+    def _read_all(self, indices: Iterable[int]) -> Iterator[Claim[Predicate]]:
+        return filter(self.counts, map(self._read, indices))
 
     def _read(self, index: int) -> Claim[Predicate]:
         return read_claim(index, self.shelf.leaf(index), self.time_of(index))
+
+
+def _is_irrevocable(said: Predicate) -> bool:
+    """Return whether an attestation keeps counting after a withdrawal, because others rely on it (Q14)."""
+    is_agreement = isinstance(said, Rights) and said.kind == "agreement"
+    return is_agreement or isinstance(said, EvaluationBar | CompromiseNotice | Withdrawal)
 
 
 def count_shut(claims: Claims) -> Sequence[tuple[str, int, int]]:

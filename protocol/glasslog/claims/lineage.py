@@ -7,21 +7,23 @@ listed as missing: a lineage is complete only as far as authors stated it.
 from __future__ import annotations
 
 from collections import deque
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from enum import Enum
-from typing import NamedTuple
+from typing import Generic, NamedTuple
 
-from glasslog.claims.claim import Claim, digest_of
+from glasslog.claims.claim import Claim, P_co, digest_of
 from glasslog.claims.ledger import Claims
 from glasslog.dating import DateOf
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.model import Model
+from glasslog.predicates.pinning import PinnedBase, read_pin
 from glasslog.predicates.release import Release
 from glasslog.predicates.training_run import TrainingRun
 from glasslog.predicates.training_segment import TrainingSegment
 from glasslog.predicates.values import HEAD, RECORDS, TENSORS, Resource
-from glasslog.sentences import say
+from glasslog.predicates.withdrawal import Withdrawal
+from glasslog.sentences import say, show_places
 
 
 class PartKind(Enum):
@@ -37,6 +39,24 @@ class PartKind(Enum):
         return {PartKind.MODEL: TENSORS, PartKind.RUN: HEAD, PartKind.DATASET: RECORDS}[self]
 
 
+@dataclass(frozen=True, slots=True)
+class Pin:
+    """``author`` cites a base model by repository and commit, at log ``index``. It says nothing of its maker (Q13)."""
+
+    base: PinnedBase
+    author: str
+    index: int
+
+    def __str__(self) -> str:
+        """Return it as a phrase."""
+        return f"pinned to {self.base.repository}@{self.base.commit} by {self.author}"
+
+    def to_value(self) -> dict[str, object]:
+        """Return the JSON object of a report."""
+        cited = {"repository": self.base.repository, "commit": self.base.commit, "purl": self.base.purl}
+        return {**cited, "cited_by": self.author, "index": self.index}
+
+
 @dataclass(frozen=True, slots=True, order=True)
 class Node:
     """A model by content root, a run by the head of its empty chain, a data set by records root.
@@ -50,6 +70,7 @@ class Node:
     author: str = field(compare=False, default="")
     leaf: int | None = field(compare=False, default=None)
     time: int = field(compare=False, default=0)
+    pin: Pin | None = field(compare=False, default=None)
 
     @classmethod
     def of(cls, kind: PartKind, digest: bytes, claim: Claim[Model] | Claim[TrainingRun] | Claim[Dataset]) -> Node:
@@ -61,7 +82,7 @@ class Node:
 class Derivation:
     """``source`` went into ``target``, in the way of ``relation``, as the statement at ``index`` says.
 
-    ``author`` made that statement, and ``called`` is its name for the source.
+    ``author`` made that statement, and ``called`` is its name for the source. ``pin`` is set if it pins the source.
     """
 
     source: bytes
@@ -70,11 +91,35 @@ class Derivation:
     index: int
     author: str = ""
     called: str = ""
+    pin: PinnedBase | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class Attested(Generic[P_co]):
+    """An attestation, and its author's withdrawal of it, if any."""
+
+    claim: Claim[P_co]
+    withdrawal: Claim[Withdrawal] | None
+
+    def to_value(self, date: DateOf) -> dict[str, object]:
+        """Return the JSON object of a report."""
+        claim, withdrawal = self.claim, None
+        if self.withdrawal is not None:
+            said = self.withdrawal.said
+            withdrawal = {"index": self.withdrawal.index, "reason": said.reason, "since": said.since}
+        value = {"predicate": claim.said.NAME, "id": claim.id.hex(), "author": claim.author, "index": claim.index}
+        if isinstance(claim.said, Release):
+            release = claim.said
+            value |= {"purl": release.purl, "version": release.version, "license": release.license}
+        return {**value, **date(claim.index, claim.time).to_value(), "withdrawal": withdrawal}
 
 
 @dataclass(slots=True)
 class Lineage:
-    """All that went into one model; ``missing`` says what has no statement, each with the index of who names it."""
+    """All that went into one model; ``missing`` says what has no statement, each with the index of who names it.
+
+    ``releases`` are the model's own. ``withdrawn`` are the attestations that no longer count (Q14).
+    """
 
     root: bytes
     nodes: dict[bytes, Node] = field(default_factory=dict[bytes, Node])
@@ -83,11 +128,26 @@ class Lineage:
     runs: dict[bytes, Claim[TrainingRun]] = field(default_factory=dict[bytes, Claim[TrainingRun]])
     datasets: dict[bytes, list[Claim[Dataset]]] = field(default_factory=dict[bytes, list[Claim[Dataset]]])
     missing: list[tuple[str, int]] = field(default_factory=list[tuple[str, int]])
+    releases: list[Attested[Release]] = field(default_factory=list[Attested[Release]])
+    withdrawn: list[Attested[Predicate]] = field(default_factory=list[Attested[Predicate]])
+
+    @property
+    def pins(self) -> list[Pin]:
+        """The pinned bases at which the lineage ends: the log does not say what went into them."""
+        made = {edge.target for edge in self.edges}
+        return [node.pin for node in self.nodes.values() if node.pin is not None and node.digest not in made]
+
+    @property
+    def tree_edges(self) -> list[Derivation]:
+        """The edges, without a model's direct edge to a pinned base that the model's own run continues from."""
+        pinned = {(edge.target, edge.source) for edge in self.edges if edge.pin and edge.target in self.runs}
+        shown = {(edge.target, base) for run, base in pinned for edge in self.edges if edge.source == run}
+        return [edge for edge in self.edges if edge.pin is None or (edge.target, edge.source) not in shown]
 
     @property
     def untrained(self) -> list[Node]:
         """The models that have a statement, and of which none says what run or model they come from."""
-        made = {edge.target for edge in self.edges}
+        made = {edge.target for edge in self.edges} | {pin.base.root for pin in self.pins}
         return [
             self.nodes[root] for root, models in self.models.items()
             if models and root not in made and not any(model.said.base_model for model in models)
@@ -120,6 +180,7 @@ class Lineage:
         found = {edge.index for edge in self.edges} | {run.index for run in self.runs.values()}
         found |= {claim.index for claims in self.models.values() for claim in claims}
         found |= {claim.index for claims in self.datasets.values() for claim in claims}
+        found |= {attested.claim.index for attested in self.withdrawn}
         return tuple(sorted(found))
 
     def to_value(self, date: DateOf) -> dict[str, object]:
@@ -128,13 +189,40 @@ class Lineage:
         for one in self.nodes.values():
             value = {"kind": one.kind.value, "digest": one.digest.hex()}
             dated = {"date": None, "date_basis": None} if one.leaf is None else date(one.leaf, one.time).to_value()
-            nodes.append({**value, "name": one.name or None, "author": one.author or None, "index": one.leaf, **dated})
+            named = {"name": one.name or None, "author": one.author or None, "index": one.leaf}
+            nodes.append({**value, **named, **dated, "pin": None if one.pin is None else one.pin.to_value()})
         edges = [
             {"source": one.source.hex(), "target": one.target.hex(), "relation": one.relation, "index": one.index}
             for one in self.edges
         ]
         missing = [{"fact": fact, "named_at": None if index < 0 else index} for fact, index in self.missing]
-        return {"nodes": nodes, "edges": edges, "missing": missing}
+        releases, withdrawn = ([each.to_value(date) for each in group] for group in (self.releases, self.withdrawn))
+        return {"nodes": nodes, "edges": edges, "missing": missing, "releases": releases, "withdrawn": withdrawn}
+
+
+def describe_releases(lineage: Lineage, date: DateOf) -> list[str]:
+    """Return a line for each release of the model."""
+    lines: list[str] = []
+    for attested in lineage.releases:
+        claim, withdrawal = attested.claim, attested.withdrawal
+        line = f"release {claim.said.purl}, attested by {claim.author} on {date(claim.index, claim.time)}"
+        line += f"{show_places([claim.index])}: {claim.said.license}"
+        if withdrawal is not None:
+            said = withdrawal.said
+            line += f"; WITHDRAWN since {said.since}, reason: {said.reason}{show_places([withdrawal.index])}"
+        lines.append(line)
+    return lines
+
+
+def describe_withdrawn(lineage: Lineage) -> list[str]:
+    """Return a line for each attestation that no longer counts."""
+    lines: list[str] = []
+    for attested in lineage.withdrawn:
+        claim, by = attested.claim, [] if attested.withdrawal is None else [attested.withdrawal.index]
+        name = claim.said.purl if isinstance(claim.said, Release) else claim.subjects[0].called
+        what = f"{claim.said.NAME} {name}{show_places([claim.index])}"
+        lines.append(f"withdrawn: {what}, as an error by {claim.author}{show_places(by)}")
+    return lines
 
 
 def list_segments(claims: Claims, run: Claim[TrainingRun]) -> list[Claim[TrainingSegment]]:
@@ -204,7 +292,25 @@ def makers(claims: Claims, root: bytes) -> list[tuple[Claim[TrainingRun], Claim[
 
 
 def trace(claims: Claims, root: bytes, begin: PartKind = PartKind.MODEL) -> Lineage:
-    """Follow a model upwards, each thing once, so that statements which name one another in a circle end it too."""
+    """Return the lineage by the attestations that count, with the model's releases and the withdrawn errors."""
+    claims = claims.effective()
+    lineage = follow(claims, root, begin)
+    releases = claims.of(Release, TENSORS, root)
+    lineage.releases = [Attested(release, next(iter(claims.withdrawing(release)), None)) for release in releases]
+    if claims.has_errors:
+        nodes = follow(claims.logged, root, begin).nodes.values()
+        about = {
+            claim.index: claim for node in nodes for claim in claims.logged.about(node.kind.algorithm, node.digest)
+        }
+        for _, claim in sorted(about.items()):
+            if isinstance(claim.said, Model | Release | TrainingRun | Dataset) and not claims.counts(claim):
+                errors = (each for each in claims.withdrawing(claim) if each.said.reason == "error")
+                lineage.withdrawn.append(Attested(claim, next(errors)))
+    return lineage
+
+
+def follow(claims: Claims, root: bytes, begin: PartKind = PartKind.MODEL) -> Lineage:
+    """Follow a model upwards through one view of the claims. Each node is visited once, so cycles end too."""
     lineage = Lineage(root)
     lineage.nodes[root] = Node(begin, root)
     waiting = deque([(begin, root)])
@@ -217,15 +323,16 @@ def trace(claims: Claims, root: bytes, begin: PartKind = PartKind.MODEL) -> Line
                 above = _above_run(lineage, digest)
             case PartKind.DATASET:
                 above = _above_dataset(claims, lineage, digest)
-        for above_kind, source, relation, by, called in above:
+        for above_kind, source, relation, by, called, pin in above:
             said = say(f"lineage.relation.{relation}")
-            lineage.edges.append(Derivation(source, digest, said, by.index, by.author, called))
+            lineage.edges.append(Derivation(source, digest, said, by.index, by.author, called, pin))
             if source not in lineage.nodes:
                 lineage.nodes[source] = Node(above_kind, source)
                 waiting.append((above_kind, source))
+    _apply_pins(claims, lineage)
     for one in lineage.untrained:
         lineage.missing.append((say("lineage.missing.origin", name=one.name), -1 if one.leaf is None else one.leaf))
-    if not lineage.runs and not lineage.missing:  # models that name one another in a circle
+    if not lineage.runs and not lineage.missing and not lineage.pins:  # models that name one another in a circle
         lineage.missing.append((say("lineage.missing.run"), -1))
     return lineage
 
@@ -236,6 +343,7 @@ class _Source(NamedTuple):
     relation: str
     by: Claim[Predicate]
     called: str = ""
+    pin: PinnedBase | None = None
 
 
 _Above = list[_Source]
@@ -247,7 +355,7 @@ def _above_model(claims: Claims, lineage: Lineage, root: bytes) -> _Above:
     if models:
         lineage.nodes[root] = Node.of(PartKind.MODEL, root, models[0])
     else:
-        lineage.missing.append((say("lineage.missing.model", digest=root.hex()[:16]), _named_by(lineage, root)))
+        lineage.missing.append(_describe_missing(claims, lineage, PartKind.MODEL, root))
     for model in models:
         for base in model.said.base_model:
             relation = model.said.base_model_relation or "base"
@@ -282,7 +390,7 @@ def _above_dataset(claims: Claims, lineage: Lineage, root: bytes) -> _Above:
     if datasets:
         lineage.nodes[root] = Node.of(PartKind.DATASET, root, datasets[0])
     else:
-        lineage.missing.append((say("lineage.missing.dataset", digest=root.hex()[:16]), _named_by(lineage, root)))
+        lineage.missing.append(_describe_missing(claims, lineage, PartKind.DATASET, root))
     for dataset in datasets:
         for one in dataset.said.derived_from:
             _add(lineage, found, PartKind.DATASET, one, "made-from", dataset)
@@ -297,9 +405,27 @@ def _add(lineage: Lineage, found: _Above, kind: PartKind, what: Resource, relati
         name = what.name or what.uri or say("lineage.unnamed")
         lineage.missing.append((say(f"lineage.missing.root.{kind.name.lower()}", name=name), by.index))
     else:
-        found.append(_Source(kind, digest, relation, by, what.name or ""))
+        pin = read_pin(what) if kind is PartKind.MODEL else None
+        found.append(_Source(kind, digest, relation, by, what.name or "", pin))
 
 
-def _named_by(lineage: Lineage, digest: bytes) -> int:
-    """Return the index of the statement that names it, -1 where it is what was asked for."""
-    return next((edge.index for edge in lineage.edges if edge.source == digest), -1)
+def _apply_pins(claims: Claims, lineage: Lineage) -> None:
+    """Mark each pinned base, which is then not missing (Q13). Pins that third parties add do not count (Q6)."""
+    for edge in lineage.edges:
+        node = lineage.nodes[edge.source]
+        if edge.pin is None or node.pin is not None or edge.author != lineage.nodes[edge.target].author:
+            continue
+        pin = Pin(edge.pin, edge.author, edge.index)
+        lineage.nodes[node.digest] = replace(node, name=node.name or edge.pin.repository, pin=pin)
+        if node.leaf is None and node.kind is PartKind.MODEL:
+            lineage.missing.remove(_describe_missing(claims, lineage, node.kind, node.digest))
+
+
+def _describe_missing(claims: Claims, lineage: Lineage, kind: PartKind, digest: bytes) -> tuple[str, int]:
+    """Return that a model or dataset has no attestation that counts, and the index that names it (-1 for the root)."""
+    if claims.logged.of(Model if kind is PartKind.MODEL else Dataset, kind.algorithm, digest):
+        fact = say("lineage.missing.withdrawn", digest=digest.hex()[:16])
+    else:
+        fact = say(f"lineage.missing.{kind.name.lower()}", digest=digest.hex()[:16])
+    named = (edge.index for edge in lineage.edges if edge.source == digest)
+    return fact, -1 if digest == lineage.root else next(named)

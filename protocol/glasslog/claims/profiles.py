@@ -7,7 +7,7 @@ for whoever the law appoints. What no type of statement can say is *not assessed
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from enum import Enum
 from typing import TypeAlias
 
@@ -59,6 +59,14 @@ def _answer(found: Iterable[Claim[Predicate]], missing: str = "") -> Documented:
     """Return that it is stated, or what is missing."""
     indices = tuple(sorted({one.index for one in found}))
     return Documented(Coverage.MISSING if missing else Coverage.STATED, indices, missing)
+
+
+def _up_to_pins(lineage: Lineage, answer: Documented) -> Documented:
+    """Note that an answer leaves out what went into a pinned base (Q13)."""
+    if not lineage.pins:
+        return answer
+    bases = ", ".join(str(pin.base) for pin in lineage.pins)
+    return replace(answer, note="; ".join(filter(None, (answer.note, f"does not cover the pinned base {bases}"))))
 
 
 def _models(claims: Claims, lineage: Lineage) -> list[Claim[Model]]:
@@ -115,14 +123,15 @@ def _training(claims: Claims, lineage: Lineage) -> Documented:
         if not (segments := list_segments(claims, run)) or segments[-1].said.closed not in ("finished", "aborted")
     ]
     note = f"not closed: {', '.join(sorted(open_runs))}" if open_runs else ""
-    return _answer(lineage.runs.values(), note if lineage.runs else "no run is stated to have given this model")
+    missing = note if lineage.runs else "no run is stated to have given this model"
+    return _up_to_pins(lineage, _answer(lineage.runs.values(), missing))
 
 
 def _data(_: Claims, lineage: Lineage) -> Documented:
     gaps = [root.hex()[:16] for root, found in lineage.datasets.items() if not found]
     note = f"without statement: {', '.join(gaps)}" if gaps else ""
     stated = [one for found in lineage.datasets.values() for one in found]
-    return _answer(stated, note if lineage.datasets else "no data set is named")
+    return _up_to_pins(lineage, _answer(stated, note if lineage.datasets else "no data set is named"))
 
 
 def _compute(claims: Claims, lineage: Lineage) -> Documented:
@@ -132,7 +141,8 @@ def _compute(claims: Claims, lineage: Lineage) -> Documented:
     segments = [list_segments(claims, run) for run in lineage.runs.values()]
     counted = [one for of_run in segments for one in of_run if one.said.flop is not None]
     is_whole = bool(segments) and all(segments) and len(counted) == sum(map(len, segments))
-    return _answer(counted, "" if is_whole else "neither a summary nor every segment of its runs states it")
+    missing = "" if is_whole else "neither a summary nor every segment of its runs states it"
+    return _up_to_pins(lineage, _answer(counted, missing))
 
 
 def _summary(claims: Claims, lineage: Lineage) -> Documented:

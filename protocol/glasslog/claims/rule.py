@@ -62,9 +62,14 @@ class Judged:
     fact: str = ""
 
 
-def passed(*indices: int) -> Judged:
-    """Return that the rule holds here."""
-    return Judged(Outcome.PASS, indices)
+def passed(*indices: int, note: str = "") -> Judged:
+    """Return that the rule holds here, with what a reader should know all the same."""
+    return Judged(Outcome.PASS, indices, note)
+
+
+def out_of_scope(note: str, *indices: int) -> Judged:
+    """Return that the rule cannot see something that the log need not contain. It affects no verdict."""
+    return Judged(Outcome.NOT_APPLICABLE, indices, note)
 
 
 def failed(fact: str, *indices: int) -> Judged:
@@ -79,7 +84,7 @@ def unable(fact: str, *indices: int) -> Judged:
 
 @dataclass(frozen=True, slots=True)
 class Case:
-    """What rules judge: the ledger's claims, and what the audit of the ledger came to."""
+    """What rules judge: the ledger's effective claims (Q14), and what the audit of the ledger came to."""
 
     claims: Claims
     report: Report
@@ -104,11 +109,15 @@ class CustodyRule:
 
 @dataclass(slots=True)
 class Result:
-    """What one rule gave over a ledger. ``counts`` has every instance, ``kept`` the first that did not pass."""
+    """What one rule gave over a ledger. ``counts`` has every instance, ``kept`` the first that did not pass.
+
+    ``notes`` are remarks on instances that passed or are out of scope.
+    """
 
     rule: CustodyRule
     counts: dict[Outcome, int] = field(default_factory=lambda: dict.fromkeys(Outcome, 0))
     kept: list[Judged] = field(default_factory=list[Judged])
+    notes: list[Judged] = field(default_factory=list[Judged])
 
     @property
     def outcome(self) -> Outcome:
@@ -121,7 +130,9 @@ class Result:
     def add(self, judged: Judged) -> None:
         """Take one instance; failures push out what could not be said, so that no flood of the latter hides one."""
         self.counts[judged.outcome] += 1
-        if judged.outcome is Outcome.PASS:
+        if judged.outcome in (Outcome.PASS, Outcome.NOT_APPLICABLE):
+            if judged.fact and len(self.notes) < KEPT_MAX and all(note.fact != judged.fact for note in self.notes):
+                self.notes.append(judged)
             return
         if len(self.kept) < KEPT_MAX:
             self.kept.append(judged)
@@ -147,6 +158,7 @@ class Result:
             "instances": [
                 {"result": one.outcome.value, "indices": list(one.indices), "fact": one.fact} for one in self.kept
             ],
+            "notes": [{"indices": list(note.indices), "fact": note.fact} for note in self.notes],
         }
 
 

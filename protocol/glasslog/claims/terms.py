@@ -98,7 +98,7 @@ def rights_in(claims: Claims, algorithm: str, digest: bytes) -> list[Claim[Right
 
 def list_terms(claims: Claims, lineage: Lineage) -> Mapping[bytes, Terms]:
     """Return the terms of each data set and model of a lineage of which the log says anything."""
-    found: dict[bytes, Terms] = {}
+    claims, found = claims.effective(), dict[bytes, Terms]()
     for digest, node in lineage.nodes.items():
         if node.kind is PartKind.RUN:
             continue

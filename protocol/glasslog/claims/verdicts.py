@@ -125,7 +125,7 @@ def judge_claims(claims: Claims, report: Report, *, within: AbstractSet[int] | N
     ``within`` are log indices: of places that rest on leaves, only those that rest on one of these count. Where there
     are none, no rule about claims is about anything.
     """
-    case = Case(claims, report)
+    case = Case(claims.effective(), report)
     results: list[Result] = []
     for rule in sorted(CUSTODY_RULES.values(), key=lambda one: _ORDER[one.severity]):
         result = Result(rule)

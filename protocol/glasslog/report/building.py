@@ -10,7 +10,7 @@ from glasslog.audit.conflict import Culprit
 from glasslog.audit.report import Report, Shows, Verdict
 from glasslog.audit.rules import RULES
 from glasslog.change.tenure import Tenures
-from glasslog.claims import RULE_SET, Claims, Judgement, Result, assess, judge_claims
+from glasslog.claims import RULE_SET, Claims, Judgement, Outcome, Result, assess, judge_claims
 from glasslog.claims.claim import Claim, digest_of
 from glasslog.claims.findings import list_examinations
 from glasslog.claims.ledger import count_shut
@@ -233,6 +233,8 @@ def _not_checked(judgement: Judgement) -> tuple[NotChecked, ...]:
         NotChecked("signatures inside third parties' own statements", "whose keys these are is not this log's to say"),
         NotChecked("what originals say that statements name by digest", "they are kept outside the log"),
     ]
+    unseen = [(result.rule.name, note) for result in judgement.results for note in result.notes]
+    out += [NotChecked(rule, note.fact) for rule, note in unseen if note.outcome is Outcome.NOT_APPLICABLE]
     if judgement.claims.sealed_entries:
         out.append(NotChecked("what sealed entries say that nobody opened", "their authors keep that to themselves"))
     if judgement.claims.others:

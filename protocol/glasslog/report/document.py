@@ -290,7 +290,7 @@ class Reply:
 class ShownPart:
     """A model, training run or data set in a lineage; ``author`` is empty where the log has no statement of it.
 
-    The date is that of the statement.
+    The date is that of the statement. ``pin`` says who cites a pinned base, by which repository and commit (Q13).
     """
 
     kind: str
@@ -300,6 +300,7 @@ class ShownPart:
     depth: int
     date: str | None = None
     date_basis: str | None = None
+    pin: str | None = None
 
 
 @dataclass(frozen=True, slots=True)

@@ -39,7 +39,8 @@ def cut_lineage(traced: Lineage, date: DateOf, examinations: Sequence[Examinatio
 
 
 def _part(node: Node, depth: int, date: DateOf) -> ShownPart:
-    part = ShownPart(node.kind.value, node.digest.hex(), node.name, node.author, depth)
+    pin = None if node.pin is None else str(node.pin)
+    part = ShownPart(node.kind.value, node.digest.hex(), node.name, node.author, depth, pin=pin)
     if node.leaf is None:
         return part
     dated = date(node.leaf, node.time)

@@ -48,6 +48,9 @@ def _stated(judgement: Judgement, claim: Claim[Predicate], told: str | None) -> 
         named = say("what.predicate", predicate=what, index=at)
         sentence = standing_sentence(report, leaf=at, time=claim.time, author=claim.author, said=named)
     said = say_claim(claim.said) if told is None else told
+    for withdrawal in judgement.claims.withdrawing(claim)[:1] if told is None else ():
+        since, reason = withdrawal.said.since, withdrawal.said.reason
+        said = say("model.withdrawn", author=claim.author, since=since, reason=reason, told=said or what)
     return Stated(
         at, claim.author, what, said if sentence else "", date.moment, date.basis,
         None if by is None else show_time(by), sentence,

@@ -7,8 +7,8 @@ from decimal import Decimal
 
 from glasslog.claims.claim import Claim, digest_of
 from glasslog.claims.ledger import Claims
-from glasslog.claims.lineage import PartKind, trace
-from glasslog.claims.rule import COMPARE, Case, Judged, Severity, failed, passed, rule, unable
+from glasslog.claims.lineage import PartKind, follow
+from glasslog.claims.rule import COMPARE, Case, Judged, Severity, failed, out_of_scope, passed, rule, unable
 from glasslog.dating import day_of
 from glasslog.predicates.evaluation import Evaluation, EvaluationBar
 from glasslog.predicates.release import Release
@@ -18,6 +18,11 @@ from glasslog.sealing.bars import Bar, BarState, Logged, list_bars
 
 def _bar_of(claims: Claims, evaluation: Claim[Evaluation]) -> Claim[EvaluationBar] | None:
     return claims.stated(EvaluationBar, digest_of(evaluation.said.bar, STATEMENT))
+
+
+def _list_results(claims: Claims) -> Iterator[Claim[Evaluation]]:
+    """Yield the results that count, and the withdrawn ones that answer a pre-registered threshold (Q14)."""
+    return (result for result in claims.logged.every(Evaluation) if claims.counts(result) or _bar_of(claims, result))
 
 
 def _sealed_bars(claims: Claims) -> list[Bar]:
@@ -34,6 +39,10 @@ def is_met(evaluation: Evaluation) -> bool | None:
     return COMPARE[evaluation.comparator](Decimal(evaluation.value), Decimal(evaluation.threshold))
 
 
+def _is_missed(evaluation: Evaluation) -> bool:
+    return evaluation.passed is False or is_met(evaluation) is False
+
+
 @rule(
     "bar-after-result",
     Severity.CRITICAL,
@@ -44,7 +53,7 @@ def is_met(evaluation: Evaluation) -> bool | None:
 )
 def bar_after_result(case: Case) -> Iterator[Judged]:
     """Compare log indices, and the stated time of measuring with the time of the bar's height."""
-    for evaluation in case.claims.every(Evaluation):
+    for evaluation in _list_results(case.claims):
         if evaluation.said.bar is None:
             continue
         bar = _bar_of(case.claims, evaluation)
@@ -75,7 +84,7 @@ def _was_sealed(claims: Claims, bar: Claim[EvaluationBar]) -> bool:
 def bar_changed(case: Case) -> Iterator[Judged]:
     """Compare each result with its bar member by member, and each author's bars for one thing with one another."""
     claims = case.claims
-    for evaluation in claims.every(Evaluation):
+    for evaluation in _list_results(claims):
         bar = _bar_of(claims, evaluation)
         if bar is None or bar.said.sealed is not None:
             continue
@@ -159,7 +168,7 @@ def contamination(case: Case) -> Iterator[Judged]:
         root, model = digest_of(evaluation.said.dataset, RECORDS), evaluation.digest(TENSORS)
         if root is None or model is None:
             continue
-        lineage = trace(claims, model)
+        lineage = follow(claims, model)
         if not lineage.runs:
             yield unable("no run in the log says what this model was trained on", evaluation.index)
             continue
@@ -168,6 +177,8 @@ def contamination(case: Case) -> Iterator[Judged]:
         at = (evaluation.index, *runs)
         fact = f"data set {root.hex()[:16]} was trained on"
         yield failed(fact, *at) if root in trained else passed(*at)
+        for pin in lineage.pins:
+            yield out_of_scope(f"the training data of the pinned base {pin.base} is not in the log", evaluation.index)
 
 
 @rule(
@@ -208,19 +219,26 @@ def file_drawer(case: Case) -> Iterator[Judged]:
     does_not_show="That the release is wrong.",
 )
 def released_below_bar(case: Case) -> Iterator[Judged]:
-    """Compute from value, comparator and threshold whether each named result passed."""
-    for release in case.claims.every(Release):
+    """Compute from value, comparator and threshold whether each named result passed.
+
+    A result that missed a pre-registered threshold fails even if it or the release was withdrawn (Q14).
+    """
+    claims = case.claims
+    for release in claims.logged.every(Release):
         for one in release.said.evaluations:
-            found = case.claims.stated(Evaluation, digest_of(one, STATEMENT))
+            found = claims.logged.stated(Evaluation, digest_of(one, STATEMENT))
+            if found is None or not (_is_missed(found.said) and _bar_of(claims, found)):
+                if not claims.counts(release):
+                    continue
+                found = claims.stated(Evaluation, digest_of(one, STATEMENT))
             if found is None:
-                yield unable("a result it stands on is not in the log", release.index)
+                yield unable("a result it stands on was withdrawn or is not in the log", release.index)
                 continue
             said, at = found.said, (release.index, found.index)
-            met = is_met(said)
-            if said.passed is False or met is False:
+            if _is_missed(said):
                 word = "is stated as passed and is not" if said.passed else "did not pass"
                 yield failed(f"{said.metric} of {said.value} {word}", *at)
-            elif met is None and said.passed is None:
+            elif is_met(said) is None and said.passed is None:
                 yield unable(f"{said.metric} is held against nothing", *at)
             else:
                 yield passed(*at)
@@ -231,7 +249,7 @@ def released_below_bar(case: Case) -> Iterator[Judged]:
     Severity.MAJOR,
     holds="a release names results that it stands on, of these tensors",
     cites="predicate release",
-    shows="The model was released on no result, or on results of other tensors.",
+    shows="The model was released on results of other tensors.",
     does_not_show="That it was not evaluated.",
 )
 def release_unevaluated(case: Case) -> Iterator[Judged]:
@@ -241,9 +259,9 @@ def release_unevaluated(case: Case) -> Iterator[Judged]:
         root = release.digest(TENSORS)
         found = [one for one in named if one is not None]
         if not release.said.evaluations:
-            yield failed("the release names no evaluation", release.index)
+            yield unable("the release names no evaluation", release.index)
         elif len(found) < len(named) or root is None:
-            yield unable("an evaluation it names, or its content root, is not in the log", release.index)
+            yield unable("an evaluation it names was withdrawn or is not in the log, or it has no root", release.index)
         elif any(root not in one.digests(TENSORS) for one in found):
             yield failed("an evaluation it names is of other tensors", release.index, *(one.index for one in found))
         else:

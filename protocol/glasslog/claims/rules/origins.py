@@ -5,14 +5,18 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from glasslog.claims.claim import digest_of, list_mentions
+from glasslog.claims.derivations import is_first_state
 from glasslog.claims.findings import examine, tell_link
 from glasslog.claims.ledger import Claims, count_shut
-from glasslog.claims.lineage import Node, PartKind, makers, trace
+from glasslog.claims.lineage import Node, PartKind, follow, makers
 from glasslog.claims.rule import Case, Judged, Severity, failed, passed, rule, unable
 from glasslog.detection.checking import work_out
+from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.examining import Finding, GradedFinding
 from glasslog.predicates.model import Model
+from glasslog.predicates.pinning import read_pin
 from glasslog.predicates.release import Release
+from glasslog.predicates.training_run import TrainingRun
 from glasslog.predicates.values import HEAD, RECORDS, STATEMENT, TENSORS
 
 
@@ -35,6 +39,7 @@ def dangling_reference(case: Case) -> Iterator[Judged]:
         ]
         never = [one for one in lost if one.algorithm in (STATEMENT, HEAD)]
         elsewhere = [one for one in lost if one.algorithm in (TENSORS, RECORDS) and one.names]
+        elsewhere = [mention for mention in elsewhere if not _is_pinned(claims, claim.author, mention.digest)]
         for one in never:
             what = f"{one.member} names {one.digest.hex()[:16]}, which is"
             if one.algorithm == HEAD or claims.is_absent(one.digest):
@@ -48,12 +53,20 @@ def dangling_reference(case: Case) -> Iterator[Judged]:
         yield passed()
 
 
+def _is_pinned(claims: Claims, author: str, root: bytes) -> bool:
+    """Return whether an author pins this content root in any of its runs or models (Q13)."""
+    bases = [run.said.parent for run in claims.mentioning(TrainingRun, TENSORS, root) if run.author == author]
+    for model in claims.mentioning(Model, TENSORS, root):
+        bases += model.said.base_model if model.author == author else ()
+    return any(pin is not None and pin.root == root for pin in map(read_pin, bases))
+
+
 @rule(
     "orphan-weights",
     Severity.MAJOR,
     holds="released weights come from a run or from another model, by a statement in the log",
     cites="predicates model, release and training-segment",
-    shows="Nothing in the log says where the released tensors come from.",
+    shows="It never fails. It is undetermined if nothing in the log says where the released tensors come from.",
     does_not_show="That they come from nowhere declared outside it.",
 )
 def orphan_weights(case: Case) -> Iterator[Judged]:
@@ -67,7 +80,7 @@ def orphan_weights(case: Case) -> Iterator[Judged]:
         bases = [one.index for one in claims.of(Model, TENSORS, root) if one.said.base_model]
         runs = [run.index for run, _ in makers(claims, root)]
         fact = f"{root.hex()[:16]} is released, and no run or model is stated that it comes from"
-        yield passed(release.index, *bases, *runs) if bases or runs else failed(fact, release.index)
+        yield passed(release.index, *bases, *runs) if bases or runs else unable(fact, release.index)
 
 
 @rule(
@@ -89,13 +102,13 @@ def undeclared_derivation(case: Case) -> Iterator[Judged]:
         if suspect is None or reference is None:
             yield unable("it links what has no content root", finding.index)
             continue
-        stated = [one.index for root in (suspect, reference) for one in claims.of(Model, TENSORS, root)]
+        stated = [one.index for root in (suspect, reference) for one in claims.logged.of(Model, TENSORS, root)]
         rate = finding.said.null_calibration.false_positive_rate
         fact = f"{finding.author} links {suspect.hex()[:16]} with {reference.hex()[:16]} (wrong in {rate} of pairs)"
         pair = Node(PartKind.MODEL, suspect), Node(PartKind.MODEL, reference)
         yield _judge_link(claims, pair, fact, (finding.index, *stated))
     for graded in claims.every(GradedFinding):
-        told = examine(claims, graded) if graded.said.outcome == "linked" else None
+        told = examine(claims.logged, graded) if graded.said.outcome == "linked" else None
         if told is None or told.grade != "evidence":
             continue
         if not told.suspect.digest or told.suspect.kind is not told.reference.kind or not told.reference.digest:
@@ -107,12 +120,13 @@ def undeclared_derivation(case: Case) -> Iterator[Judged]:
 
 def _judge_link(claims: Claims, pair: tuple[Node, Node], fact: str, indices: tuple[int, ...]) -> Judged:
     """Say whether statements relate two models, or two data sets: their lineages meet in another of the kind."""
-    above = [trace(claims, one.digest, one.kind) for one in pair]
+    above = [follow(claims, one.digest, one.kind) for one in pair]
     first, second = ({part.digest for part in one.nodes.values() if part.kind is pair[0].kind} for one in above)
     if first & second:
         return passed(*indices)
     suspect = pair[0].digest
-    if above[0].nodes[suspect].leaf is None:
+    attested = claims.logged.about(pair[0].kind.algorithm, suspect)  # withdrawing the suspect erases no finding (Q14)
+    if not any(isinstance(claim.said, Model | Dataset) for claim in attested):
         return unable(f"suspect {suspect.hex()[:16]} has no statement here", indices[0])
     return failed(fact, *indices)
 
@@ -147,10 +161,11 @@ def same_tensors_elsewhere(case: Case) -> Iterator[Judged]:
     claims, seen = case.claims, set[bytes]()
     for model in claims.every(Model):
         root = model.digest(TENSORS)
-        if root is None or root in seen:
+        if root is None or root in seen or is_first_state(claims, model):
             continue
         seen.add(root)
         others = [one for one in claims.of(Model, TENSORS, root) if one.author != model.author]
+        others = [other for other in others if not is_first_state(claims, other)]
         if others:
             names = ", ".join(sorted({one.author for one in others}))
             yield failed(f"{model.author} stated first what {names} states too", model.index, others[0].index)

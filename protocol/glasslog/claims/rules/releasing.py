@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from glasslog.claims.claim import Claim, digest_of
+from glasslog.claims.derivations import derives
 from glasslog.claims.ledger import Claims
-from glasslog.claims.lineage import Lineage, find_runs, list_outputs, list_segments, trace
+from glasslog.claims.lineage import Lineage, find_runs, follow, list_outputs, list_segments
 from glasslog.claims.rule import Case, Judged, Severity, failed, passed, rule, unable
 from glasslog.predicates.dataset import Dataset
-from glasslog.predicates.model import Model
 from glasslog.predicates.release import ContentSummary, Release
 from glasslog.predicates.training_run import TrainingRun
 from glasslog.predicates.values import HEAD, RECORDS, TENSORS
@@ -28,28 +28,32 @@ _TOLERANCE = 20  # a declared sum may be off by one part in so many: estimates o
     Severity.CRITICAL,
     holds="what is released is what a run it names gave, or was made from that",
     cites="specs/custody.md C5, predicates release and training-segment",
-    shows="No segment of the run states these tensors.",
+    shows="No segment of the run states these tensors, and its author or the release's attests no derivation of them.",
     does_not_show="Where they come from. Another number format is another content root: a statement has to say it.",
 )
 def output_mismatch(case: Case) -> Iterator[Judged]:
-    """Look for the released content root, or what it is declared to be made from, among the run's outputs."""
+    """Look for a derivation of the released tensors from a recorded state of each run (Q15)."""
     claims = case.claims
     for release in claims.every(Release):
         root = release.digest(TENSORS)
         for named in release.said.runs:
             runs = find_runs(claims, digest_of(named, HEAD))
             if not runs or root is None:
-                missing = "its content root" if root is None else "the run it names"
-                yield unable(f"{missing} is not in the log", release.index)
-            for run in runs:
-                yield _judge_output(claims, release, run, _made_from(claims, root))
+                missing = "its content root is" if root is None else "the run it names was withdrawn or is"
+                yield unable(f"{missing} not in the log", release.index)
+            else:
+                yield from (_judge_output(claims, release, run, root) for run in runs)
 
 
-def _judge_output(claims: Claims, release: Claim[Release], run: Claim[TrainingRun], roots: set[bytes]) -> Judged:
+def _judge_output(claims: Claims, release: Claim[Release], run: Claim[TrainingRun], root: bytes) -> Judged:
     segments, outputs = list_segments(claims, run), list_outputs(claims, run)
     at = (release.index, run.index, *(one.index for one in segments[-1:]))
-    if roots & outputs:
+    path = derives(claims, outputs, root, authors={run.author, release.author})
+    if path is not None and not path.doubts and not path.new_parameters:
         return passed(*at)
+    if path is not None:
+        why = path.doubts[0] if path.doubts else f"{path.describe_new()} and come from no state of the run"
+        return unable(why, *at, *path.indices)
     if not segments or segments[-1].said.closed not in ("finished", "aborted"):
         return unable("the run is not closed: what it came to is not in the log", *at)
     if not outputs:
@@ -57,21 +61,10 @@ def _judge_output(claims: Claims, release: Claim[Release], run: Claim[TrainingRu
     return failed("the released tensors are no output of the run", *at)
 
 
-def _made_from(claims: Claims, root: bytes | None) -> set[bytes]:
-    """Return a content root and all that statements of models say it is made from."""
-    found, waiting = set[bytes](), [] if root is None else [root]
-    while waiting:
-        one = waiting.pop()
-        if one not in found:
-            found.add(one)
-            bases = [base for model in claims.of(Model, TENSORS, one) for base in model.said.base_model]
-            waiting += [digest for base in bases if (digest := digest_of(base, TENSORS)) is not None]
-    return found
-
-
 def count_flop(claims: Claims, lineage: Lineage) -> tuple[int, list[str]]:
     """Return the sum of the operations that a lineage's segments state, and what keeps it from being all."""
     total, gaps = 0, [fact for fact, _ in lineage.missing]
+    gaps += [f"the compute of the pinned base {pin.base} is not in the log" for pin in lineage.pins]
     for run in lineage.runs.values():
         segments = list_segments(claims, run)
         total += sum(int(one.said.flop) for one in segments if one.said.flop is not None)
@@ -96,7 +89,7 @@ def compute_mismatch(case: Case) -> Iterator[Judged]:
     """Sum up every run of the lineage and compare; a part that already is too much needs no rest."""
     for summary in case.claims.every(ContentSummary):
         for root in summary.digests(TENSORS):
-            lineage = trace(case.claims, root)
+            lineage = follow(case.claims, root)
             total, gaps = count_flop(case.claims, lineage)
             at = (summary.index, *sorted(run.index for run in lineage.runs.values()))
             yield _judge_compute(summary.said.compute, total, gaps, at)
@@ -147,7 +140,7 @@ def summary_mismatch(case: Case) -> Iterator[Judged]:
 def _contradictions(claims: Claims, summary: Claim[ContentSummary]) -> Iterator[tuple[str, int]]:
     said = summary.said
     listed = {one.category for one in said.sources}
-    lineages = [trace(claims, root) for root in summary.digests(TENSORS)]
+    lineages = [follow(claims, root) for root in summary.digests(TENSORS)]
     used = [dataset for lineage in lineages for found in lineage.datasets.values() for dataset in found]
     for dataset in {one.index: one for one in used}.values():
         left_out = set(dataset.said.source_category) - listed

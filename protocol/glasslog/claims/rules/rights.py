@@ -6,18 +6,20 @@ from collections.abc import Iterator, Sequence
 from decimal import Decimal
 
 from glasslog.claims.claim import Claim, digest_of
+from glasslog.claims.derivations import is_first_state
 from glasslog.claims.ledger import Claims
 from glasslog.claims.licences import Trait, read_traits
 from glasslog.claims.lineage import list_data
-from glasslog.claims.rule import COMPARE, Case, Judged, Severity, failed, passed, rule, unable
+from glasslog.claims.rule import COMPARE, Case, Judged, Severity, failed, out_of_scope, passed, rule, unable
 from glasslog.claims.terms import rights_in
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.model import Model
+from glasslog.predicates.pinning import read_pin
 from glasslog.predicates.release import Release
 from glasslog.predicates.rights import ApiUsage, Rights
 from glasslog.predicates.training_run import TrainingRun
-from glasslog.predicates.values import RECORDS, STATEMENT, TENSORS, Organisation
+from glasslog.predicates.values import RECORDS, STATEMENT, TENSORS, Organisation, Resource
 
 _MODEL_ACTIONS = {
     "finetune": {"finetune", "derive"},
@@ -134,11 +136,20 @@ def licence_widened(case: Case) -> Iterator[Judged]:
     for model in claims.every(Model):
         for base in model.said.base_model:
             yield from _compare_licences(claims, model, model.said.license, TENSORS, digest_of(base, TENSORS))
+            yield from _note_pinned(claims, base, model.index)
+    for run in claims.every(TrainingRun):
+        yield from _note_pinned(claims, run.said.parent, run.index)
     for dataset in claims.every(Dataset):
         for one in dataset.said.derived_from:
             yield from _compare_licences(claims, dataset, dataset.said.license, RECORDS, digest_of(one, RECORDS))
     for release in claims.every(Release):
         yield from _compare_licences(claims, release, release.said.license, TENSORS, release.digest(TENSORS))
+
+
+def _note_pinned(claims: Claims, base: Resource | None, index: int) -> Iterator[Judged]:
+    pin = read_pin(base)
+    if pin is not None and not claims.of(Model, TENSORS, pin.root):
+        yield out_of_scope(f"the licence of the pinned base {pin} is not in the log and was not compared", index)
 
 
 def _compare_licences(
@@ -176,7 +187,10 @@ def _compare_licences(
 def licence_unknown(case: Case) -> Iterator[Judged]:
     """Look for a licence, or named rights, in every statement of a model or a data set."""
     for model in case.claims.every(Model):
-        yield passed(model.index) if model.said.license else failed(f"{model.said.name} has none", model.index)
+        if model.said.license:
+            yield passed(model.index)
+        elif not is_first_state(case.claims, model):
+            yield failed(f"{model.said.name} has none", model.index)
     for dataset in case.claims.every(Dataset):
         stated = dataset.said.license or dataset.said.rights
         yield passed(dataset.index) if stated else failed(f"{dataset.said.name} has none", dataset.index)

@@ -5,10 +5,14 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from glasslog.claims.claim import Claim, digest_of
+from glasslog.claims.derivations import derive_start
+from glasslog.claims.ledger import Claims
 from glasslog.claims.lineage import list_data, list_segments
 from glasslog.claims.rule import Case, Judged, Severity, failed, passed, rule, unable
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.examining import Replay
+from glasslog.predicates.model import Model
+from glasslog.predicates.pinning import read_pin
 from glasslog.predicates.training_run import TrainingRun
 from glasslog.predicates.training_segment import TrainingSegment
 from glasslog.predicates.values import HEAD, ORDER, RECORDS, TENSORS
@@ -18,13 +22,13 @@ from glasslog.predicates.withdrawal import Withdrawal
 @rule(
     "parent-mismatch",
     Severity.CRITICAL,
-    holds="a run that continues a model begins with that model's tensors",
+    holds="a run that continues a model begins with that model's tensors, or with a checked derivation of them",
     cites="specs/custody.md C1, predicate training-run",
-    shows="The first parameters are not those of the parent that is named.",
+    shows="The first parameters are not those of the named parent, and the run's author attests no derivation.",
     does_not_show="What they are.",
 )
 def parent_mismatch(case: Case) -> Iterator[Judged]:
-    """Compare the parent's content root with the root of the initial weights."""
+    """Look for a checked derivation of the initial weights from the parent (Q15)."""
     for run in case.claims.every(TrainingRun):
         if run.said.parent is None:
             continue
@@ -32,10 +36,15 @@ def parent_mismatch(case: Case) -> Iterator[Judged]:
         if parent is None or first is None:
             missing = "its parent's content root" if parent is None else "its initial weights"
             yield unable(f"the run does not state {missing}", run.index)
-        elif parent == first:
-            yield passed(run.index)
-        else:
+        elif (path := derive_start(case.claims, run)) is None:
             yield failed(f"the run begins with {first.hex()[:16]}, its parent is {parent.hex()[:16]}", run.index)
+        elif path.doubts:
+            yield unable(path.doubts[0], run.index)
+        elif 2 * path.new_parameters > (path.parameters or 0):
+            yield unable(f"the initial weights may be mostly not the parent's: {path.describe_new()}", run.index)
+        else:
+            note = f"run {run.said.name} starts from a derivation of its parent: {path.describe_new()}"
+            yield passed(run.index, note=note if path.new_parameters else "")
 
 
 @rule(
@@ -145,12 +154,12 @@ def replay_diverged(case: Case) -> Iterator[Judged]:
 )
 def beacon_early(case: Case) -> Iterator[Judged]:
     """Find the beacon among the roots of heights, and compare its size with the last segment's index."""
-    claims = case.claims
+    claims, logged = case.claims, case.claims.logged  # a withdrawn segment was still logged after the beacon
     for replay in claims.every(Replay):
         size = claims.size_at(digest_of(replay.said.beacon, "sha256"))
         last = max(
-            (one.index for run in claims.of(TrainingRun, HEAD, digest_of(replay.said.run, HEAD))
-             for one in list_segments(claims, run)),
+            (one.index for run in logged.of(TrainingRun, HEAD, digest_of(replay.said.run, HEAD))
+             for one in list_segments(logged, run)),
             default=None,
         )  # fmt: skip
         if size is None or last is None:
@@ -172,9 +181,9 @@ def beacon_early(case: Case) -> Iterator[Judged]:
     does_not_show="That they were changed in between.",
 )
 def data_committed_late(case: Case) -> Iterator[Judged]:
-    """Compare log indices of run and data set."""
+    """Compare log indices of run and dataset. A corrected attestation keeps the date of the first commitment."""
     for run in case.claims.every(TrainingRun):
-        for root, dataset in list_data(case.claims, run):
+        for root, dataset in list_data(case.claims.logged, run):
             if dataset is None:
                 continue
             late = dataset.index > run.index
@@ -194,16 +203,34 @@ def withdrawn_used(case: Case) -> Iterator[Judged]:
     """Look for withdrawals, by the author of what is used, that stand before the run."""
     claims = case.claims
     for run in claims.every(TrainingRun):
-        used = [(RECORDS, root, one) for root, one in list_data(claims, run)]
+        used = [(RECORDS, root) for root, _ in list_data(claims, run)]
         parent = digest_of(run.said.parent, TENSORS)
         if parent is not None:
-            used.append((TENSORS, parent, None))
-        for algorithm, digest, _ in used:
-            authors = {one.author for one in claims.about(algorithm, digest) if not isinstance(one.said, Withdrawal)}
-            before = [one for one in claims.of(Withdrawal, algorithm, digest) if one.index < run.index]
-            found = next((one for one in before if one.author in authors), None)
+            used.append((TENSORS, parent))
+        earlier = claims.logged.of(TrainingRun, HEAD, run.digest(HEAD))  # a corrected run began with its first version
+        began = min((each.index for each in earlier if each.author == run.author), default=run.index)
+        is_pinned = read_pin(run.said.parent) is not None
+        for algorithm, digest in used:
+            found = _find_withdrawal(claims, algorithm, digest, began, is_pinned=digest == parent and is_pinned)
             if found is None:
                 yield passed(run.index)
             else:
                 fact = f"{digest.hex()[:16]} had been withdrawn ({found.said.reason})"
                 yield failed(fact, run.index, found.index)
+
+
+def _find_withdrawal(
+    claims: Claims, algorithm: str, digest: bytes, before: int, *, is_pinned: bool
+) -> Claim[Withdrawal] | None:
+    """Return the first withdrawal of some content by an author of it, except errors that the author corrected.
+
+    A pinned base relies on no attestation, so an erroneous one does not affect it.
+    """
+    about = claims.logged.about(algorithm, digest)
+    authors = {claim.author for claim in about if not isinstance(claim.said, Withdrawal)}
+    corrected = {claim.author for claim in about if isinstance(claim.said, Model | Dataset) and claims.counts(claim)}
+    for withdrawal in claims.of(Withdrawal, algorithm, digest):
+        is_corrected = withdrawal.said.reason == "error" and (is_pinned or withdrawal.author in corrected)
+        if withdrawal.index < before and withdrawal.author in authors and not is_corrected:
+            return withdrawal
+    return None

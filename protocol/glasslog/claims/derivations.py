@@ -1,0 +1,124 @@
+"""Whether one set of tensors derives from another, according to model attestations (Q15)."""
+
+from __future__ import annotations
+
+import heapq
+from collections.abc import Container, Iterable, Iterator
+from dataclasses import dataclass
+
+from glasslog.claims.claim import Claim, digest_of
+from glasslog.claims.ledger import Claims
+from glasslog.predicates.model import Model
+from glasslog.predicates.training_run import TrainingRun
+from glasslog.predicates.values import TENSORS
+
+
+@dataclass(frozen=True, slots=True)
+class DerivationPath:
+    """The model attestations that lead from a source to a target, by log index, starting at the target.
+
+    ``doubts`` says why steps do not establish the derivation. ``parameters`` is the target's count, if attested.
+    """
+
+    indices: tuple[int, ...] = ()
+    doubts: tuple[str, ...] = ()
+    new_parameters: int = 0
+    parameters: int | None = None
+
+    def describe_new(self) -> str:
+        """Return how many parameters come from no source, as a phrase."""
+        total = "" if self.parameters is None else f" of {self.parameters:,}"
+        return f"{self.new_parameters:,}{total} parameters are new"
+
+
+def derives(
+    claims: Claims, sources: Container[bytes], target: bytes, *, authors: Container[str], strict: bool = False
+) -> DerivationPath | None:
+    """Return the best path from any of ``sources`` to ``target`` through the attestations of ``authors``, if any.
+
+    The best path has the fewest doubts, then the fewest new parameters. With ``strict``, a base model that is only
+    declared and a step with several sources are doubts too.
+    """
+    claims, visited = claims.effective(), set[bytes]()
+    queue, pushed = [(0, 0, 0, target, DerivationPath())], 0
+    while queue:
+        *_, root, path = heapq.heappop(queue)
+        if root in sources:
+            return path
+        if root in visited:
+            continue
+        visited.add(root)
+        for model in claims.of(Model, TENSORS, root):
+            for source, doubt in _list_sources(model.said, strict=strict) if model.author in authors else ():
+                longer, pushed = _extend(path, model, doubt), pushed + 1
+                heapq.heappush(queue, (len(longer.doubts), longer.new_parameters, pushed, source, longer))
+    return None
+
+
+def derive_start(claims: Claims, run: Claim[TrainingRun]) -> DerivationPath | None:
+    """Return the best path from a run's parent to its initial weights, if any."""
+    parent, first = digest_of(run.said.parent, TENSORS), digest_of(run.said.initial_weights, TENSORS)
+    if parent is None or first is None:
+        return None
+    return derives(claims, {parent}, first, authors={run.author}, strict=True)
+
+
+def is_first_state(claims: Claims, model: Claim[Model]) -> bool:
+    """Return whether an attestation only links a run of its author to the run's parent, and publishes no model."""
+    root = model.digest(TENSORS)
+    if model.said.derivation is None or _is_trained(model.said):
+        return False
+    return any(
+        run.author == model.author
+        and digest_of(run.said.initial_weights, TENSORS) == root != digest_of(run.said.parent, TENSORS)
+        for run in claims.logged.mentioning(TrainingRun, TENSORS, root)
+    )
+
+
+def _is_trained(model: Model) -> bool:
+    return any(state.step for state in model.recorded)
+
+
+def _extend(path: DerivationPath, model: Claim[Model], doubt: str | None) -> DerivationPath:
+    derivation = model.said.derivation
+    return DerivationPath(
+        (*path.indices, model.index),
+        path.doubts if doubt is None else (*path.doubts, f"the derivation of {model.said.name} {doubt}"),
+        path.new_parameters + (0 if derivation is None else derivation.new_parameters),
+        path.parameters if path.indices else model.said.parameters,
+    )
+
+
+def _list_sources(model: Model, *, strict: bool) -> Iterator[tuple[bytes, str | None]]:
+    """Yield the content roots that a model is attested to come from, each with the doubt about that step, if any.
+
+    A ``derivation`` names all its sources, so the base model counts beside it only where a run lies between the two.
+    """
+    derivation = model.derivation
+    if derivation is None:
+        named = [state.params_root for state in model.recorded]
+        is_checked = bool(model.operations) and all(step.repeated != "no" for step in model.operations)
+    else:
+        named, is_checked = list(derivation.sources), derivation.checked != "no"
+    roots = _list_roots(named)
+    bases = _list_roots(model.base_model) if derivation is None or _is_trained(model) else []
+    if not is_checked:
+        doubt = "is self-reported, not checked"
+    elif derivation is None and not model.base_model and _has_other_tensors(model):
+        doubt = "leaves out tensors that come from no source"
+    elif strict and len({*roots, *bases}) > 1:
+        doubt = "has other sources too"
+    else:
+        doubt = None
+    yield from ((root, doubt) for root in roots)
+    if strict and _is_trained(model):
+        doubt = "includes training"
+    yield from ((base, doubt if strict or derivation is not None else None) for base in bases)
+
+
+def _list_roots(references: Iterable[object]) -> list[bytes]:
+    return [root for reference in references if (root := digest_of(reference, TENSORS)) is not None]
+
+
+def _has_other_tensors(model: Model) -> bool:
+    return any(step.name == "part" and (step.parameters or {}).get("others") for step in model.operations)
