@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 from dataclasses import dataclass, field
 from hashlib import sha256
+from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from glasslog.rules import NEWEST
@@ -74,12 +75,16 @@ class Submitter:
     as_is: bool
     dry_run: bool
 
-    def check(self) -> None:
-        """Check the destination before any file is read.
+    def check(self, *outputs: Path | None) -> None:
+        """Check the destination, and the folders of the files to be written, before any file is read.
 
         Raises:
-            OperatingError: EMIT-02 ``wait`` without a node; CLIENT-03, CLIENT-06 an unusable node address.
+            OperatingError: EMIT-02 ``wait`` without a node; CLIENT-03, CLIENT-06 an unusable node address; FILE-08.
         """
+        for path in outputs:
+            if path is not None and not path.absolute().parent.is_dir():
+                fact = f"cannot write {path}: there is no folder {path.parent}"
+                refuse("FILE-08", fact, "make it, or name another file")
         if self.dry_run:
             return
         if self.places.node is not None:

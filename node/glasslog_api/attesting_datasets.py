@@ -38,6 +38,7 @@ from glasslog_lab.datasets.manifest import keep_manifest
 from glasslog_lab.datasets.measure import DatasetMeasured, Means, measure_dataset, open_blinding, read_measured
 from glasslog_lab.datasets.options import ReadOptions
 from glasslog_lab.datasets.statements import build_statement, check_facts, needs_manifest
+from glasslog_lab.locations import Location, as_location, is_url
 from glasslog_lab.overlap.index import ENOUGH, ONE_IN, IndexMade, IndexMaker, list_indexes
 
 if TYPE_CHECKING:
@@ -103,7 +104,7 @@ def attest_dataset(  # noqa: PLR0913  keyword arguments, one for each option of 
     """Attest a dataset: its records, its files and what you declare about it.
 
     Writes an index, and a secret unless there is one. The same data, secret and arguments give the same attestation.
-    It is submitted only if ``node`` or ``spool`` is passed; the environment and the context are not consulted.
+    It is submitted only if ``node`` or ``spool`` is passed, never because of the environment or the context.
 
     Args:
         dataset: A file, a folder, ``hf://datasets/ORG/NAME[@REVISION]`` or an object-store URL.
@@ -116,7 +117,7 @@ def attest_dataset(  # noqa: PLR0913  keyword arguments, one for each option of 
         consent: The legal basis for personal data.
         origin: Country codes of where the data comes from.
         language: Language tags.
-        derived_from: The datasets that it was made from: attestation files, ids, indexes or locations.
+        derived_from: The datasets that it was made from: attestation files, ids, index files or URIs.
         rights: Rights attestations that cover it: files or ids.
         facts: A TOML file with further fields. Arguments override it.
         croissant: Its Croissant description, whose digests are checked.
@@ -215,8 +216,9 @@ def index_dataset(  # noqa: PLR0913  optional keyword arguments
     """
     if dataset is None:
         refuse("DATA-34", "nothing says which data set is meant", "name its file or folder, or --from-index")
-    path = Path(dataset)
-    index = index or Path(f"{path.resolve().name}.records")
+    location = as_location(dataset, "dataset")
+    is_local = not is_url(location.text)
+    index = index or Path(f"{Path(location.text).resolve().name if is_local else location.name}.records")
     secret = None if plain else secret or _default_secret(index)
     means = Means(
         jobs=jobs,
@@ -229,9 +231,9 @@ def index_dataset(  # noqa: PLR0913  optional keyword arguments
     blinding = None if secret is None else open_blinding(secret, create=True)
     apart = [Path(file) for file in (f"{index}.files", secret, *exclude) if file is not None] + [*list_indexes(index)]
     with _removing_on_failure(created, index):
-        maker = None if ngrams is None else ngrams.prepare(path, index, blinding)
+        maker = None if ngrams is None else ngrams.prepare(location, index, blinding)
         measured = measure_dataset(
-            path, index, options=options, blinding=blinding, croissant=croissant, apart=apart, sequences=maker,
+            location, index, options=options, blinding=blinding, croissant=croissant, apart=apart, sequences=maker,
             means=means,
         )  # fmt: skip
     return IndexedDataset(measured, index, secret, blinding, None if maker is None else maker.made)
@@ -258,11 +260,11 @@ class _OverlapPlan:
     epoch: bytes
     case: Case | None
 
-    def prepare(self, path: Path, index: Path, blinding: Blinding | None) -> IndexMaker:
+    def prepare(self, location: Location, index: Path, blinding: Blinding | None) -> IndexMaker:
         """Return its writer. Each epoch has its own file beside the records index."""
         from glasslog_lab.overlap.drawing import find_owner
 
-        case = self.case
+        case, path = self.case, location.path or Path(location.name)
         place = Path(f"{index}.overlap" + ("" if case is None else f"-{self.epoch.hex()[:8]}"))
         return IndexMaker(place, self.epoch, self.one_in, blinding, lambda root: case and find_owner(case, root, path))
 

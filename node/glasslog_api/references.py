@@ -20,7 +20,7 @@ from glasslog.predicates.schema import ListKind, RecordKind, RecordMember, list_
 from glasslog.predicates.values import HEAD, RECORDS, STATEMENT, Commitment, Organisation, Resource
 from glasslog.predicates.vocabulary import BY_TYPE, PredicateType, read_statement
 from glasslog.statement import Statement
-from glasslog_api.statement_lookup import Places, find_statements, is_id
+from glasslog_api.statement_lookup import Places, find_in_default_log, find_statements, is_id
 from glasslog_host.commands import spell_command
 from glasslog_host.errors import OperatingError
 from glasslog_lab.evidence import digest_file
@@ -41,6 +41,8 @@ _OURS = values.TENSORS, RECORDS, values.ORDER, values.STEPS, HEAD, STATEMENT, va
 _LENGTHS = {**DIGEST_HEX, **dict.fromkeys(_OURS, 64)}
 _ALGORITHMS = {re.sub("[-_]", "", name).lower(): name for name in _LENGTHS}  # as others spell them: SHA-256
 _URI = re.compile(r"[A-Za-z][A-Za-z0-9+.-]+:[!-~]+")
+_OBJECT_STORES = ("s3://", "s3a://", "gs://", "gcs://", "az://", "abfs://", "abfss://")  # other URLs are only names
+_BASE_FIELDS = frozenset({"base_model", "base_models", "parent"})
 # Names that end so are taken for files: one that is not here was mistyped, and is no name to be stated for ever.
 _FILE_SUFFIXES = frozenset(
     {
@@ -95,7 +97,7 @@ class References:
             picked = _pick(word, found, wanted, field, many=many)
             self.met.extend((word, field, one) for one in picked)
             return [_refer_to(one, wanted) for one in picked]
-        return [_say_wanted(word, wanted, field)]
+        return [_say_wanted(word, wanted, field, self.places)]
 
     def read_about(self, predicate: PredicateType, words: Sequence[str]) -> tuple[list[Subject], Facts]:
         """Return the subjects of these words' statements, and the members of the new one that they say for it.
@@ -108,6 +110,8 @@ class References:
         subjects, facts = list[Subject](), Facts()
         for word in words:
             found = find_statements(word, self.places)
+            if found is None and is_id(word):
+                found = find_in_default_log(word, self.places)
             if found is None:
                 raise _refuse_about(word)
             if len(found) > 1:
@@ -153,7 +157,7 @@ class References:
         return found if many else found[0]
 
 
-def _say_wanted(word: str, wanted: Wanted, field: str) -> Resource:
+def _say_wanted(word: str, wanted: Wanted, field: str, places: Places) -> Resource:
     """Return what a word says that names no statement: weights, a data set's index, a digest, an address, a name."""
     from glasslog.predicates.dataset import Dataset
     from glasslog.predicates.model import Model
@@ -168,10 +172,12 @@ def _say_wanted(word: str, wanted: Wanted, field: str) -> Resource:
     if _DIGITS.fullmatch(word):
         fact = f"{word} has {len(word)} hexadecimal digits, and an id has 64"
         raise OperatingError("ATTEST-07", fact, "copy it whole, or say which digest it is: ALGORITHM:HEX")
-    if Model in wanted.kinds and _read_digest(word) is None and (path.is_dir() or _is_weights_file(path)):
-        from glasslog_lab.weights.sides import list_digests
-
-        return Resource(name=path.name, digest=list_digests(path))
+    if Model in wanted.kinds and _read_digest(word) is None:
+        is_hub_model = word.lower().startswith("hf://") and not word[5:].startswith("datasets/")
+        if is_hub_model or path.is_dir() or _is_weights_file(path):
+            return _cite_model(word, field, places)
+        if Dataset not in wanted.kinds and word.lower().startswith(_OBJECT_STORES):
+            return _cite_stored_model(word, field, places)
     if Dataset in wanted.kinds and path.is_dir():
         step = f"attest it, and name its statement: {spell_command('attest', 'dataset', path, output='dataset.json')}"
         raise OperatingError("ATTEST-02", f"{word} is a folder, which no digest names", step)
@@ -181,6 +187,36 @@ def _say_wanted(word: str, wanted: Wanted, field: str) -> Resource:
         fact = f"{word} holds no statement, and {field} takes one{' of type ' + kinds if kinds else ''}"
         raise OperatingError("ATTEST-06", fact)
     return say_resource(word)
+
+
+def _cite_model(word: str, field: str, places: Places) -> Resource:
+    """Read the model at a location and cite it by its digests; a base model from the Hub is pinned (Q13)."""
+    from glasslog.predicates.pinning import pin_base
+    from glasslog_api.identifying import read_digests
+    from glasslog_lab.locations import as_location
+
+    location = as_location(word, weights_only=True)
+    digests, pin = read_digests(location, places.on_progress), location.pin
+    if pin is None or pin.kind != "model":
+        return Resource(name=location.name, digest=digests)
+    if field in _BASE_FIELDS and values.TENSORS in digests:
+        return pin_base(pin.repository, pin.commit, digests[values.TENSORS])
+    return Resource(name=pin.repository, digest=digests)
+
+
+def _cite_stored_model(word: str, field: str, places: Places) -> Resource:
+    """Cite a model in an object store by its URL, which needs no access, and by its digests if it can be read."""
+    from glasslog_lab.locations import mask_credentials
+
+    shown = mask_credentials(word)
+    uri = word if shown == word and _URI.fullmatch(word) else None
+    try:
+        return replace(_cite_model(word, field, places), uri=uri)
+    except OperatingError as error:
+        if uri is None:
+            raise
+        places.on_note(f"Warning: {shown} is cited by its URL only, which links no lineage: {error}")
+        return Resource(uri=uri)
 
 
 def _is_weights_file(path: Path) -> bool:

@@ -7,7 +7,7 @@ import os
 import re
 from collections.abc import Sequence
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 from urllib.parse import quote
@@ -15,7 +15,7 @@ from urllib.parse import quote
 from glasslog.codec import read_item
 from glasslog.errors import DecodeError, ProtocolError
 from glasslog.statement import Statement, decode_statement, from_json
-from glasslog_api.calling import OnNote, StrPath, ignore_note, optional_path
+from glasslog_api.calling import OnNote, OnProgress, StrPath, ignore_note, optional_path
 from glasslog_host.errors import OperatingError
 from glasslog_host.files import read_small
 from glasslog_host.texts import in_utf8
@@ -38,6 +38,7 @@ class Places:
     token_file: Path | None = None
     spool: Path | None = None
     on_note: OnNote = ignore_note
+    on_progress: OnProgress | None = None
 
 
 def make_places(
@@ -79,10 +80,25 @@ def find_statements(word: str, places: Places) -> Sequence[Statement] | None:
     if entry is None:
         return None
     if places.node is None:
+        if (found := find_in_default_log(word, places)) is not None:
+            return found
         what = "a log index" if entry["index"] else "an entry of a log"
         step = "add --in LOG, a copy or an address of it, or --node with your own; a mere name goes into a --facts file"
         raise OperatingError("ATTEST-05", f"{word} is {what}, and no log is named to look it up in", step)
     return [_ask_node(entry, places.node, places.token_file)]
+
+
+def find_in_default_log(word: str, places: Places) -> Sequence[Statement] | None:
+    """Look up an id or entry in the log of the environment or context; None if they name no log.
+
+    This is the last resort, so that attesting works offline. Raises as ``find_statements``.
+    """
+    from glasslog_host.contexts import resolve_log, resolve_policy
+
+    if (log := resolve_log()) is None:
+        return None
+    policy = resolve_policy(places.policy)
+    return find_statements(word, replace(places, log=log.value, policy=None if policy is None else policy.path))
 
 
 def read_file(word: str) -> Sequence[Statement] | None:

@@ -173,6 +173,27 @@ def test_audit_whose_processes_are_killed_walks_on_by_itself(replica: Path) -> N
     assert (report.size, report.findings.count) == (source.size, 0)
 
 
+@pytest.mark.processes
+@pytest.mark.parametrize("how", ["script", "standard input"])
+def test_python_api_spawns_workers_without_a_main_guard(replica: Path, tmp_path: Path, how: str) -> None:
+    program = f"""
+import multiprocessing, threading
+import glasslog
+print("started", flush=True)
+threading.Thread(target=threading.Event().wait, daemon=True).start()  # as in a notebook: rules out forking
+workers = set()
+result = glasslog.audit(
+    {str(replica / "replica")!r}, policy={str(replica / "policy")!r}, processes=2, claims=False,
+    on_progress=lambda *_: workers.add(len(multiprocessing.active_children())),
+)
+print(result.verdict, max(workers))
+"""
+    (script := tmp_path / "script.py").write_text(program)
+    command = [sys.executable, str(script) if how == "script" else "-"]
+    done = subprocess.run(command, input=program, capture_output=True, text=True, timeout=120, check=False)
+    assert (done.stdout, done.stderr) == ("started\nintact 2\n", "")
+
+
 REFUSED = {
     "first process": "os.fork = refuse_after(0, os.fork)",
     "second process": "os.fork = refuse_after(1, os.fork)",

@@ -27,6 +27,7 @@ from glasslog_cli.lab.data_options import (
 )
 from glasslog_cli.lab.emit import Destination, check_destination, emit, with_destination
 from glasslog_cli.lab.lookup import LookedUpIn, TrustedIn
+from glasslog_cli.location_parameters import location_argument
 from glasslog_cli.output import print_error
 from glasslog_lab.datasets.options import READING, ReadOptions, Table
 from glasslog_lab.datasets.sources import EXPANSION_MAX
@@ -71,7 +72,7 @@ OneIn = Annotated[int, typer.Option(min=1, max=1 << 32, help="With --overlap: ke
 
 @with_destination
 def attest_dataset(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an argument
-    path: Annotated[str | None, typer.Argument(help="A dataset: a file, a folder, hf://datasets/... or a URL.")] = None,
+    path: Annotated[str | None, location_argument("A dataset: a file or a folder.", dataset=True)] = None,
     index: IndexFile = None,
     from_index: FromIndex = None,
     format: Format = "auto",  # noqa: A002  the option's name

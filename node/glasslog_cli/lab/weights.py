@@ -3,11 +3,8 @@
 from __future__ import annotations
 
 import json as json_text
-from collections.abc import Callable, Sequence
-from contextlib import AbstractContextManager, suppress
+import sys
 from dataclasses import asdict
-from functools import partial
-from hashlib import sha256
 from importlib.util import find_spec
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any, cast
@@ -15,25 +12,24 @@ from typing import TYPE_CHECKING, Annotated, Any, cast
 import typer
 
 from glasslog_cli.lab.emit import AsJson, Destination, check_destination, emit, with_destination
-from glasslog_cli.lab.lookup import LookedUpIn, Places, TrustedIn
+from glasslog_cli.lab.lookup import LookedUpIn, TrustedIn
+from glasslog_cli.location_parameters import location_argument, location_option
+from glasslog_cli.output import print_error
 from glasslog_host.commands import spell_command
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.files import read_small, write_whole
 from glasslog_host.texts import quote
-from glasslog_lab.collecting import collecting_seldom
-from glasslog_lab.progress import show_progress
+from glasslog_lab.locations import Location, as_location, is_url
+from glasslog_lab.progress import show_reading, show_stages
 
 if TYPE_CHECKING:
-    from glasslog.predicates.values import Resource
-    from glasslog.statement import Statement
     from glasslog_lab.cache import Cache
     from glasslog_lab.weights.closeness import Closeness
     from glasslog_lab.weights.comparing import Difference
-    from glasslog_lab.weights.measuring import ModelMeasured
     from glasslog_lab.weights.sides import KnownModel
 
 EXIT_DIFFERENT = 1
-_DIGESTS = ("sha256", "blake3", "tensors")
+EXIT_NO_ORIGIN = 1
 
 Main = Annotated[str | None, typer.Option(help="The file that holds the model, where several do.")]
 FollowLinks = Annotated[
@@ -45,7 +41,7 @@ UseCache = Annotated[
 
 BaseModel = Annotated[
     list[str] | None,
-    typer.Option(help="What it was made from: a statement, a content root, a URI or a name; again for more."),
+    location_option("What it was made from (repeatable): an attestation, a content root, a name, or its location."),
 ]
 BaseModelRelation = Annotated[str | None, typer.Option(help="How: finetune, adapter, merge, quantized or distilled.")]
 FromRun = Annotated[
@@ -53,10 +49,7 @@ FromRun = Annotated[
     typer.Option(metavar="JOURNAL", help="The run that gave it: a journal of `record`, or a folder of them."),
 ]
 MadeFrom = Annotated[
-    list[Path] | None,
-    typer.Option(
-        help="Weights that it was made from, at hand; again for more. What was done is done again, and compared."
-    ),
+    list[str] | None, location_option("Weights that it was derived from (repeatable); the derivation is redone.")
 ]
 OperationName = Annotated[
     str | None, typer.Option(help="What was done: cast, merged-adapter, average or moving-average.")
@@ -75,14 +68,13 @@ TensorList = Annotated[
 
 
 @with_destination
-@collecting_seldom()
 def attest_model(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an argument
-    path: Annotated[Path, typer.Argument(help="A model: a file, a folder, or the index of its shards.")],
+    path: Annotated[str, location_argument("A model: a file, a folder, or the index of its shards.")],
     name: Annotated[str | None, typer.Option(help="What its publisher calls it. [default: the path's name]")] = None,
     version: Annotated[str | None, typer.Option(help="Its version, as its publisher counts.")] = None,
     license: Annotated[str | None, typer.Option(help="Its licence, an SPDX expression.")] = None,  # noqa: A002  the option's name
     architecture: Annotated[str | None, typer.Option(help="As its configuration names it.")] = None,
-    tokenizer: Annotated[Path | None, typer.Option(help="Its tokenizer's file, stated by digest.")] = None,
+    tokenizer: Annotated[str | None, location_option("Its tokenizer's file, cited by digest.")] = None,
     base_model: BaseModel = None,
     base_model_relation: BaseModelRelation = None,
     run: FromRun = None,
@@ -107,61 +99,33 @@ def attest_model(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an arg
 
     With --run it says which recorded step the model is, or was made from. Status 1: none, and nothing is stated.
     """
-    from glasslog_cli.lab.origin import Asked, read_journals, state_origin
-    from glasslog_lab.weights.statement import check_facts, check_room
+    from glasslog_api import attesting_models
+    from glasslog_api.origin import NoOriginError
 
-    check_destination(to, tensors, manifest, step_proof)
-    bases = _refer_to_models(base_model or (), Places(log, policy, to.node, to.token_file, to.spool))
-    facts: dict[str, Any] = {
-        "name": name,
-        "version": version,
-        "license": license,
-        "architecture": architecture,
-        "tokenizer": None if tokenizer is None else _describe_file(tokenizer),
-        "base_model": bases or None,
-        "base_model_relation": base_model_relation,
-        "description": description,
-    }
-    check_facts(facts)
-    asked = Asked(run, made_from or [], operation, step_proof)
-    journals = read_journals(asked, base_model)
-    how: dict[str, Any] = {"on_listed": check_room} if manifest is None else {}
-    how |= {"main": main, "weights": weights, "follow": follow_links, "as_files": as_files}
-    measured = _measure(path, digest, cache=cache, **how)
-    if tensors is not None and not measured.read:
-        from glasslog_lab.weights.sides import require_tensors
-
-        require_tensors(path, measured)
-    read = partial(_measure, digest=["tensors"], follow=True, cache=cache)
-    beside = dict[str, Any]()
-    if run or made_from or operation:
-        beside = state_origin(path, measured, asked, journals, facts, read=read, as_json=to.as_json)
-    statement = _state(measured, facts, tensors, manifest)
-    if not (as_files or digest or weights):
-        _say_what_was_read(measured)
-    emit([statement], to, beside=beside)
-
-
-def _state(measured: ModelMeasured, facts: dict[str, Any], tensors: Path | None, manifest: Path | None) -> Statement:
-    """Return the statement about a model; write the lists of its tensors and files where they are wanted."""
-    from glasslog.predicates.values import Resource
-    from glasslog.tensors import encode_list
-    from glasslog_lab.weights.statement import make_model, state_model
-
-    if tensors is not None:
-        write_whole(tensors, listing := encode_list(measured.tensors))
-        digest = {"sha256": sha256(listing).digest()}
-        facts["evidence"] = (Resource(name=tensors.name, digest=digest, media_type="application/cbor"),)
-    model = make_model(measured, **{key: value for key, value in facts.items() if value is not None})
-    statement, listed = state_model(model, manifest=manifest is not None)
-    if listed is not None and manifest is not None:
-        write_whole(manifest, listed)
-    return statement
+    check_destination(to)
+    is_slow_or_watched = sys.stderr.isatty() or any(map(is_url, [path, *(base_model or ()), *(made_from or ())]))
+    try:
+        with show_stages() as on_progress:
+            attested = attesting_models.attest_model(
+                path, name=name, version=version, license=license, architecture=architecture, description=description,
+                tokenizer=tokenizer, base_model=base_model, base_model_relation=base_model_relation, run=run,
+                made_from=made_from, operation=operation, step_proof=step_proof, digests=digest, main=main,
+                weights=weights, follow_links=follow_links, as_files=as_files, cache=cache, manifest=manifest,
+                tensors=tensors, log=log, policy=policy, node=to.node, token_file=to.token_file, spool=to.spool,
+                dry_run=True, on_progress=on_progress if is_slow_or_watched else None, on_note=print_error,
+            )  # fmt: skip
+    except NoOriginError as error:
+        line = str(error)
+        typer.echo(json_text.dumps({"origin": None, "line": line}) if to.as_json else line, err=not to.as_json)
+        raise typer.Exit(EXIT_NO_ORIGIN) from error
+    for line in () if to.as_json else attested.origin_lines:
+        print_error(line)
+    emit([attested.raw_statement], to, beside={} if attested.origin is None else {"origin": attested.origin})
 
 
 def diff(
-    first: Annotated[Path, typer.Argument(help="Weights, a list of tensors (.cbor), or a statement (.json).")],
-    second: Annotated[Path, typer.Argument(help="Another of these.")],
+    first: Annotated[str, location_argument("Weights, a list of tensors (.cbor), or a statement (.json).")],
+    second: Annotated[str, location_argument("Another of these.")],
     main: Main = None,
     follow_links: FollowLinks = False,
     cache: UseCache = True,
@@ -175,7 +139,8 @@ def diff(
     from glasslog_lab.weights.comparing import compare_tensors
 
     measured: list[Closeness] | None = None
-    one, other = (_read_side(path, main=main, follow=follow_links, cache=cache) for path in (first, second))
+    left, right = (as_location(where, weights_only=main is None) for where in (first, second))
+    one, other = (_read_side(side, main=main, follow=follow_links, cache=cache) for side in (left, right))
     facts: dict[str, Any] = {"same": one.root == other.root, "roots": [one.root.hex(), other.root.hex()]}
     if one.tensors is not None and other.tensors is not None:
         found = compare_tensors(one.tensors, other.tensors)
@@ -191,7 +156,7 @@ def diff(
         }
         if near:
             differ = not facts["same"]
-            measured = _measure_closeness(first, second, found, main=main, follow=follow_links) if differ else []
+            measured = _measure_closeness(left, right, found, main=main, follow=follow_links) if differ else []
         facts["near"] = None if measured is None else [asdict(one) for one in measured]
     elif facts["same"]:
         line = f"all {one.count} tensors match"
@@ -207,7 +172,7 @@ def diff(
 
 
 def _measure_closeness(
-    first: Path, second: Path, found: Difference, *, main: str | None, follow: bool
+    first: Location, second: Location, found: Difference, *, main: str | None, follow: bool
 ) -> list[Closeness] | None:
     """Return how near the tensors are that differ; None where there are no numbers, or no NumPy, which is said."""
     from glasslog_lab.weights.contents import find_tensors
@@ -216,9 +181,9 @@ def _measure_closeness(
     if is_document(first) or is_document(second):
         return None
     if find_spec("numpy") is None:
-        typer.echo(
-            "How near they are is not measured: that needs NumPy. Next: pip install 'glasslog[detect]'", err=True
-        )
+        from glasslog_host.installation import advise_extra
+
+        typer.echo(f"How near they are is not measured: that needs NumPy. Next: {advise_extra('detect')}", err=True)
         return None
     from glasslog_lab.weights.closeness import measure_closeness, pair_names
 
@@ -230,7 +195,7 @@ def _measure_closeness(
 
 
 def prove_tensor(
-    path: Annotated[Path, typer.Argument(help="Weights, or a list of their tensors (.cbor).")],
+    path: Annotated[str, location_argument("Weights, or a list of their tensors (.cbor).")],
     tensor: Annotated[str, typer.Argument(help="The tensor's name.")],
     output: Annotated[Path, typer.Option("--output", "-o", help="Where to write the proof.")] = Path("tensor.proof"),
     main: Main = None,
@@ -241,13 +206,14 @@ def prove_tensor(
     """Prove that one tensor is of a model, without showing the others."""
     from glasslog.tensors import prove_tensor as make_proof
 
-    side = _read_side(path, main=main, follow=follow_links, cache=cache)
+    location = as_location(path, weights_only=main is None)
+    side = _read_side(location, main=main, follow=follow_links, cache=cache)
     if side.tensors is None:
-        refuse("WEIGHTS-07", f"{quote(str(path))} is a statement, which names no tensor")
+        refuse("WEIGHTS-07", f"{quote(str(location))} is a statement, which names no tensor")
     try:
         proof = make_proof(side.tensors, tensor)
     except KeyError as error:
-        raise OperatingError("WEIGHTS-06", f"{quote(str(path))} has no tensor {quote(tensor)}") from error
+        raise OperatingError("WEIGHTS-06", f"{quote(str(location))} has no tensor {quote(tensor)}") from error
     write_whole(output, proof.encode())
     if json:
         typer.echo(json_text.dumps({"root": side.root.hex(), "proof": str(output), **_describe_tensor(proof.tensor)}))
@@ -260,7 +226,7 @@ def verify_tensor(
     proof: Annotated[Path, typer.Argument(help="What `prove-tensor` wrote.")],
     root: Annotated[str | None, typer.Option(help="The model's content root, hexadecimal.")] = None,
     statement: Annotated[Path | None, typer.Option(help="The statement that has the root (.json or .cbor).")] = None,
-    content: Annotated[Path | None, typer.Option(help="A file of the tensor's bytes, or weights that hold it.")] = None,
+    content: Annotated[str | None, location_option("A file of the tensor's bytes, or weights that hold it.")] = None,
     json: AsJson = False,
 ) -> None:
     """Verify offline that a tensor is of the model with this root, and that bytes at hand are its own."""
@@ -275,7 +241,7 @@ def verify_tensor(
         read = TensorProof.decode(data)
         verify(read, trusted)
         if content is not None:
-            verify(read, trusted, _hash_content(content, read.tensor.name))
+            verify(read, trusted, _hash_content(as_location(content, weights_only=True), read.tensor.name))
     except ProtocolError as error:
         step = "ask whoever gave you the proof for one of this tensor and this root"
         raise OperatingError(error.code, error.fact, step) from error
@@ -290,29 +256,7 @@ def verify_tensor(
     typer.echo(f"BLAKE3 {one.content.hex()}")
 
 
-def _measure(path: Path, digest: list[str] | None, *, cache: bool, **how: Any) -> ModelMeasured:  # noqa: ANN401  as measure takes it
-    from glasslog_lab.weights.measuring import measure
-
-    wanted = tuple(digest or _DIGESTS)
-    if unknown := [one for one in wanted if one not in _DIGESTS]:
-        refuse("MODEL-05", f"there is no digest {unknown[0]!r}")
-    with show_reading(path) as on_read:
-        return measure(path, digests=cast("Any", wanted), cache=_open_cache(cache), on_read=on_read, **how)
-
-
-def _say_what_was_read(measured: ModelMeasured) -> None:
-    """Tell on standard error what the statement leaves out, or which of several weights it is about."""
-    from glasslog_lab.weights.containers import describe_unread
-    from glasslog_lab.weights.joining import describe_weights
-
-    if not measured.read:
-        cause = describe_unread(file.name for file in measured.files)
-        typer.echo(f"{cause}: the statement has the files' digests, and leaves tensors and parameters out", err=True)
-    elif (which := describe_weights(measured.metadata)) is not None:
-        typer.echo(which, err=True)
-
-
-def _read_side(path: Path, *, main: str | None, follow: bool, cache: bool) -> KnownModel:
+def _read_side(path: Location, *, main: str | None, follow: bool, cache: bool) -> KnownModel:
     from glasslog_lab.weights.sides import read_side
 
     with show_reading(path) as on_read:
@@ -325,7 +269,7 @@ def _open_cache(wanted: bool) -> Cache | None:
     return Cache(find_cache_folder()) if wanted else None
 
 
-def _hash_content(path: Path, name: str) -> bytes:
+def _hash_content(path: Location, name: str) -> bytes:
     """Return the BLAKE3 of the tensor's bytes: of the file itself, or of the tensor of this name in weights."""
     from glasslog_lab.weights.measuring import measure
     from glasslog_lab.weights.sides import require_tensors
@@ -343,40 +287,3 @@ def _hash_content(path: Path, name: str) -> bytes:
 def _describe_tensor(tensor: Any) -> dict[str, Any]:  # noqa: ANN401  imported where it is needed
     shape = list(tensor.shape)
     return {"name": tensor.name, "dtype": tensor.dtype, "shape": shape, "blake3": tensor.content.hex()}
-
-
-def _describe_file(path: Path) -> Resource:
-    from glasslog.predicates.values import Resource
-    from glasslog_lab.weights.files import list_files, open_file
-    from glasslog_lab.weights.hashing import hash_file
-
-    if path.is_dir():
-        refuse("FILE-03", f"{quote(str(path))} is a folder")
-    [(name, place)] = list_files(path).items()
-    with open_file(name, place) as file:
-        found = hash_file(file, (), {"sha256"}, lambda _count: None)
-    return Resource(name=name, digest={"sha256": cast("bytes", found.sha256)})
-
-
-def _refer_to_models(words: Sequence[str], places: Places) -> tuple[Resource, ...]:
-    if not words:
-        return ()
-    from glasslog.predicates.model import Model
-    from glasslog.predicates.values import TENSORS
-    from glasslog_api.references import References
-
-    refer = partial(References(places).refer, Model, "base_model", many=True, digits=TENSORS)
-    return tuple(one for word in words for one in refer(word))
-
-
-def show_reading(path: Path) -> AbstractContextManager[Callable[[int], None]]:
-    """Show how much of the weights at a path was read; what is given is told of it."""
-    from glasslog_lab.weights.files import find_size
-    from glasslog_lab.weights.joining import list_model
-
-    def sum_sizes() -> int:
-        with suppress(OperatingError, OSError):  # whoever reads says what is the matter
-            return sum(map(find_size, list_model(path, follow=True).values()))
-        return 0
-
-    return show_progress(sum_sizes)

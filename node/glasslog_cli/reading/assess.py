@@ -8,31 +8,29 @@ from typing import Annotated
 
 import typer
 
-from glasslog.audit import Report
-from glasslog.claims.assessing import Assessment, assess
+from glasslog.claims.assessing import Assessment
 from glasslog.claims.findings import Examination, call_part, group_examinations, list_links, tell_link
-from glasslog.claims.ledger import Claims, identify
-from glasslog.claims.lineage import Lineage, Node, PartKind
+from glasslog.claims.lineage import Lineage, Node, PartKind, describe_releases, describe_withdrawn
 from glasslog.claims.profiles import PROFILES, Coverage
 from glasslog.claims.terms import Terms
 from glasslog.dating import DateOf
 from glasslog.predicates.values import TENSORS
 from glasslog.sentences import say, show_places
-from glasslog_api.proving import Proof, describe_proofs, require_policy, write_proofs
+from glasslog_api.assessing import AssessDetails, assess
+from glasslog_api.proving import Proof, describe_proofs
+from glasslog_cli.location_parameters import location_argument
 from glasslog_cli.output import print_json, print_line
-from glasslog_cli.reading.audit import describe_answers, describe_judgement, run_audit
-from glasslog_cli.reading.find import LOG_HELP, POLICY_HELP, read_model
+from glasslog_cli.reading.audit import describe_answers, describe_judgement, show_audit_progress
+from glasslog_cli.reading.find import LOG_HELP, POLICY_HELP
 from glasslog_host.commands import spell_command
-from glasslog_host.errors import refuse
-from glasslog_reader.auditing.auditor import Auditor, open_auditor
 
 _LINES_MAX = 2_000  # of a lineage, a terminal's worth and more: what is cut off is said
 _MARKS = {Coverage.STATED: "stated", Coverage.MISSING: "MISSING", Coverage.NOT_ASKED: "not asked"}
 
 
 def command(
-    model: Annotated[str, typer.Argument(help="Weights, or a model's content root in hexadecimal.")],
-    log: Annotated[str, typer.Option("--in", metavar="PATH|URL", help=LOG_HELP)],
+    model: Annotated[str, location_argument("A model, or its content root in hexadecimal.")],
+    log: Annotated[str, typer.Option("--in", "--log", metavar="PATH|URL", help=LOG_HELP)],
     policy: Annotated[Path | None, typer.Option(help=POLICY_HELP)] = None,
     at: Annotated[int | None, typer.Option(metavar="SIZE", help="As of this size of the log; left out: now.")] = None,
     profile: Annotated[str | None, typer.Option(help=f"What the law asks for: {', '.join(PROFILES)}.")] = None,
@@ -42,64 +40,45 @@ def command(
     json: Annotated[bool, typer.Option("--json", help="Print one JSON object.")] = False,
 ) -> None:
     """Assess one model. Status: 0 nothing missing or contradicting, 1 a contradiction, 2 unreadable, 3 gaps."""
-    if profile is not None and profile not in PROFILES:
-        refuse("ASSESS-01", f"there is no profile {profile}", f"name one of {', '.join(PROFILES)}")
-    require_policy(policy, proofs)
-    root = read_model(model)
-    with open_auditor(log=log) as auditor:
-        claims, report = hear_claims(auditor, log, policy, root, at)
-        assessment = assess(claims, report, root, PROFILES.get(profile or "", ()))
-        written = write_proofs(log, policy, assessment.indices, proofs)
-        if json:
-            bundles = [{"index": index, **proof.to_value()} for index, proof in sorted(written.items())]
-            print_json({**assessment.to_value(), "proofs": bundles})
-        else:
-            step = spell_command("find", root.hex(), log=log, policy=policy)
-            for line in [*describe(assessment, step), *_describe_written(written, policy)]:
-                print_line(line)
-    raise typer.Exit(assessment.status)
+    with show_audit_progress() as on_progress:
+        result = assess(model, log=log, policy=policy, at=at, profile=profile, proofs=proofs, on_progress=on_progress)
+    if json:
+        print_json(result.to_dict())
+    else:
+        search = spell_command("find", result.content_root, log=log, policy=policy)
+        for line in [*describe(result.details, search), *_describe_written(result.details.proofs, policy)]:
+            print_line(line)
+    raise typer.Exit(result.status)
 
 
-def hear_claims(auditor: Auditor, log: str, policy: Path | None, root: bytes, at: int | None) -> tuple[Claims, Report]:
-    """Audit a log, and return what it says of a model as of a size, or now.
-
-    Raises:
-        OperatingError: ASSESS-02, no height ends at that size, and checkpoints are of no other; FIND-08, the log knows
-            as something else what was given as a model's content root; what ``run_audit`` raises.
-    """
-    claims = auditor.claims(at)
-    report, _ = run_audit(log, policy, (), claims, auditor=auditor)
-    if at is not None and claims.size != at:
-        near = f"the last one before it ends at {claims.size}" if claims.size else "none ends before it"
-        refuse("ASSESS-02", f"no height ends at size {at}: {near}")
-    if (found := identify(claims, root)) is not None:
-        step = f"see what is said of it: {spell_command('find', root.hex(), log=log)}"
-        if found.model is not None:
-            step += f"; the model in question has the content root {found.model.hex()}"
-        refuse("FIND-08", f"{root.hex()} is no model in this log, but {found.what}", step)
-    return claims, report
-
-
-def describe(assessment: Assessment, search: str) -> list[str]:
+def describe(details: AssessDetails, search: str) -> list[str]:
     """Return the assessment for people; ``search`` is the command that looks for the model in every leaf."""
+    assessment = details.assessment
     report = assessment.judgement.report
     ledger = [] if report.next_step is None else [report.sentence, f"Next: {report.next_step}"]
     lines = [f"model  {TENSORS} {assessment.root.hex()}"]
-    lines.append(f"as of  size {assessment.size}, {assessment.date}")
+    lines += [f"as of  size {assessment.size}, {assessment.date}", details.policy.line]
     if not assessment.known:
         return [*lines, *describe_answers(assessment.answers), f"Next: {search}", *ledger]
     lines += describe_answers(assessment.answers)
-    lines += ["lineage", *(f"  {line}" for line in draw_text(assessment.lineage, assessment.terms, report.date))]
-    lines += [f"  {line}" for line in describe_links(assessment.lineage, assessment.examinations)]
-    lines += [f"  missing: {fact}" for fact, _ in assessment.lineage.missing]
+    lineage = describe_lineage(assessment.lineage, assessment.terms, assessment.examinations, report.date)
+    lines += ["lineage", *(f"  {line}" for line in lineage)]
     lines += _describe_tests(assessment.examinations)
     lines += _describe_documented(assessment)
-    return [*lines, *describe_judgement(assessment.judgement), *ledger]
+    return [*lines, *describe_judgement(assessment.judgement, details.dates), *ledger]
 
 
-def describe_links(lineage: Lineage, examinations: Iterable[Examination]) -> list[str]:
-    """Return the links that tests found to parts of a lineage, apart from what was declared (specs/findings.md, Z8)."""
-    return [f"{tell_link(one)}{show_places([one.index])}" for one in list_links(lineage, examinations)]
+def describe_lineage(
+    lineage: Lineage, terms: Mapping[bytes, Terms], examinations: Iterable[Examination], date: DateOf
+) -> list[str]:
+    """Return the releases, the tree, the links that tests found (specs/findings.md, Z8), withdrawals and gaps."""
+    return [
+        *describe_releases(lineage, date),
+        *draw_text(lineage, terms, date),
+        *(f"{tell_link(link)}{show_places([link.index])}" for link in list_links(lineage, examinations)),
+        *describe_withdrawn(lineage),
+        *(f"missing: {fact}" for fact, _ in lineage.missing),
+    ]
 
 
 def _describe_tests(examinations: Iterable[Examination]) -> list[str]:
@@ -147,14 +126,15 @@ def _describe_documented(assessment: Assessment) -> list[str]:
 def _title(node: Node, date: DateOf) -> str:
     """Return what a node is called: kind, name, the beginning of its digest, who stated it, and when."""
     name = f" {node.name}" if node.name else ""
-    stated = ", no statement" if node.leaf is None else f", stated by {node.author} on {date(node.leaf, node.time)}"
-    return f"{node.kind.value}{name} {node.digest.hex()[:16]}{stated}"
+    facts = [] if node.leaf is None else [f"stated by {node.author} on {date(node.leaf, node.time)}"]
+    facts += [] if node.pin is None else [str(node.pin)]
+    return f"{node.kind.value}{name} {node.digest.hex()[:16]}, {', '.join(facts) or 'no statement'}"
 
 
 def draw_text(lineage: Lineage, terms: Mapping[bytes, Terms], date: DateOf) -> list[str]:
     """Return the lines, with the terms of each thing. What was shown before is named again and not followed again."""
     above: dict[bytes, list[tuple[str, bytes, int]]] = {}
-    for edge in lineage.edges:
+    for edge in lineage.tree_edges:
         above.setdefault(edge.target, []).append((edge.relation, edge.source, edge.index))
     lines: list[str] = []
     shown = set[bytes]()

@@ -7,17 +7,15 @@ from __future__ import annotations
 
 import sys
 import time
-from collections.abc import Callable, Generator, Sequence
+from collections.abc import Callable, Generator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from glasslog.errors import ProtocolError
 from glasslog.sentences import say, show_places
 from glasslog_cli.output import EXIT_UNABLE, print_error, print_json, print_line
-from glasslog_host.commands import spell_command
 from glasslog_host.errors import OperatingError, refuse
 
 if TYPE_CHECKING:
@@ -26,6 +24,8 @@ if TYPE_CHECKING:
     from glasslog.claims import Answer
     from glasslog.claims.rule import Result
     from glasslog.claims.verdicts import Judgement
+    from glasslog.dating import Date
+    from glasslog_api.calling import OnProgress
     from glasslog_reader.auditing.auditor import Auditor
 
 Against = Annotated[
@@ -74,28 +74,16 @@ def command(  # noqa: PLR0913, PLR0917 - a command's options
 
     The status is that of the ledger alone: whether its statements fit one another is a verdict of its own.
     """
-    from glasslog.audit.listening import Since, Together
-    from glasslog_cli.reading.compare import write_evidence
-    from glasslog_reader.auditing.auditor import Means, open_auditor
+    from glasslog_api.auditing import audit
 
-    if since is not None and state is not None:
+    if since is not None and state is not None:  # a usage error, which has no JSON form
         refuse("VERIFY-05", "--since and --state are both given")
     try:
-        with open_auditor(Means(processes, scheduler, state), log=target) as auditor:
-            stated = auditor.claims() if claims else None
-            news = None if since is None else Since(_read_size(since))
-            listeners = [one for one in (stated, news) if one is not None]
-            others = [*(against or ()), *([] if since is None else [since])]
-            listener = Together(listeners) if listeners else None
-            report, seconds = run_audit(target, policy, others, listener, auditor=auditor)
-            written = [] if evidence_out is None else write_evidence(report.comparisons, evidence_out)
-            judgement = None
-            if stated is not None:
-                from glasslog.claims import judge_claims
-
-                judgement = judge_claims(stated, report)
-            judged = None if judgement is None else judgement.to_value()
-            lines = [] if json or judgement is None else describe_judgement(judgement)
+        with show_audit_progress() as on_progress:
+            result = audit(
+                target, policy=policy, against=against, since=since, evidence_out=evidence_out, claims=claims,
+                state=state, processes=processes, scheduler=scheduler, on_progress=on_progress,
+            )  # fmt: skip
     except OperatingError as error:
         if json:
             unable = {"verdict": "unable", "status": EXIT_UNABLE, "path": target}
@@ -104,15 +92,15 @@ def command(  # noqa: PLR0913, PLR0917 - a command's options
             print_error(str(error))
         raise typer.Exit(EXIT_UNABLE) from error
     if json:
-        more: dict[str, object] = {} if judged is None else {"judgement": judged}
-        more |= {} if news is None else {"since": news.to_value()}
-        more |= {} if evidence_out is None else {"evidence_files": [str(path) for path in written]}
-        print_json({**report.to_value(), **more, "seconds": round(seconds, 3)})
+        print_json(result.to_dict())
     else:
-        news_lines = [] if news is None else [_describe_news(news, report)]
-        for line in [*describe(report, seconds), *news_lines, *lines, *(f"  evidence     {path}" for path in written)]:
+        found = result.details
+        lines = describe(found.report, found.seconds)
+        lines += [] if found.since is None else [_describe_news(found.since, found.report)]
+        lines += [] if found.judgement is None else describe_judgement(found.judgement, found.dates)
+        for line in [*lines, *(f"  evidence     {path}" for path in result.evidence_files), found.policy.line]:
             print_line(line)
-    raise typer.Exit(report.status)
+    raise typer.Exit(result.status)
 
 
 def run_audit(
@@ -123,49 +111,40 @@ def run_audit(
     *,
     auditor: Auditor | None = None,
 ) -> tuple[Report, float]:
-    """Audit what *target* names, and compare it with others; return the report and the seconds it took.
+    """Call ``glasslog_api.auditing.run_audit`` with progress on standard error."""
+    from glasslog_api import auditing
 
-    ``listener`` is told of what the audit reads, and has to be ``Divisible``. Progress goes to standard error.
+    with show_audit_progress() as on_progress:
+        return auditing.run_audit(target, policy, against, listener, auditor=auditor, on_progress=on_progress)
 
-    Raises:
-        OperatingError: a replica or the policy cannot be read; VERIFY-02, a comparison without a policy;
-            VERIFY-04, with itself.
+
+@contextmanager
+def show_audit_progress() -> Generator[OnProgress]:
+    """Yield a callback that shows the progress of reading a model and of auditing a log.
+
+    A bar appears only with the first report of its stage: it runs a thread, after which workers cannot be forked.
     """
-    from glasslog.audit import audit_against
-    from glasslog_cli.reading.compare import require_distinct
-    from glasslog_reader.auditing.auditor import open_auditor
-    from glasslog_reader.files import load_policy
-    from glasslog_reader.sources import open_side, open_source
-
-    if against and policy is None:
-        refuse("VERIFY-02", "--against and --since need --policy: whose its keys are, a replica may make up")
-    require_distinct([target, *against])
-    trusted = None if policy is None else load_policy(policy)
-    start = time.monotonic()
     with ExitStack() as stack:
-        auditor = auditor or stack.enter_context(open_auditor(log=target))
-        source = stack.enter_context(open_source(target))
-        others = [stack.enter_context(open_side(other)) for other in against]
-        with show_progress("auditing", "audited") as show:
-            report = auditor.audit(source, target, trusted, listener, lambda done: show(done, source.size))
-        if policy is not None:
-            report.renewal = spell_command("trust", "update", policy, target)
-        if trusted is not None and others:
-            audit_against(report, source, others, trusted)
-    return report, time.monotonic() - start
+        show_audit: Callable[[int, int], None] | None = None
+        show_reading: OnProgress | None = None
 
+        def report(stage: str, done: int, total: int) -> None:
+            nonlocal show_audit, show_reading
+            if stage == "auditing":
+                if show_audit is None:
+                    stack.close()
+                    show_audit = stack.enter_context(show_progress("auditing", "audited"))
+                show_audit(done, total)
+                return
+            from glasslog_lab.progress import show_stages
 
-def _read_size(old: str) -> int:
-    from glasslog.checkpoint import Checkpoint
-    from glasslog.note import Note
-    from glasslog_reader.sources import open_side
+            show_reading = show_reading or stack.enter_context(show_stages())
+            show_reading(stage, done, total)
+            if done >= total:
+                stack.close()
+                show_reading = None
 
-    with open_side(old) as side:
-        try:
-            return 0 if side.note is None else Checkpoint.parse(Note.parse(side.note).text).size
-        except ProtocolError as error:
-            fact = f"{old} has no checkpoint that can be read: {error}"
-            raise OperatingError("SOURCE-04", fact) from error
+        yield report
 
 
 def _describe_news(news: Since, report: Report) -> str:
@@ -269,7 +248,7 @@ def describe_answers(answers: Sequence[Answer]) -> list[str]:
     return lines
 
 
-def describe_judgement(judgement: Judgement) -> list[str]:
+def describe_judgement(judgement: Judgement, dates: Mapping[int, Date]) -> list[str]:
     """Return the four verdicts, one a line, and every rule that failed or could not be decided."""
     from glasslog.claims import Outcome
 
@@ -283,24 +262,29 @@ def describe_judgement(judgement: Judgement) -> list[str]:
     for outcome in (Outcome.FAIL, Outcome.UNABLE):
         for result in judgement.results:
             if result.outcome is outcome:
-                lines += _describe_result(judgement, result)
+                lines += _describe_result(result, dates)
+    for result in judgement.results:
+        notes = result.notes[:_SHOWN]
+        lines += [f"  note   {result.rule.name}: {note.fact}{show_places(note.indices)}" for note in notes]
+        if more := len(result.notes) - len(notes):
+            lines.append(f"         and {more} more in --json")
     return lines
 
 
-def _describe_result(judgement: Judgement, result: Result) -> list[str]:
+def _describe_result(result: Result, dates: Mapping[int, Date]) -> list[str]:
     from glasslog.claims import Outcome
 
     rule, outcome = result.rule, result.outcome
     of_it = [judged for judged in result.kept if judged.outcome is outcome]
     weight = f" ({rule.severity.value})" if outcome is Outcome.FAIL else ""  # what cannot be said weighs nothing
     lines = [f"  {outcome.value:<6} {rule.name}{weight}: {rule.holds}"]
-    lines += [f"         {judged.fact}{_show_dated(judgement, judged.indices)}" for judged in of_it[:_SHOWN]]
+    lines += [f"         {judged.fact}{_show_dated(dates, judged.indices)}" for judged in of_it[:_SHOWN]]
     more = result.counts[outcome] - min(len(of_it), _SHOWN)
     return [*lines, f"         and {more} more"] if more else lines
 
 
-def _show_dated(judgement: Judgement, indices: Sequence[int]) -> str:
+def _show_dated(dates: Mapping[int, Date], indices: Sequence[int]) -> str:
     """Return a few log indices with their dates, more of them without."""
     if len(indices) > _DATED:
         return show_places(indices)
-    return "".join(f" (log index {index}: {judgement.date(index)})" for index in indices)
+    return "".join(f" (log index {index}: {dates[index]})" for index in indices)

@@ -5,7 +5,6 @@
 
 from __future__ import annotations
 
-import json as json_text
 from collections.abc import Mapping, Sequence
 from contextlib import ExitStack
 from itertools import combinations
@@ -18,21 +17,15 @@ from glasslog.audit import Comparison, Relation
 from glasslog.audit.author_forks import AUTHOR_FORK
 from glasslog.audit.comparison import collect_culprits, compare, find_earlier
 from glasslog.audit.conflict import TWO_ROOTS, Culprit
+from glasslog_api.comparing import EVIDENCE_LIMIT, require_distinct, write_evidence
 from glasslog_cli.output import print_json, print_line
 from glasslog_cli.reading.audit import EvidenceOut
 from glasslog_host.commands import spell_command
-from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.files import cannot_write, write_whole
+from glasslog_host.contexts import describe_policy
+from glasslog_host.errors import refuse
 from glasslog_reader.files import load_policy
 from glasslog_reader.sources import open_side
 
-_CHECK = (
-    "Both notes are C2SP signed notes: verify them with the policy's keys. Where sizes differ, proof is an RFC 9162 "
-    "consistency proof from prefix_root, at the smaller size, to the root of the larger note; prefix_root is not what "
-    "the smaller note states. Each culprit's first and second line stand under the smaller and the larger note. "
-    "Each *.evidence file is two votes, or two blocks with one number, by one key that no rule lets it make both."
-)
-_LIMIT = "These keys signed both. Who held them is not shown: a stolen key signs as well."
 _HEADLINES = {
     0: "ONE HISTORY, as far as these show: whoever was shown something else is not among them",
     1: "FORK: quorums signed what no one history holds; rely on neither until it is known which stands",
@@ -54,6 +47,7 @@ def command(
     3 undecided.
     """
     comparisons = run_comparison(sides, policy)
+    used = describe_policy(policy)
     status = judge(comparisons)
     written = [] if evidence_out is None else write_evidence(comparisons, evidence_out)
     if json:
@@ -63,6 +57,7 @@ def command(
                 "comparisons": [one.to_value() for one in comparisons],
                 "culprits": [one.to_value() for one in collect_culprits(comparisons)],
                 "evidence_files": [str(path) for path in written],
+                "trust_policy": used.to_value(),
             }
         )
     else:
@@ -70,6 +65,7 @@ def command(
             print_line(line)
         for path in written:
             print_line(f"  evidence     {path}")
+        print_line(used.line)
     raise typer.Exit(status)
 
 
@@ -88,17 +84,6 @@ def run_comparison(sides: Sequence[str], policy: Path) -> list[Comparison]:
         logs = [side.source for side in opened if side.source is not None]
         earlier = find_earlier(opened, bft)
         return [compare(first, second, bft, logs, earlier) for first, second in combinations(opened, 2)]
-
-
-def require_distinct(sides: Sequence[str]) -> None:
-    """Require that nothing is compared with itself.
-
-    Raises:
-        OperatingError: VERIFY-04, one path or address is named twice.
-    """
-    places = {name if "://" in name else str(Path(name).resolve()) for name in sides}
-    if len(places) < len(sides):
-        refuse("VERIFY-04", "one replica is named twice")
 
 
 def judge(comparisons: Sequence[Comparison]) -> int:
@@ -137,11 +122,11 @@ def describe_comparisons(comparisons: Sequence[Comparison]) -> list[str]:
         lines += _describe_culprit([culprit for culprit in culprits if culprit.name == name])
     count = len({culprit.name for culprit in culprits if culprit.offence != AUTHOR_FORK})
     if culprits and not count:
-        lines.append(f"  shown        the same number was given to two blocks. {_LIMIT}")
+        lines.append(f"  shown        the same number was given to two blocks. {EVIDENCE_LIMIT}")
     if count:
         least = max(comparison.least for comparison in comparisons)
         share = f"; two quorums share at least {least} (f + 1)" if least else ""
-        lines.append(f"  shown        {count} signed both{share}. {_LIMIT}")
+        lines.append(f"  shown        {count} signed both{share}. {EVIDENCE_LIMIT}")
     return lines
 
 
@@ -169,34 +154,3 @@ def _statement(signed: Mapping[str, object]) -> str:
         return f"{where} of {log}: {spell_command('prove', first, '-o', f'leaf-{first}.bundle', log=log)}"
     text = str(signed.get("line") or signed.get("vote"))
     return text if len(text) <= 100 else f"{text[:97]}..."
-
-
-def write_evidence(comparisons: Sequence[Comparison], folder: Path) -> list[Path]:
-    """Write what convicts into a new folder: the notes, the proof, the votes. Nothing is written where nobody is named.
-
-    Raises:
-        OperatingError: FILE-10, the folder exists; FILE-08, it cannot be written.
-    """
-    culprits = collect_culprits(comparisons)
-    if not culprits:
-        return []
-    files: dict[str, bytes] = {}
-    for number, comparison in enumerate(comparisons, 1):
-        if comparison.fork is not None:
-            files[f"{number}-smaller.note"] = comparison.fork.smaller
-            files[f"{number}-larger.note"] = comparison.fork.larger
-        if comparison.culprits:
-            value = {"how_to_check": _CHECK, "not_shown": _LIMIT, **comparison.to_value()}
-            files[f"{number}-conflict.json"] = (json_text.dumps(value, indent=2) + "\n").encode()
-    for culprit in culprits:
-        if culprit.evidence:
-            files[f"{culprit.name}-{culprit.offence}.evidence"] = culprit.evidence
-    try:
-        folder.mkdir(parents=True)
-    except FileExistsError as error:
-        raise OperatingError("FILE-10", f"{folder} is there already", "name a new folder") from error
-    except OSError as error:
-        raise cannot_write(folder, error) from error
-    for name, data in files.items():
-        write_whole(folder / name, data)
-    return [folder / name for name in sorted(files)]

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Annotated
@@ -12,28 +11,16 @@ import typer
 from glasslog.audit import Report, Verdict
 from glasslog.claims import Hit, Search, standing_sentence
 from glasslog.dating import show_time
-from glasslog.predicates.values import HEAD, ORDER, RECORDS, SEALED, STATEMENT, STEPS, TENSORS
+from glasslog_api.auditing import run_audit
+from glasslog_api.identifying import Digests, read_model, read_sought
 from glasslog_api.proving import Proof, describe_proofs, require_policy, write_proofs
+from glasslog_cli.location_parameters import location_argument
 from glasslog_cli.output import print_json, print_line
-from glasslog_cli.reading.audit import run_audit
+from glasslog_cli.reading.audit import show_audit_progress
 from glasslog_host.commands import spell_command
-from glasslog_host.errors import refuse
+from glasslog_host.contexts import PolicyUsed, describe_policy
 
-_DIGEST = re.compile(r"(?:(?P<name>[A-Za-z0-9][A-Za-z0-9_.+-]*):)?(?P<hex>[0-9a-fA-F]{32,128})")
-_LENGTHS = {
-    **dict.fromkeys((TENSORS, RECORDS, ORDER, STEPS, HEAD, STATEMENT, SEALED), (32,)),
-    **dict.fromkeys(("sha256", "sha512_256", "sha3_256", "blake3", "blake2s", "sm3"), (32,)),
-    **dict.fromkeys(("sha512", "sha3_512", "blake2b"), (64,)),
-    **dict.fromkeys(("sha384", "sha3_384"), (48,)),
-    **dict.fromkeys(("sha224", "sha512_224", "sha3_224"), (28,)),
-    **dict.fromkeys(("sha1", "ripemd160"), (20,)),
-    **dict.fromkeys(("gitCommit", "gitTree", "gitBlob", "gitTag"), (20, 32)),
-    "md5": (16,),
-}
-"""How many bytes digests have, by the names of in-toto's DigestSet and ours; of other names nothing is known."""
-_NAMES = {name.lower(): name for name in _LENGTHS}
-
-Digests = Mapping[str, bytes]
+__all__ = ["LOG_HELP", "POLICY_HELP", "Digests", "command", "read_model"]
 
 _SHOWN = 200  # on a terminal; JSON has up to ten thousand
 POLICY_HELP = "The policy: whose signatures you trust."
@@ -41,8 +28,8 @@ LOG_HELP = "A replica's folder, a folder of tiles, a URL."
 
 
 def command(
-    sought: Annotated[str, typer.Argument(metavar="FILE|DIGEST", help="Weights, or a digest: [ALGORITHM:]HEX.")],
-    log: Annotated[str, typer.Option("--in", metavar="PATH|URL", help=LOG_HELP)],
+    sought: Annotated[str, location_argument("A digest, [ALGORITHM:]HEX, or weights.", metavar="FILE|DIGEST")],
+    log: Annotated[str, typer.Option("--in", "--log", metavar="PATH|URL", help=LOG_HELP)],
     policy: Annotated[Path | None, typer.Option(help=POLICY_HELP)] = None,
     proofs: Annotated[
         Path | None, typer.Option(metavar="DIR", help="Write a bundle for each statement found; verify reads them.")
@@ -55,15 +42,17 @@ def command(
     is broken, 2 not read whole, 3 found, but whose log it is cannot be said, 4 not found.
     """
     require_policy(policy, proofs)
-    digests, algorithm = read_sought(sought)
-    search = Search(digests.values(), algorithm)
-    report, _ = run_audit(log, policy, (), search)
+    used = describe_policy(policy)
+    with show_audit_progress() as on_progress:
+        digests, algorithm = read_sought(sought, on_progress)
+        search = Search(digests.values(), algorithm)
+        report, _ = run_audit(log, policy, (), search, on_progress=on_progress)
     status = 4 if not search.count and report.verdict is Verdict.INTACT else report.status
     written = write_proofs(log, policy, {hit.index for hit in search.hits}, proofs)
     if json:
-        print_json(_to_value(digests, search, report, status, written))
+        print_json(_to_value(digests, search, report, status, written) | {"trust_policy": used.to_value()})
     else:
-        for line in _describe(digests, search, report, written):
+        for line in _describe(digests, search, report, written, used):
             print_line(line)
         for line in _list_steps(digests, search, written, log, policy, proofs):
             print_line(line)
@@ -121,7 +110,9 @@ def _to_value(
     }
 
 
-def _describe(digests: Digests, search: Search, report: Report, proofs: Mapping[int, Proof]) -> list[str]:
+def _describe(
+    digests: Digests, search: Search, report: Report, proofs: Mapping[int, Proof], policy: PolicyUsed
+) -> list[str]:
     lines = [f"sought {name:<18} {digest.hex()}" for name, digest in digests.items()]
     count = "1 statement" if search.entries == 1 else f"{search.entries} statements"
     lines.append(f"found  {count} in {report.origin or 'a log without origin'}, ledger {report.verdict.value}")
@@ -137,7 +128,7 @@ def _describe(digests: Digests, search: Search, report: Report, proofs: Mapping[
         lines.append(f"  and {search.entries - _SHOWN} more: --json lists up to ten thousand")
     if search.hits:
         lines.append(_sentence(search.hits[0], report))
-    lines.append(describe_completeness(search, report))
+    lines += [describe_completeness(search, report), policy.line]
     if report.next_step is not None:
         lines += [report.sentence, f"Next: {report.next_step}"]
     return lines
@@ -176,47 +167,3 @@ def _sentence(hit: Hit, report: Report) -> str:
         return f"Log index {hit.index} is not yet under a published checkpoint: nothing is shown of it."
     said = f"statement {hit.id.hex()[:16]} (log index {hit.index})"
     return standing_sentence(report, leaf=hit.index, time=hit.time, author=hit.author, said=said)
-
-
-# --- what is sought ------------------------------------------------------------------------------------
-
-
-def read_sought(text: str) -> tuple[Digests, str | None]:
-    """Return the digests of what a user names, ``[ALGORITHM:]HEX`` or the path of weights, and the algorithm if named.
-
-    They are by algorithm, ``any`` where that is not known.
-
-    Raises:
-        OperatingError: FILE-01 neither a digest nor a file; FIND-07 digests of this algorithm have another length;
-            FILE-nn and the like, the weights cannot be read.
-    """
-    found = _DIGEST.fullmatch(text)
-    if Path(text).exists():
-        from glasslog_lab.weights.sides import list_digests
-
-        return list_digests(Path(text)), None
-    if found is None or len(found["hex"]) % 2:
-        step = "name weights, or a digest in hexadecimal, such as sha256:1f2e..."
-        refuse("FILE-01", f"there is no file {text}, and it is no digest", step)
-    digest = bytes.fromhex(found["hex"])
-    if found["name"] is None:
-        return {"any": digest}, None
-    name = _NAMES.get(found["name"].lower(), found["name"])
-    lengths = _LENGTHS.get(name, (len(digest),))
-    if len(digest) not in lengths:
-        usual = " or ".join(map(str, lengths))
-        refuse("FIND-07", f"{text} has {len(digest)} bytes, and a digest by {name} has {usual}")
-    return {name: digest}, name
-
-
-def read_model(text: str) -> bytes:
-    """Return the content root that a user names, by itself or by weights that have it.
-
-    Raises:
-        OperatingError: as ``read_sought``; FIND-03, the weights have no content root, or the digest is another one.
-    """
-    digests = read_sought(text)[0]
-    root = digests.get(TENSORS, digests.get("any"))
-    if root is None or len(root) != 32:
-        refuse("FIND-03", f"{text} has no content root: {', '.join(sorted(digests))} is known of it")
-    return root

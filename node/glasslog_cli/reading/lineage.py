@@ -13,9 +13,14 @@ from glasslog.audit import Report, Verdict
 from glasslog.claims import Claims, Lineage, list_terms, trace
 from glasslog.claims.findings import list_examinations, list_links
 from glasslog.report.lineage import PARTS_MAX, cut_lineage
+from glasslog_api.assessing import read_claims
+from glasslog_api.identifying import read_model
+from glasslog_cli.location_parameters import location_argument
 from glasslog_cli.output import print_document, print_error, print_text, printable
-from glasslog_cli.reading.assess import describe_links, draw_text, hear_claims
-from glasslog_cli.reading.find import LOG_HELP, POLICY_HELP, read_model
+from glasslog_cli.reading.assess import describe_lineage
+from glasslog_cli.reading.audit import show_audit_progress
+from glasslog_cli.reading.find import LOG_HELP, POLICY_HELP
+from glasslog_host.contexts import PolicyUsed, describe_policy
 from glasslog_host.files import write_whole
 from glasslog_reader.auditing.auditor import open_auditor
 
@@ -30,37 +35,45 @@ class Format(Enum):
 
 
 def command(
-    model: Annotated[str, typer.Argument(help="Weights, or a model's content root in hexadecimal.")],
-    log: Annotated[str, typer.Option("--in", metavar="PATH|URL", help=LOG_HELP)],
+    model: Annotated[str, location_argument("A model, or its content root in hexadecimal.")],
+    log: Annotated[str, typer.Option("--in", "--log", metavar="PATH|URL", help=LOG_HELP)],
     policy: Annotated[Path | None, typer.Option(help=POLICY_HELP)] = None,
     at: Annotated[int | None, typer.Option(metavar="SIZE", help="As of this size of the log; left out: now.")] = None,
     form: Annotated[Format, typer.Option("--format", help="How it is written.")] = Format.TEXT,
     output: Annotated[Path | None, typer.Option("--output", "-o", help="A file; left out: standard output.")] = None,
+    as_json: Annotated[bool, typer.Option("--json", help="Print one JSON object, as --format json does.")] = False,
 ) -> None:
     """Show what a model comes from, as far as the log says. Status: the audit's; 4 where nothing is about it."""
-    root = read_model(model)
-    with open_auditor(log=log) as auditor:
-        claims, report = hear_claims(auditor, log, policy, root, at)
-        lineage = trace(claims, root)
-        text = _render(form, lineage, report, claims)
-        if output is not None:
-            write_whole(output, text.encode())
-        else:
-            (print_text if form is Format.TEXT else print_document)(text)
+    if as_json and form not in (Format.TEXT, Format.JSON):
+        raise typer.BadParameter(f"--json and --format {form.value} exclude one another")
+    form, used = Format.JSON if as_json else form, describe_policy(policy)
+    with show_audit_progress() as on_progress:
+        root = read_model(model, on_progress)
+        with open_auditor(log=log) as auditor:
+            claims, report = read_claims(auditor, log, policy, root, at, on_progress)
+            lineage = trace(claims, root)
+            text = _render(form, lineage, report, claims, used)
+    if output is not None:
+        write_whole(output, text.encode())
+    else:
+        (print_text if form is Format.TEXT else print_document)(text)
+    if form not in (Format.TEXT, Format.JSON):  # these documents have no place for it
+        print_error(used.line)
     if report.verdict is not Verdict.INTACT:
         said = "broken" if report.verdict is Verdict.BROKEN else "not confirmed"
         print_error(f"the ledger is {said}: {report.sentence} Next: {report.next_step}")
     raise typer.Exit(4 if not lineage.indices and report.status == 0 else report.status)
 
 
-def _render(form: Format, lineage: Lineage, report: Report, claims: Claims) -> str:
+def _render(form: Format, lineage: Lineage, report: Report, claims: Claims, policy: PolicyUsed) -> str:
     terms, tested = list_terms(claims, lineage), list_links(lineage, list_examinations(claims, lineage))
     match form:
         case Format.JSON:
             said = {digest.hex(): one.to_value() for digest, one in terms.items()}
             facts = {"origin": report.origin, "size": claims.size, "ledger": report.verdict.value}
             links = [one.to_value() for one in tested]
-            return json.dumps({**facts, **lineage.to_value(report.date), "tested": links, "terms": said}) + "\n"
+            more = {"tested": links, "terms": said, "trust_policy": policy.to_value()}
+            return json.dumps({**facts, **lineage.to_value(report.date), **more}) + "\n"
         case Format.SVG:
             from glasslog_reader.lineage.svg import draw_svg
 
@@ -70,6 +83,5 @@ def _render(form: Format, lineage: Lineage, report: Report, claims: Claims) -> s
 
             return write_prov_json(lineage, terms, report.date, tested, origin=report.origin or "", size=claims.size)
         case Format.TEXT:
-            lines = [*draw_text(lineage, terms, report.date), *describe_links(lineage, tested)]
-            lines += [f"missing: {fact}" for fact, _ in lineage.missing]
-            return "".join(f"{printable(line)}\n" for line in lines)
+            lines = describe_lineage(lineage, terms, tested, report.date)
+            return "".join(f"{printable(line)}\n" for line in [*lines, policy.line])

@@ -11,6 +11,7 @@ import multiprocessing
 import multiprocessing.connection
 import os
 import pickle
+import sys
 import threading
 import zlib
 from collections import deque
@@ -19,6 +20,8 @@ from concurrent.futures import Executor, Future, ProcessPoolExecutor
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, field
 from functools import lru_cache
+from multiprocessing.context import SpawnContext, SpawnProcess
+from types import ModuleType
 from typing import Any
 
 from glasslog.audit import Errand, Source, Stretch, walk_stretch
@@ -181,6 +184,40 @@ def _open(target: str) -> Source:
     return _held.enter_context(open_source(target, is_proven=True))  # by the audit, before it sent anybody
 
 
+class _HiddenMain(ModuleType):
+    """Stands in for ``__main__`` without naming its file. Other threads still find the module's other attributes."""
+
+    def __init__(self, main: ModuleType) -> None:
+        super().__init__("__main__")
+        self._main = main
+
+    def __getattr__(self, name: str) -> object:
+        if name == "__file__":
+            raise AttributeError(name)
+        return getattr(self._main, name)
+
+
+_main_lock = threading.Lock()
+
+
+class _Worker(SpawnProcess):
+    """A spawned process that does not run the caller's script again, so that no ``__main__`` guard is needed."""
+
+    def start(self) -> None:
+        """Start it while ``multiprocessing`` cannot see which script is running."""
+        with _main_lock:
+            main = sys.modules["__main__"]
+            sys.modules["__main__"] = _HiddenMain(main)
+            try:
+                super().start()
+            finally:
+                sys.modules["__main__"] = main
+
+
+class _WorkerContext(SpawnContext):
+    Process = _Worker
+
+
 @contextmanager
 def open_processes(count: int) -> Generator[Executor | None]:
     """Give ``count`` processes of this machine, or None where it does not allow for them.
@@ -188,8 +225,11 @@ def open_processes(count: int) -> Generator[Executor | None]:
     They are forked, and at once, where that is safe: a new Python needs as long to begin as to read 100,000 leaves.
     Else they are spawned.
     """
+    if multiprocessing.current_process().daemon:  # such as a worker of the caller's pool, which may have no children
+        yield None
+        return
     others = multiprocessing.active_children()
-    context = multiprocessing.get_context("fork" if can_fork() else "spawn")
+    context = multiprocessing.get_context("fork") if can_fork() else _WorkerContext()
     try:
         pool = ProcessPoolExecutor(count, mp_context=context, initializer=_begin)
         pool.submit(count_processors)  # anything: with the first they begin

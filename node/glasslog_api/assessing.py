@@ -1,0 +1,170 @@
+"""``glasslog.assess``: a model's lineage, checked against the custody rules (specs/claims.md)."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from copy import deepcopy
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Any
+
+from glasslog.audit import Report
+from glasslog.claims import assessing
+from glasslog.claims.ledger import Claims, identify
+from glasslog.claims.profiles import PROFILES
+from glasslog.claims.rule import Outcome
+from glasslog.dating import Date
+from glasslog_api.auditing import date_findings, resolve_settings, run_audit
+from glasslog_api.calling import OnProgress, StrPath, optional_path, translate_errors
+from glasslog_api.identifying import read_model
+from glasslog_api.proving import Proof, require_policy, write_proofs
+from glasslog_host.commands import spell_command
+from glasslog_host.contexts import PolicyUsed
+from glasslog_host.errors import refuse
+from glasslog_reader.auditing.auditor import Auditor, open_auditor
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class AssessResult:
+    """What a log says about a model. It is true only if ``status`` is 0.
+
+    Attributes:
+        content_root: The model's content root, in hexadecimal.
+        status: The command's exit code: 0 no contradiction and no gap, 1 a contradiction or a broken log, 2 the log
+            was not read completely, 3 gaps, or a log that the trust policy does not confirm.
+        known: Whether any attestation is about the model.
+        size: The log size that the assessment is as of.
+        verdicts: The separate verdicts on ``ledger``, ``signer``, ``claims`` and ``world``.
+        failures: Each failed check, with its ``rule``, ``severity``, ``fact`` and log ``indices``.
+        missing: What the lineage lacks.
+        trust_policy: The ``path``, ``source`` and ``sha256`` of the trust policy; None if there was none.
+        details: The protocol's objects, from which the command prints its text. Not a stable interface.
+    """
+
+    content_root: str
+    status: int
+    known: bool
+    size: int
+    verdicts: dict[str, str]
+    failures: tuple[dict[str, Any], ...]
+    missing: tuple[str, ...]
+    trust_policy: dict[str, str | None] | None
+    details: AssessDetails = field(repr=False, compare=False)
+
+    def __bool__(self) -> bool:
+        return self.status == 0
+
+    def to_dict(self) -> dict[str, Any]:
+        """Return the complete assessment, as ``glasslog assess --json`` prints it."""
+        return deepcopy(self.details.value)
+
+
+@dataclass(frozen=True, slots=True)
+class AssessDetails:
+    """What an assessment found. ``dates`` replaces ``judgement.date``, whose database is closed afterwards."""
+
+    assessment: assessing.Assessment
+    dates: Mapping[int, Date]
+    proofs: Mapping[int, Proof]
+    policy: PolicyUsed
+    value: dict[str, Any]
+
+
+def assess(
+    model: StrPath,
+    *,
+    log: StrPath | None = None,
+    policy: StrPath | None = None,
+    at: int | None = None,
+    profile: str | None = None,
+    proofs: StrPath | None = None,
+    on_progress: OnProgress | None = None,
+) -> AssessResult:
+    """Trace a model's lineage in a log and check it against the custody rules.
+
+    This audits the whole log, and identifies the model by its tensors alone. To decide whether to load a download,
+    use ``glasslog.verify``, which also checks the publisher and every file.
+
+    Args:
+        model: A file, a folder, ``hf://ORG/NAME[@REVISION]``, an object-store URL, or a content root in hexadecimal.
+        log: A replica's folder, a folder of tiles or a URL. Default: ``GLASSLOG_LOG``, then the context.
+        policy: The trust policy's file. Default: ``GLASSLOG_POLICY``, then the context. Without one the status is
+            never 0.
+        at: Assess as of this log size. Default: the whole log.
+        profile: Also list the documentation that a regulation requires, such as ``eu-gpai``.
+        proofs: A folder for a bundle of each attestation that the assessment rests on. Needs a trust policy.
+        on_progress: Called with a stage (``"reading"``, ``"auditing"``), the units done and the total.
+
+    Returns:
+        The verdicts, failures and gaps, with the complete assessment in ``to_dict()``.
+
+    Raises:
+        OperatingError: The model, the log or the trust policy is not named or cannot be read; ASSESS-01 an unknown
+            profile; ASSESS-02 no height ends at ``at``; FIND-03, FIND-08 not a model's content root.
+
+    Example:
+        >>> result = glasslog.assess("model", log="replica", policy="policy")
+        >>> result.known, result.failures
+        (True, ())
+    """
+    if profile is not None and profile not in PROFILES:
+        refuse("ASSESS-01", f"there is no profile {profile}", f"name one of {', '.join(PROFILES)}")
+    with translate_errors():
+        target, trusted, used = resolve_settings(log, policy)
+        folder = optional_path(proofs)
+        require_policy(trusted, folder)
+        root = read_model(model, on_progress)
+        with open_auditor(log=target) as auditor:
+            claims, report = read_claims(auditor, target, trusted, root, at, on_progress)
+            assessment = assessing.assess(claims, report, root, PROFILES.get(profile or "", ()))
+            return _make_result(assessment, write_proofs(target, trusted, assessment.indices, folder), used)
+
+
+def _make_result(assessment: assessing.Assessment, proofs: Mapping[int, Proof], policy: PolicyUsed) -> AssessResult:
+    value: dict[str, Any] = assessment.to_value()
+    value["proofs"] = [{"index": index, **proof.to_value()} for index, proof in sorted(proofs.items())]
+    value["trust_policy"] = policy.to_value()
+    failures = tuple(
+        {
+            "rule": result.rule.name,
+            "severity": result.rule.severity.value,
+            "fact": found.fact,
+            "indices": [*found.indices],
+        }
+        for result in assessment.judgement.results
+        for found in result.kept
+        if found.outcome is Outcome.FAIL
+    )
+    return AssessResult(
+        content_root=assessment.root.hex(),
+        status=assessment.status,
+        known=assessment.known,
+        size=assessment.size,
+        verdicts=dict(value["verdicts"]),
+        failures=failures,
+        missing=tuple(fact for fact, _ in assessment.lineage.missing),
+        trust_policy=policy.to_value(),
+        details=AssessDetails(assessment, date_findings(assessment.judgement), proofs, policy, value),
+    )
+
+
+def read_claims(
+    auditor: Auditor, log: str, policy: Path | None, root: bytes, at: int | None, on_progress: OnProgress | None
+) -> tuple[Claims, Report]:
+    """Audit a log, and return its claims as of size ``at``, or of its end.
+
+    Raises:
+        OperatingError: ASSESS-02 no height ends at that size; FIND-08 the log knows ``root`` as something other than
+            a model; as ``run_audit``.
+    """
+    claims = auditor.claims(at)
+    report, _ = run_audit(log, policy, (), claims, auditor=auditor, on_progress=on_progress)
+    if at is not None and claims.size != at:
+        near = f"the last one before it ends at {claims.size}" if claims.size else "none ends before it"
+        refuse("ASSESS-02", f"no height ends at size {at}: {near}")
+    if (found := identify(claims, root)) is not None:
+        step = f"see what is said of it: {spell_command('find', root.hex(), log=log)}"
+        if found.model is not None:
+            step += f"; the model in question has the content root {found.model.hex()}"
+        refuse("FIND-08", f"{root.hex()} is no model in this log, but {found.what}", step)
+    return claims, report

@@ -1,0 +1,236 @@
+"""``glasslog.audit``: verify a complete copy of a log from its entries and signatures (specs/auditing.md)."""
+
+from __future__ import annotations
+
+import os
+import time
+from collections.abc import Mapping, Sequence
+from contextlib import ExitStack
+from copy import deepcopy
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Any
+
+from glasslog.audit import Listener, Report, audit_against
+from glasslog.audit.listening import Since, Together
+from glasslog.checkpoint import Checkpoint
+from glasslog.claims import judge_claims
+from glasslog.claims.verdicts import Judgement
+from glasslog.dating import Date
+from glasslog.errors import ProtocolError
+from glasslog.note import Note
+from glasslog_api.calling import (
+    OneOrMany,
+    OnProgress,
+    StrPath,
+    ignore_progress,
+    list_values,
+    optional_path,
+    translate_errors,
+)
+from glasslog_api.comparing import require_distinct, write_evidence
+from glasslog_host.commands import spell_command
+from glasslog_host.contexts import PolicyUsed, describe_policy, resolve_log, resolve_policy
+from glasslog_host.errors import OperatingError, refuse
+from glasslog_reader.auditing.auditor import Auditor, Means, open_auditor
+from glasslog_reader.files import load_policy
+from glasslog_reader.sources import open_side, open_source
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class AuditResult:
+    """The outcome of an audit. It is true only if the log is intact and the trust policy confirms it.
+
+    Attributes:
+        verdict: ``intact``, ``broken`` or ``unable`` (incomplete, or not confirmed by the trust policy).
+        status: The command's exit code: 0 intact, 1 broken, 2 not read completely, 3 unconfirmed.
+        summary: The verdict and its cause in one sentence.
+        next_step: What to do about it; None if the log is intact.
+        size: The number of leaves that were audited.
+        claims: Whether the attestations agree with one another: ``consistent``, ``inconsistent`` or ``unable``;
+            None if that was not checked. It does not affect ``verdict`` or ``status``.
+        trust_policy: The ``path``, ``source`` and ``sha256`` of the trust policy; None if there was none.
+        evidence_files: The files written to ``evidence_out``.
+        details: The protocol's objects, from which the command prints its text. Not a stable interface.
+    """
+
+    verdict: str
+    status: int
+    summary: str
+    next_step: str | None
+    size: int
+    claims: str | None
+    trust_policy: dict[str, str | None] | None
+    evidence_files: tuple[str, ...]
+    details: AuditDetails = field(repr=False, compare=False)
+
+    def __bool__(self) -> bool:
+        return self.status == 0
+
+    def to_dict(self) -> dict[str, Any]:
+        """Return the complete report, as ``glasslog audit --json`` prints it."""
+        return deepcopy(self.details.value)
+
+
+@dataclass(frozen=True, slots=True)
+class AuditDetails:
+    """What an audit found. ``dates`` replaces ``judgement.date``, whose database is closed after the audit."""
+
+    report: Report
+    seconds: float
+    judgement: Judgement | None
+    dates: Mapping[int, Date]
+    since: Since | None
+    policy: PolicyUsed
+    value: dict[str, Any]
+
+
+def audit(  # noqa: PLR0913  keyword arguments, one for each option of the command
+    log: StrPath | None = None, *, policy: StrPath | None = None, against: OneOrMany | None = None,
+    since: StrPath | None = None, evidence_out: StrPath | None = None, claims: bool = True,
+    state: StrPath | None = None, processes: int | None = None, scheduler: str | None = None,
+    on_progress: OnProgress | None = None,
+) -> AuditResult:  # fmt: skip
+    """Verify a complete copy of a log: every entry, signature and checkpoint.
+
+    A broken log is a result, not an error. Worker processes never import the calling script.
+
+    Args:
+        log: A replica's folder, a folder of tiles or a URL. Default: ``GLASSLOG_LOG``, then the context.
+        policy: The trust policy's file. Default: ``GLASSLOG_POLICY``, then the context. Without one the verdict is
+            at best ``unable``.
+        against: Other copies, checkpoints or bundles to compare with, to detect a split view.
+        since: An earlier checkpoint, bundle or copy that this log must extend.
+        evidence_out: A new folder for the proof of misbehaviour, if a fork is found.
+        claims: Also run the custody rules on all attestations.
+        state: A file that saves progress, so that the next audit resumes there.
+        processes: The number of worker processes. Default: one per processor.
+        scheduler: The address of a Dask cluster whose workers can read the log.
+        on_progress: Called with ``"auditing"``, the leaves done and the total.
+
+    Returns:
+        The verdict, with the complete report in ``to_dict()``.
+
+    Raises:
+        OperatingError: The log or the trust policy is not named or cannot be read; VERIFY-02 ``against`` or ``since``
+            without a trust policy; VERIFY-05 both ``since`` and ``state``.
+
+    Example:
+        >>> result = glasslog.audit("replica", policy="policy")
+        >>> result.verdict, result.status
+        ('intact', 0)
+    """
+    if since is not None and state is not None:
+        refuse("VERIFY-05", "--since and --state are both given")
+    if processes is not None and processes < 1:
+        refuse("ARGUMENT-01", f"processes is {processes}", "pass at least 1, or None for one per processor")
+    with translate_errors():
+        target, trusted, used = resolve_settings(log, policy)
+        with open_auditor(Means(processes, scheduler, optional_path(state)), log=target) as auditor:
+            heard = auditor.claims() if claims else None
+            growth = None if since is None else Since(_read_size(os.fspath(since)))
+            listeners = [listener for listener in (heard, growth) if listener is not None]
+            report, seconds = run_audit(
+                target, trusted, [*list_values(against), *list_values(since)],
+                Together(listeners) if listeners else None, auditor=auditor, on_progress=on_progress,
+            )  # fmt: skip
+            files = None if evidence_out is None else write_evidence(report.comparisons, Path(evidence_out))
+            return _make_result(
+                report, seconds, None if heard is None else judge_claims(heard, report), growth, used, files
+            )
+
+
+def _make_result(
+    report: Report,
+    seconds: float,
+    judgement: Judgement | None,
+    since: Since | None,
+    policy: PolicyUsed,
+    evidence: Sequence[Path] | None,
+) -> AuditResult:
+    value: dict[str, Any] = report.to_value()
+    if judgement is not None:
+        value["judgement"] = judgement.to_value()
+    if since is not None:
+        value["since"] = since.to_value()
+    if evidence is not None:
+        value["evidence_files"] = [str(path) for path in evidence]
+    value |= {"seconds": round(seconds, 3), "trust_policy": policy.to_value()}
+    dates = {} if judgement is None else date_findings(judgement)
+    return AuditResult(
+        verdict=report.verdict.value,
+        status=report.status,
+        summary=report.sentence,
+        next_step=report.next_step,
+        size=report.size,
+        claims=None if judgement is None else judgement.consistency.value,
+        trust_policy=policy.to_value(),
+        evidence_files=tuple(map(str, evidence or ())),
+        details=AuditDetails(report, seconds, judgement, dates, since, policy, value),
+    )
+
+
+def date_findings(judgement: Judgement) -> dict[int, Date]:
+    """Return the date of every entry that a rule's finding names. The auditor must still be open."""
+    indices = {index for result in judgement.results for finding in result.kept for index in finding.indices}
+    return {index: judgement.date(index) for index in indices}
+
+
+def resolve_settings(log: StrPath | None, policy: StrPath | None) -> tuple[str, Path | None, PolicyUsed]:
+    """Return the log, the trust policy and its description: from the argument, the environment or the context.
+
+    Raises:
+        OperatingError: ARGUMENT-01 nothing names a log; CONTEXT-nn, FILE-nn.
+    """
+    target, trusted = resolve_log(log), resolve_policy(policy)
+    if target is None:
+        step = "pass log=, set GLASSLOG_LOG, or select a context that has a log or a node"
+        refuse("ARGUMENT-01", "no log is named", step)
+    return (
+        target.value,
+        None if trusted is None else trusted.path,
+        describe_policy(trusted if policy is None else policy),
+    )
+
+
+def run_audit(
+    target: str,
+    policy: Path | None,
+    against: Sequence[str] = (),
+    listener: Listener | None = None,
+    *,
+    auditor: Auditor | None = None,
+    on_progress: OnProgress | None = None,
+) -> tuple[Report, float]:
+    """Audit the log at ``target`` and compare it with others; return the report and the seconds it took.
+
+    ``listener`` receives what the audit reads, and must be ``Divisible``.
+
+    Raises:
+        OperatingError: a replica or the policy cannot be read; VERIFY-02 a comparison without a policy;
+            VERIFY-04 a comparison with itself.
+    """
+    if against and policy is None:
+        refuse("VERIFY-02", "--against and --since need --policy: whose its keys are, a replica may make up")
+    require_distinct([target, *against])
+    trusted = None if policy is None else load_policy(policy)
+    progress = on_progress or ignore_progress
+    start = time.monotonic()
+    with ExitStack() as stack:
+        auditor = auditor or stack.enter_context(open_auditor(log=target))
+        source = stack.enter_context(open_source(target))
+        others = [stack.enter_context(open_side(other)) for other in against]
+        report = auditor.audit(source, target, trusted, listener, lambda done: progress("auditing", done, source.size))
+        if policy is not None:
+            report.renewal = spell_command("trust", "update", policy, target)
+        if trusted is not None and others:
+            audit_against(report, source, others, trusted)
+    return report, time.monotonic() - start
+
+
+def _read_size(old: str) -> int:
+    with open_side(old) as side:
+        try:
+            return 0 if side.note is None else Checkpoint.parse(Note.parse(side.note).text).size
+        except ProtocolError as error:
+            raise OperatingError("SOURCE-04", f"{old} has no checkpoint that can be read: {error}") from error

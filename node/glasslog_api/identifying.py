@@ -1,0 +1,103 @@
+"""The digests that an argument names: directly, or as the location of a model."""
+
+from __future__ import annotations
+
+import os
+import re
+from collections.abc import Callable, Mapping
+from contextlib import suppress
+from pathlib import Path
+from threading import Lock
+
+from glasslog.predicates.values import HEAD, ORDER, RECORDS, SEALED, STATEMENT, STEPS, TENSORS
+from glasslog_api.calling import OnProgress, StrPath
+from glasslog_host.errors import OperatingError, refuse
+from glasslog_lab.locations import Location, as_location, is_url, mask_credentials
+from glasslog_lab.progress import READING_BYTES, count_steps
+
+_DIGEST = re.compile(r"(?:(?P<name>[A-Za-z0-9][A-Za-z0-9_.+-]*):)?(?P<hex>[0-9a-fA-F]{32,128})")
+_LENGTHS = {
+    **dict.fromkeys((TENSORS, RECORDS, ORDER, STEPS, HEAD, STATEMENT, SEALED), (32,)),
+    **dict.fromkeys(("sha256", "sha512_256", "sha3_256", "blake3", "blake2s", "sm3"), (32,)),
+    **dict.fromkeys(("sha512", "sha3_512", "blake2b"), (64,)),
+    **dict.fromkeys(("sha384", "sha3_384"), (48,)),
+    **dict.fromkeys(("sha224", "sha512_224", "sha3_224"), (28,)),
+    **dict.fromkeys(("sha1", "ripemd160"), (20,)),
+    **dict.fromkeys(("gitCommit", "gitTree", "gitBlob", "gitTag"), (20, 32)),
+    "md5": (16,),
+}
+"""How many bytes digests have, by the names of in-toto's DigestSet and ours; of other names nothing is known."""
+_NAMES = {name.lower(): name for name in _LENGTHS}
+
+Digests = Mapping[str, bytes]
+
+
+def read_sought(sought: StrPath, on_progress: OnProgress | None = None) -> tuple[Digests, str | None]:
+    """Return the digests of ``[ALGORITHM:]HEX`` or of the model at a location, and the algorithm if it is named.
+
+    They are by algorithm, ``any`` where that is not known.
+
+    Raises:
+        OperatingError: FILE-01 neither a digest nor a file; FIND-07 digests of this algorithm have another length;
+            FILE-nn and the like, the weights cannot be read.
+    """
+    text = os.fspath(sought)
+    found = _DIGEST.fullmatch(text)
+    if is_url(text) or Path(text).exists():
+        return read_digests(as_location(text, weights_only=True), on_progress), None
+    if found is None or len(found["hex"]) % 2:
+        step = "name weights, or a digest in hexadecimal, such as sha256:1f2e..."
+        refuse("FILE-01", f"there is no file {text}, and it is no digest", step)
+    digest = bytes.fromhex(found["hex"])
+    if found["name"] is None:
+        return {"any": digest}, None
+    name = _NAMES.get(found["name"].lower(), found["name"])
+    lengths = _LENGTHS.get(name, (len(digest),))
+    if len(digest) not in lengths:
+        usual = " or ".join(map(str, lengths))
+        refuse("FIND-07", f"{text} has {len(digest)} bytes, and a digest by {name} has {usual}")
+    return {name: digest}, name
+
+
+def read_model(sought: StrPath, on_progress: OnProgress | None = None) -> bytes:
+    """Return the content root that a user names, by itself or by weights that have it.
+
+    Raises:
+        OperatingError: as ``read_sought``; FIND-03, the weights have no content root, or the digest is another one.
+    """
+    digests = read_sought(sought, on_progress)[0]
+    root = digests.get(TENSORS, digests.get("any"))
+    if root is None or len(root) != 32:
+        text = mask_credentials(text) if is_url(text := os.fspath(sought)) else text
+        refuse("FIND-03", f"{text} has no content root: {', '.join(sorted(digests))} is known of it")
+    return root
+
+
+def read_digests(location: Location, on_progress: OnProgress | None = None) -> Digests:
+    """Return the content root of the model at a location, and the file's own digest if it is one file.
+
+    Raises:
+        OperatingError: as ``glasslog_lab.weights.sides.list_digests``.
+    """
+    from glasslog_lab.weights.sides import list_digests
+
+    return list_digests(location)
+
+
+def report_reading(location: Location, on_progress: OnProgress | None) -> Callable[[int], None]:
+    """Return the ``on_read`` for ``measure`` that calls ``on_progress``, from one thread at a time."""
+    if on_progress is None:
+        return lambda _count: None
+    from glasslog_lab.walking import find_size
+    from glasslog_lab.weights.joining import list_model
+
+    total, lock = 0, Lock()
+    with suppress(OperatingError, OSError):  # the reader reports it
+        total = sum(map(find_size, list_model(location, follow=True).values()))
+    advance = count_steps(on_progress, READING_BYTES, total)
+
+    def on_read(count: int) -> None:
+        with lock:
+            advance(count)
+
+    return on_read
