@@ -30,8 +30,10 @@ from glasslog_lab.recorder.environment import (
     describe_environment,
     describe_runs,
 )
+from glasslog_lab.recorder.inputs import RunInputs
 from glasslog_lab.recorder.journal import Journal, JournalTail, list_journals, read_journal
-from glasslog_lab.recorder.launch import launch, read_options
+from glasslog_lab.recorder.launch import check_command, launch, read_options
+from glasslog_lab.recorder.outcome import DEFAULT_FOLDER
 from glasslog_lab.recorder.recording import describe_counts
 from glasslog_lab.recorder.replay import load_function, replay_run
 from glasslog_lab.recorder.statements import (
@@ -51,7 +53,7 @@ REASONS_MAX = 5
 
 def record(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an argument
     command: Annotated[list[str], typer.Argument(help="The training's command, behind --.")],
-    folder: Annotated[Path, typer.Option(help="Where the journal is kept.")] = Path("glasslog-records"),
+    folder: Annotated[Path, typer.Option(help="Where the journal is kept.")] = DEFAULT_FOLDER,
     level: Annotated[int, typer.Option(help="0: metadata only. 2: all parameters every step.")] = 2,
     every: Annotated[int, typer.Option(help="Steps to a segment.", min=1)] = 100,
     seconds: Annotated[float, typer.Option(help="Seconds to a segment, if its steps take longer.", min=1)] = 60.0,
@@ -78,21 +80,51 @@ def record(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an argument
         list[str] | None,
         typer.Option(envvar="GLASSLOG_RUN_HYPERPARAMETERS", help="One more that is committed, NAME=VALUE."),
     ] = None,
+    base: Annotated[
+        str | None,
+        typer.Option(
+            metavar="MODEL",
+            help="The base model: a path, hf://ORG/NAME[@REVISION] or an object-store URL. Default: the one that a"
+            " transformers model reports.",
+        ),
+    ] = None,
+    data: Annotated[
+        list[str] | None,
+        typer.Option(
+            metavar="DATASET",
+            help="A training dataset, hashed before the command starts: a path, hf://datasets/ORG/NAME[@REVISION] or"
+            " an object-store URL. Repeatable.",
+        ),
+    ] = None,
 ) -> None:
     """Run a PyTorch training and record its every optimizer step, with no code changed.
 
     A program that trains several models has a run for each. What is committed of a run stands in its journal;
-    `attest run` publishes of it what you choose.
+    `publish` and `attest run` publish from it. If nothing was recorded, a warning says why. The exit status is the
+    command's.
+
+    Example: glasslog record --base hf://HuggingFaceTB/SmolLM2-135M-Instruct --data train.jsonl -- python train.py
     """
     if level not in (0, 2):
         raise OperatingError("RECORD-07", f"there is no level {level}")
-    options = {
+    options: dict[str, Any] = {
         "level": level, "every": every, "seconds": seconds, "seed": seed, "hyperparameters": _pairs(hyperparameter),
-    } | _data(dataset, data_order)  # fmt: skip
+    }  # fmt: skip
+    digests = [digest for resource in _find("datasets", dataset or ()) for digest in (resource.digest or {}).values()]
+    roots = [digest for digest in digests if isinstance(digest, bytes)]
+    _check_start(folder, name, options | _data(roots, data_order))
+    check_command(command)
+    inputs = RunInputs()
+    if base is not None or data:
+        from glasslog_cli.lab.run_inputs import measure_inputs
+
+        inputs = measure_inputs(base, data or (), folder.absolute())
+        roots += [measured.root for measured in inputs.datasets if measured.root not in roots]
+    options |= _data(roots, data_order)
     _check_start(folder, name, options)
     launch(command, {
         **options, "folder": str(folder.absolute()), "shared_name": name, "gradients": gradients,
-        "optimizer_state": optimizer_state, "gather": gather,
+        "optimizer_state": optimizer_state, "gather": gather, "inputs": inputs.to_value(folder.absolute()),
     })  # fmt: skip
 
 
@@ -104,10 +136,9 @@ def _pairs(texts: list[str] | None) -> dict[str, str]:
     return {key: value for key, _, value in pairs}
 
 
-def _data(datasets: list[str] | None, order: str | None) -> dict[str, Any]:
+def _data(datasets: Sequence[bytes], order: str | None) -> dict[str, Any]:
     """Return what a run says of its data, as options of the recorder that JSON can carry."""
-    digests = [digest for one in _find("datasets", datasets or ()) for digest in (one.digest or {}).values()]
-    roots = [one.hex() for one in digests if isinstance(one, bytes)]
+    roots = [root.hex() for root in datasets]
     found: dict[str, Any] = {"environment": {DATASETS: " ".join(roots)}} if len(roots) > 1 else {}
     if len(roots) == 1:
         found["dataset"] = roots[0]

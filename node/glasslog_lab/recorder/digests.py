@@ -6,15 +6,15 @@ hashing reads, and double the memory.
 
 from __future__ import annotations
 
-from collections.abc import Iterable
-from dataclasses import dataclass
+from collections.abc import Callable, Iterable
+from dataclasses import dataclass, replace
 from functools import lru_cache
 from hashlib import sha256
 from math import prod
-from typing import TYPE_CHECKING, Any, NamedTuple, TypeAlias
+from typing import TYPE_CHECKING, Any, NamedTuple, TypeAlias, cast
 
 from glasslog import codec, merkle
-from glasslog.tensors import TENSOR_DOMAIN
+from glasslog.tensors import TENSOR_DOMAIN, Tensor
 from glasslog_lab.weights.dtypes import BITS, byte_count
 
 if TYPE_CHECKING:
@@ -22,6 +22,7 @@ if TYPE_CHECKING:
     from typing_extensions import Buffer
 
 _TREE_PREFIX_BYTES = 1 + len(TENSOR_DOMAIN)
+WIDE_FLOATS = frozenset({"F32", "F64"})  # the types that a bfloat16 release casts
 
 
 class Memory(NamedTuple):
@@ -42,11 +43,31 @@ Form: TypeAlias = dict[bytes, bytes]
 
 @dataclass(frozen=True, slots=True)
 class State:
-    """Tensors as they were at one moment: their content root, their form, and the BLAKE3 of each one's elements."""
+    """Tensors as they were at one moment: their content root, their form, and the BLAKE3 of each one's elements.
+
+    ``casts`` has the BLAKE3 of each float32 and float64 tensor cast to bfloat16; None if these were not computed.
+    """
 
     root: bytes
     form: Form
     contents: dict[bytes, bytes]
+    casts: dict[bytes, bytes] | None = None
+
+    def list_tensors(self) -> tuple[tuple[Tensor, ...], tuple[Tensor, ...] | None]:
+        """Return the tensor list (K11), and that of the bfloat16 copy if it is known and differs."""
+        tensors = list[Tensor]()
+        for key in sorted(self.form):
+            described = self.form[key][_TREE_PREFIX_BYTES:]
+            name, dtype, shape = cast("list[Any]", codec.decode(described, size_max=len(described)))
+            tensors.append(Tensor(name, dtype, tuple(shape), self.contents[key]))
+        if not (casts := self.casts):
+            return tuple(tensors), None
+        return tuple(tensors), tuple(
+            replace(tensor, dtype="BF16", content=casts[tensor.name.encode()])
+            if tensor.dtype in WIDE_FLOATS
+            else tensor
+            for tensor in tensors
+        )
 
     def list_changed(self, tensors: Iterable[Memory]) -> list[str]:
         """Return the names of those tensors that have other elements than they had then."""
@@ -64,8 +85,8 @@ def content_root(tensors: Iterable[Memory]) -> bytes:
     return read_state(tensors).root
 
 
-def read_state(tensors: Iterable[Memory]) -> State:
-    """Return the tensors' state.
+def read_state(tensors: Iterable[Memory], hash_cast: Callable[[Memory, bytes], bytes] | None = None) -> State:
+    """Return the tensors' state. ``hash_cast`` maps a wide float tensor and its digest to the digest of its cast.
 
     Raises:
         ValueError: a name stands twice, or a tensor has other bytes than its shape says.
@@ -73,6 +94,7 @@ def read_state(tensors: Iterable[Memory]) -> State:
     """
     hasher = new_hasher()
     leaves, form, contents = dict[bytes, bytes](), Form(), dict[bytes, bytes]()
+    casts = dict[bytes, bytes]()
     for name, dtype, shape, data in tensors:
         plain = _in_bytes(data)
         key, prefix, size = _prefix(name, dtype, tuple(shape))
@@ -85,7 +107,10 @@ def read_state(tensors: Iterable[Memory]) -> State:
         contents[key] = hasher.digest()
         leaves[key] = sha256(prefix + contents[key]).digest()
         form[key] = prefix
-    return State(merkle.root(b"".join([leaves[key] for key in sorted(leaves)])), form, contents)
+        if hash_cast is not None and dtype in WIDE_FLOATS:
+            casts[key] = hash_cast(Memory(name, dtype, shape, plain), contents[key])
+    root = merkle.root(b"".join([leaves[key] for key in sorted(leaves)]))
+    return State(root, form, contents, None if hash_cast is None else casts)
 
 
 def batch_digest(tensors: Iterable[Memory]) -> bytes:

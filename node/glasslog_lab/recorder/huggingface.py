@@ -1,11 +1,20 @@
-"""Hugging Face: ``Trainer(callbacks=[callback(folder)])`` records every optimizer step (specs/custody.md, C9)."""
+"""Hugging Face: ``Trainer(callbacks=[callback(folder)])`` records every optimizer step (specs/custody.md, C9).
+
+Under ``glasslog record`` no callback is needed: ``watch_module`` makes transformers and PEFT report loads and saves.
+"""
 
 from __future__ import annotations
 
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+from functools import wraps
 from importlib import import_module
 from pathlib import Path
+from types import ModuleType
 from typing import Any
 
+from glasslog_lab.recorder.loading import note_loaded
+from glasslog_lab.recorder.outcome import note
 from glasslog_lab.recorder.torch import Attached, attach
 
 
@@ -35,7 +44,7 @@ def callback(folder: Path | str, **options: Any) -> Any:
 
         def on_save(self, args: Any, state: Any, control: Any, **kwargs: Any) -> None:
             if self.attached:
-                self.attached.checkpoint()
+                self.attached.saved(kwargs["model"], _find_checkpoint(args, state), checkpoint=True)
 
         def on_train_end(self, args: Any, state: Any, control: Any, **kwargs: Any) -> None:
             if self.attached:
@@ -43,3 +52,62 @@ def callback(folder: Path | str, **options: Any) -> Any:
                 self.attached = None
 
     return RecorderCallback()
+
+
+def _find_checkpoint(args: Any, state: Any) -> Path | None:
+    """Return the folder that the Trainer has just saved to; None in a hyperparameter search, which names its own."""
+    folder = Path(args.output_dir, f"checkpoint-{state.global_step}")
+    return folder if folder.is_dir() else None
+
+
+def _call_before(owner: Any, name: str, hook: Callable[..., None]) -> None:
+    """Make a method call ``hook`` with its arguments first. An error in the hook never reaches the training."""
+    original = getattr(owner, name)
+
+    @wraps(original)
+    def method(*args: Any, **kwargs: Any) -> Any:
+        with suppress(Exception):
+            hook(*args, **kwargs)
+        return original(*args, **kwargs)
+
+    setattr(owner, name, method)
+
+
+def watch_module(module: ModuleType, attached: Sequence[Attached]) -> None:
+    """Make a module of transformers or PEFT that was just imported report to ``attached``, which may fill later."""
+
+    def saved(model: Any, folder: Path | str | None = None, *, checkpoint: bool = False) -> None:
+        for hooks in attached:
+            hooks.saved(model, folder, checkpoint=checkpoint)
+
+    def on_save(handler: Any, args: Any, state: Any, *_: Any, **__: Any) -> None:
+        saved(handler.model, _find_checkpoint(args, state), checkpoint=True)
+
+    def on_train_end(handler: Any, *_: Any, **__: Any) -> None:
+        saved(handler.model)
+
+    def on_save_pretrained(model: Any, save_directory: Any, *_: Any, **__: Any) -> None:
+        saved(model, save_directory)
+        note("output", str(Path(save_directory).absolute()))
+
+    if module.__name__ == "transformers.trainer_callback":
+        _call_before(module.CallbackHandler, "on_save", on_save)
+        _call_before(module.CallbackHandler, "on_train_end", on_train_end)
+    elif module.__name__ == "peft.peft_model":
+        _call_before(module.PeftModel, "save_pretrained", on_save_pretrained)
+    else:
+        _call_before(module.PreTrainedModel, "save_pretrained", on_save_pretrained)
+        _watch_loading(module.PreTrainedModel)
+
+
+def _watch_loading(owner: Any) -> None:
+    original = owner.from_pretrained.__func__
+
+    @wraps(original)
+    def from_pretrained(*args: Any, **kwargs: Any) -> Any:
+        loaded = original(*args, **kwargs)
+        with suppress(Exception):  # `publish` then asks for the base
+            note_loaded(str(loaded.config.name_or_path), kwargs)
+        return loaded
+
+    owner.from_pretrained = classmethod(from_pretrained)

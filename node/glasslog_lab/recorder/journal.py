@@ -51,6 +51,13 @@ def read_journal(path: Path) -> Journal:
     return parse_journal(_read(path, 0), path.name)
 
 
+def read_start(path: Path) -> RunStart:
+    """Return a journal's start without reading its records; raises as ``read_journal``."""
+    head = _read(path, 0, len(MAGIC) + _HEAD_BYTES + FRAME_BYTES_MAX)
+    length = int.from_bytes(head[len(MAGIC) : len(MAGIC) + 4], "big")
+    return parse_journal(head[: len(MAGIC) + _HEAD_BYTES + length], path.name).chain.start
+
+
 def list_journals(path: Path) -> list[Path]:
     """Return the journals in a folder, in the order of their numbers; what is no folder is the journal itself.
 
@@ -98,11 +105,11 @@ class JournalTail:
         return ended
 
 
-def _read(path: Path, at: int) -> bytes:
+def _read(path: Path, at: int, size: int = -1) -> bytes:
     try:
         with path.open("rb") as stream:
             stream.seek(at)
-            return stream.read()
+            return stream.read(size)
     except OSError as error:
         raise OperatingError("FILE-01", f"cannot read {path}: {(error.strerror or str(error)).lower()}") from error
 

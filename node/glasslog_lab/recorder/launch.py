@@ -7,37 +7,69 @@ The command replaces this process, so its status and its signals are its own. It
 from __future__ import annotations
 
 import atexit
+import errno
 import json
 import os
+import shutil
 import sys
-from collections.abc import Mapping, Sequence
+import threading
+from collections.abc import Callable, Mapping, Sequence
+from functools import partial
 from importlib.abc import Loader, MetaPathFinder
-from importlib.machinery import ModuleSpec, PathFinder
+from importlib.machinery import ModuleSpec
 from pathlib import Path
 from types import ModuleType
-from typing import Any, NoReturn
+from typing import TYPE_CHECKING, Any, NoReturn
 
 import glasslog
 import glasslog_lab
 from glasslog_host.errors import OperatingError
+from glasslog_lab.recorder.inputs import RunInputs
+from glasslog_lab.recorder.outcome import NOTES, note, open_notes, report, take_notes, watch
+
+if TYPE_CHECKING:
+    from glasslog_lab.recorder.torch import Attached
 
 OPTIONS = "GLASSLOG_RECORD"
 SEARCH = "GLASSLOG_RECORD_PATH"
+_HUGGING_FACE = "transformers.trainer_callback", "transformers.modeling_utils", "peft.peft_model"
 _OTHERS = {"jax": "JAX", "tensorflow": "TensorFlow"}
 
 
 def launch(command: Sequence[str], options: Mapping[str, Any]) -> NoReturn:
-    """Become ``command``, recorded with ``options``: ``folder`` and those of ``torch.attach``.
+    """Become ``command``, recorded with ``options``: ``folder``, ``inputs`` and those of ``torch.attach``.
 
     Raises:
         OperatingError: RECORD-06, it cannot be run.
     """
+    notes = open_notes(Path(options["folder"]))
+    started = {"process": _name_process(), "program": command[0], "cwd": str(Path.cwd())}
+    environment = {**launch_environment(os.environ, {**options, "launch": started}), NOTES: str(notes)}
+    watch(notes, command)
     try:
-        os.execvpe(command[0], list(command), launch_environment(os.environ, options))  # noqa: S606  the user's command
+        os.execvpe(command[0], list(command), environment)  # noqa: S606  the user's command
     except OSError as error:
-        raise OperatingError(
-            "RECORD-06", f"{command[0]} cannot be run: {error.strerror}", "check the command's name"
-        ) from error
+        take_notes(notes)
+        raise _cannot_run(command, error.strerror) from error
+
+
+def check_command(command: Sequence[str]) -> None:
+    """Refuse a command that does not exist, before any input is hashed for it.
+
+    Raises:
+        OperatingError: RECORD-06.
+    """
+    if shutil.which(command[0]) is None:
+        exists = "/" in command[0] and Path(command[0]).exists()
+        raise _cannot_run(command, os.strerror(errno.EACCES if exists else errno.ENOENT))
+
+
+def _cannot_run(command: Sequence[str], reason: str | None) -> OperatingError:
+    return OperatingError("RECORD-06", f"{command[0]} cannot be run: {reason}", "check the command's name")
+
+
+def _name_process() -> str:
+    return f"{os.uname().nodename} {os.getpid()}"
 
 
 def launch_environment(environment: Mapping[str, str], options: Mapping[str, Any]) -> dict[str, str]:
@@ -65,16 +97,42 @@ def read_options(options: Mapping[str, Any]) -> dict[str, Any]:
 
 def install() -> None:
     """Attach the recorder once torch is imported; called by the injected ``sitecustomize``."""
-    if OPTIONS in os.environ:
-        options, owner = json.loads(os.environ[OPTIONS]), os.getpid()
-        sys.meta_path.insert(0, _WaitForTorch(options))
-        atexit.register(_declare_others, options, owner)
+    if OPTIONS not in os.environ:
+        return
+    options, imports = json.loads(os.environ[OPTIONS]), _AfterImport()
+    note("python")
+    if options.get("launch", {}).get("process") == _name_process():
+        note("command")
+    atexit.register(_at_exit, options, os.getpid())  # registered first, so it runs after the runs are closed
+    sys.meta_path.insert(0, imports)
+    attached: list[Attached] = []
+    imports.add("torch", lambda _: attached.append(_attach(options)))
+    for name in _HUGGING_FACE:  # now: one of them may be what imports torch
+        imports.add(name, partial(_watch_hugging_face, attached))
 
 
-def _declare_others(options: Mapping[str, Any], owner: int) -> None:
+def _watch_hugging_face(attached: Sequence[Attached], module: ModuleType) -> None:
+    from glasslog_lab.recorder.huggingface import watch_module
+
+    watch_module(module, attached)
+
+
+def _at_exit(options: Mapping[str, Any], owner: int) -> None:
+    if os.getpid() != owner:
+        return
+    _declare_others(options)
+    launched = options.get("launch", {})
+    is_command = launched.get("process") == _name_process()
+    if (error := getattr(sys, "last_value", None)) is not None:
+        note("exception", type(error).__name__, replace=not is_command)  # a launcher only repeats its child's failure
+    if is_command and NOTES in os.environ:
+        report(Path(os.environ[NOTES]), [launched["program"]], Path(launched["cwd"]), orderly=True)
+
+
+def _declare_others(options: Mapping[str, Any]) -> None:
     """Leave a journal that says so where a framework was used that is recorded only by its own lines."""
     loaded = [name for module, name in _OTHERS.items() if module in sys.modules]
-    if not loaded or os.getpid() != owner:
+    if not loaded:
         return
     from glasslog.custody import Level
     from glasslog_lab.recorder.environment import UNWATCHED, WEIGHTS
@@ -82,56 +140,87 @@ def _declare_others(options: Mapping[str, Any], owner: int) -> None:
 
     if Recorder.begun_here:
         return
+    if "torch" not in sys.modules:
+        note("framework", " and ".join(loaded))
     said = {WEIGHTS: f"what {' and '.join(loaded)} may have trained", UNWATCHED: "it is recorded from Python alone"}
     recorder = Recorder(options["folder"], options.get("shared_name", "run"), level=Level.L0, environment=said).begin()
     recorder.close()
     sys.stderr.write(f"glasslog: {recorder.path}: {recorder.claim}\n")
 
 
-class _WaitForTorch(MetaPathFinder):
-    def __init__(self, options: dict[str, Any]) -> None:
-        self._options = options
+class _AfterImport(MetaPathFinder):
+    """Calls a function once a module is imported. Only looking it up, as ``find_spec("torch")`` does, is not enough."""
+
+    def __init__(self) -> None:
+        self._waiting = dict[str, Callable[[ModuleType], None]]()
+        self._asking = threading.local()
+
+    def add(self, name: str, action: Callable[[ModuleType], None]) -> None:
+        """Call ``action`` with the module once it is imported; at once if it already is."""
+        self._waiting[name] = action
+        if (module := sys.modules.get(name)) is not None:
+            self._run(name, module)
 
     def find_spec(
         self, fullname: str, path: Sequence[str] | None, target: ModuleType | None = None
     ) -> ModuleSpec | None:
-        """Find torch itself as anybody would, with something to do after it is loaded."""
-        if fullname != "torch":
+        """Return what the other finders find, with a loader that reports back."""
+        if fullname not in self._waiting or getattr(self._asking, "name", None) == fullname:
             return None
-        sys.meta_path.remove(self)
-        spec = PathFinder.find_spec(fullname, path, target)
-        if spec is not None and spec.loader is not None:
-            spec.loader = _Then(spec.loader, self._options)
+        self._asking.name = fullname  # another import hook may ask all finders in turn too
+        try:
+            finders = [finder for finder in sys.meta_path if hasattr(finder, "find_spec")]
+            spec = next(filter(None, (finder.find_spec(fullname, path, target) for finder in finders)), None)
+        finally:
+            self._asking.name = None
+        if spec is not None and spec.loader is not None and spec.origin is not None:
+            spec.loader = _ReportingLoader(spec.loader, partial(self._run, fullname))
         return spec
 
+    def _run(self, name: str, module: ModuleType) -> None:
+        try:
+            if (action := self._waiting.pop(name, None)) is not None:
+                action(module)
+        except Exception as error:  # noqa: BLE001  a training goes on without its recorder
+            fact = f"{type(error).__name__}: {error}"
+            note("fault", fact)
+            lost = "not recording" if name == "torch" else f"not noting what {name} loads and saves"
+            sys.stderr.write(f"RECORD-05 {lost}: {fact}\n")
 
-class _Then(Loader):
-    def __init__(self, loader: Loader, options: dict[str, Any]) -> None:
-        self._loader, self._options = loader, options
+
+class _ReportingLoader(Loader):
+    def __init__(self, loader: Loader, on_loaded: Callable[[ModuleType], None]) -> None:
+        self._loader, self._on_loaded = loader, on_loaded
+
+    def __getattr__(self, name: str) -> object:
+        """Offer the rest of the real loader, for code that reads a package's files through its spec."""
+        return getattr(object.__getattribute__(self, "_loader"), name)
 
     def create_module(self, spec: ModuleSpec) -> ModuleType | None:
-        """Leave it to torch's own loader."""
+        """Leave it to the real loader."""
         return self._loader.create_module(spec)
 
     def exec_module(self, module: ModuleType) -> None:
-        """Load torch, then attach."""
+        """Load the module, then report it."""
         if module.__spec__ is not None:
             module.__spec__.loader = self._loader
         module.__loader__ = self._loader
         self._loader.exec_module(module)
-        try:
-            _attach(self._options)
-        except Exception as error:  # noqa: BLE001  a training goes on without its recorder
-            sys.stderr.write(f"RECORD-05 not recording: {type(error).__name__}: {error}\n")
+        self._on_loaded(module)
 
 
-def _attach(options: dict[str, Any]) -> None:
+def _attach(options: dict[str, Any]) -> Attached:
     from multiprocessing.util import Finalize
 
     from glasslog_lab.recorder.torch import attach
 
+    note("torch")
     options = read_options(options)
-    attached = attach(options.pop("folder"), **options)
+    folder, inputs = options.pop("folder"), options.pop("inputs", None)
+    options.pop("launch", None)
+    attached = attach(folder, **options)
+    if inputs is not None:
+        attached.inputs = RunInputs.from_value(inputs, Path(folder))
     owner = os.getpid()
 
     def end() -> None:
@@ -144,3 +233,4 @@ def _attach(options: dict[str, Any]) -> None:
 
     atexit.register(end_at_exit)
     attached.at_fork = lambda: Finalize(None, end, exitpriority=0)  # such a process ends without atexit
+    return attached

@@ -14,12 +14,9 @@ from importlib import import_module
 from typing import Any
 
 from glasslog_lab.recorder.digests import Memory, new_hasher
+from glasslog_lab.weights.dtypes import TORCH_DTYPES
 
-_DTYPES = {
-    "float64": "F64", "float32": "F32", "float16": "F16", "bfloat16": "BF16", "int64": "I64", "int32": "I32",
-    "int16": "I16", "int8": "I8", "uint8": "U8", "bool": "BOOL", "uint16": "U16", "uint32": "U32", "uint64": "U64",
-    "float8_e4m3fn": "F8_E4M3", "float8_e5m2": "F8_E5M2", "complex64": "C64",
-}  # fmt: skip
+_CAST_ELEMENTS = 1 << 20  # cast at a time, so that a large tensor is never copied whole
 _INSIDE = {"DistributedDataParallel": "module", "DataParallel": "module", "OptimizedModule": "_orig_mod"}
 NOT_GATHERED = "sharded over several processes, and not gathered"
 _old = dict[str, Any]()
@@ -44,7 +41,7 @@ def list_tensors(named: Mapping[str, Any], *, whole: bool = False) -> Iterator[M
             dtype = str(tensor.dtype).partition(".")[2]
             size = tensor.numel() * tensor.element_size()
             memory = _memory(tensor, size) if size else memoryview(b"")
-            yield Memory(name, _DTYPES.get(dtype, dtype.upper()), tuple(tensor.shape), memory)
+            yield Memory(name, TORCH_DTYPES.get(dtype, dtype.upper()), tuple(tensor.shape), memory)
 
 
 def _memory(tensor: Any, size: int) -> memoryview:
@@ -54,6 +51,18 @@ def _memory(tensor: Any, size: int) -> memoryview:
     array = (ctypes.c_uint8 * size).from_address(place)
     array.keeps = tensor  # type: ignore[attr-defined]  # the memory lives as long as the view of it
     return memoryview(array).cast("B")
+
+
+def hash_as_bfloat16(tensor: Memory) -> bytes:
+    """Return the digest of a float32 or float64 tensor after torch has cast it to bfloat16."""
+    torch: Any = import_module("torch")
+
+    hasher = new_hasher()
+    if memoryview(tensor.data).nbytes:
+        elements = torch.frombuffer(tensor.data, dtype=torch.float32 if tensor.dtype == "F32" else torch.float64)
+        for part in elements.split(_CAST_ELEMENTS):
+            hasher.update(_memory(part.to(torch.bfloat16), 2 * part.numel()))
+    return bytes(hasher.digest())
 
 
 def rng_digest() -> bytes:
@@ -107,6 +116,20 @@ def find_models(values: Iterable[Any]) -> list[Any]:
     return found
 
 
+def find_model(optimizer: Any) -> Any:
+    """Return the module that an optimizer trains, or None.
+
+    It is the outermost module with exactly the optimizer's parameters, or else the smallest that has all of them.
+    """
+    wanted = {id(value) for group in optimizer.param_groups for value in group["params"]}
+    found = list[tuple[int, Any]]()
+    for module in _list_modules():
+        held = {id(value) for value in module.parameters()}
+        if wanted <= held:
+            found.append((-sum(1 for _ in module.modules()) if held == wanted else len(held), module))
+    return unwrap(min(found, key=lambda pair: pair[0])[1]) if found else None
+
+
 def is_copied(model: Any) -> bool:
     """Return whether ``DistributedDataParallel`` keeps this model the same on every rank."""
     wrappers = [one for one in _list_modules() if type(one).__name__ == "DistributedDataParallel"]
@@ -156,7 +179,8 @@ def describe_tied(state: Mapping[str, Any]) -> str:
     first, pairs = dict[tuple[Any, ...], str](), list[str]()
     for name, value in state.items():
         if value.numel():
-            place = value.device, value.data_ptr(), value.dtype, tuple(value.shape), value.stride()
+            memory = id(value) if hasattr(value, "to_local") else value.data_ptr()  # a DTensor's address is 0
+            place = value.device, memory, value.dtype, tuple(value.shape), value.stride()
             kept = first.setdefault(place, name)
             if kept != name:
                 pairs.append(f"{kept.translate(ESCAPES)}={name.translate(ESCAPES)}")

@@ -18,11 +18,15 @@ from typing import Any, Self
 from glasslog.custody import STATES, Chain, Counts, Event, EventKind, Level, Roots, RunEnd, RunStart
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_lab.recorder.digests import Memory, State, batch_digest, content_root, read_state
-from glasslog_lab.recorder.environment import WEIGHTS, describe_claim, describe_environment
+from glasslog_lab.recorder.environment import DATASETS, WEIGHTS, describe_claim, describe_environment
+from glasslog_lab.recorder.inputs import RunInputs, add_inputs
 from glasslog_lab.recorder.journal import Journal, JournalFile, read_journal
+from glasslog_lab.recorder.outcome import note
+from glasslog_lab.recorder.states import SavedState, write_state
 from glasslog_lab.recorder.writing import Writer
 
 CLOSE_SECONDS = 10.0
+FLUSH_SECONDS = 2.0
 _NAME = re.compile(r"[A-Za-z0-9_-][A-Za-z0-9._-]{0,99}")
 
 Tensors = Iterable[Memory] | State | bytes | None  # tensors in memory, or what somebody read of them, or not committed
@@ -73,6 +77,7 @@ class Recorder:
             refuse("RECORD-06", f"level {level!r:.20} cannot be recorded")
         self.level = level = Level(level)  # a plain number where it comes from a command line
         self._folder, self._name = Path(folder), name
+        self._saved: tuple[int, State] | None = None
         self._every, self._seconds, self._strict = every, seconds, strict
         self._start = RunStart(
             name=name, level=level, commits=_commits(level, commits), salt=secrets.token_bytes(32),
@@ -83,7 +88,7 @@ class Recorder:
         self._step = 0
         self._pid = os.getpid()
         self._began = self._spent = 0.0
-        self._warned = False
+        self._warned = self._warned_beside = False
         self._line = ""
         self._last_root: bytes | None = None
         self._state: State | None = None
@@ -170,6 +175,29 @@ class Recorder:
         else:
             self._put(EventKind.GAP, self._step + 1, reason=reason)
 
+    def replace_state(self, state: State) -> None:
+        """Take the last step's state as read again with its bfloat16 digests. Any other state is ignored."""
+        if state.root == self._last_root:
+            self._state = state
+
+    def save_state(self) -> None:
+        """Store the tensor list of the last step beside the journal (C11), as the start, checkpoints and close do."""
+        current, step = self.state, self._step
+        if current is not None and (step, current) != self._saved:
+            self._saved = step, current
+            self._write_beside(lambda path: write_state(path, SavedState(step, current.root, *current.list_tensors())))
+
+    def add_inputs(self, inputs: RunInputs) -> None:
+        """Store where the run's base model, datasets or outputs are, beside the journal (C12)."""
+        if inputs != RunInputs():
+            self._write_beside(lambda path: add_inputs(path, inputs))
+
+    def flush(self) -> None:
+        """Wait at most two seconds until everything recorded so far is written."""
+        if self._writer is not None and os.getpid() == self._pid:
+            with self.measure():
+                self._writer.flush(FLUSH_SECONDS)
+
     def rest(self) -> None:
         """Let go of the journal's file until the next call; the run stays open."""
         if self._writer is not None and os.getpid() == self._pid:
@@ -221,6 +249,11 @@ class Recorder:
         return self._step
 
     @property
+    def state(self) -> State | None:
+        """The tensors' digests after the last step; None if that step did not record them."""
+        return self._state if self._state is not None and self._state.root == self._last_root else None
+
+    @property
     def began(self) -> bool:
         """Whether a run is being recorded."""
         return self._writer is not None
@@ -270,6 +303,25 @@ class Recorder:
         if resumed:
             self._writer.counts = resumed.counts
             self._resume(resumed, root, first_step)
+        else:
+            self._last_root = root
+        self.save_state()
+
+    def _write_beside(self, write: Callable[[Path], None]) -> None:
+        """Write a file beside the journal in the background. A failure is a warning and leaves the chain complete."""
+        path = self._path
+
+        def task() -> None:
+            try:
+                if path is not None and path.exists():
+                    write(path)
+            except Exception as error:  # noqa: BLE001  no gap: the chain does not depend on the file
+                if not self._warned_beside:
+                    self._warned_beside = True
+                    _tell(f"RECORD-05 a file beside {path} was not written: {error}. The journal is not affected.")
+
+        if self._writer is not None and os.getpid() == self._pid:
+            self._writer.submit(task)
 
     def _open(
         self, root: bytes | None, first_step: int | None, apart_from: Collection[str]
@@ -325,6 +377,8 @@ class Recorder:
         weights = [start.environment.get(WEIGHTS) for start in (self._start, chain.start)]
         if None not in weights and weights[0] != weights[1]:
             return False
+        if (datasets := _list_datasets(self._start)) and datasets != _list_datasets(chain.start):
+            return False  # that start does not commit to this data
         if first_step is not None and first_step > 1:
             return True
         known = None if root is None else chain.known.find(root)
@@ -406,6 +460,8 @@ class Recorder:
         fact = "the tensors are not those of the step before, so updates of some are not recorded"
         if self._changed and kind is not EventKind.ROLLBACK:
             self._put_gap(writer, event.step + (kind is not EventKind.STEP), fact)
+        if kind in (EventKind.CHECKPOINT, EventKind.CLOSE):
+            self.save_state()  # first, so that a kill never leaves the record without its list
         writer.put(event)
         if self._changed and kind is EventKind.ROLLBACK:
             self._put_gap(writer, event.step, fact)
@@ -426,8 +482,17 @@ class Recorder:
 
 def warn(fact: str) -> None:
     """Tell the user of a fault, wherever standard error leads."""
+    note("fault", fact)
+    _tell(f"RECORD-05 {fact}. The training goes on; what is lost becomes a declared gap.")
+
+
+def _tell(line: str) -> None:
     with suppress(OSError, ValueError):
-        sys.stderr.write(f"RECORD-05 {fact}. The training goes on; what is lost becomes a declared gap.\n")
+        sys.stderr.write(f"{line}\n")
+
+
+def _list_datasets(start: RunStart) -> set[str]:
+    return {*start.environment.get(DATASETS, "").split(), *([start.dataset.hex()] if start.dataset else [])}
 
 
 def describe_counts(counts: Counts) -> str:

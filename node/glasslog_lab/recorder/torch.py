@@ -13,7 +13,8 @@ import warnings
 import weakref
 from collections.abc import Callable, Collection, Mapping
 from contextlib import suppress
-from functools import partial
+from dataclasses import replace
+from functools import partial, wraps
 from importlib import import_module
 from inspect import currentframe
 from pathlib import Path
@@ -21,12 +22,15 @@ from types import FrameType
 from typing import Any
 
 from glasslog.custody import Level, RunStart
+from glasslog_lab.recorder.digests import Memory
 from glasslog_lab.recorder.environment import UNWATCHED, describe_runs
-from glasslog_lab.recorder.modules import find_models, list_tensors, rng_digest, skip_in_compiler, unwrap
+from glasslog_lab.recorder.inputs import RunInputs
+from glasslog_lab.recorder.loading import find_base
+from glasslog_lab.recorder.modules import find_model, find_models, list_tensors, rng_digest, skip_in_compiler, unwrap
 from glasslog_lab.recorder.recording import Recorder, warn
 from glasslog_lab.recorder.training import Training, find_ids
 
-__all__ = ["Attached", "attach", "gather_roots", "list_tensors", "rng_digest", "unwrap"]
+__all__ = ["Attached", "attach", "find_model", "gather_roots", "list_tensors", "rng_digest", "unwrap"]
 
 OPEN_MAX = 100  # runs that are open at once: each has a file and a thread
 LINES_MAX = 10
@@ -38,23 +42,40 @@ class Attached:
 
     ``values`` (a loss, say), ``tokens`` and ``epoch`` may be set before a step; they are recorded with it and cleared,
     the epoch kept. ``at_fork`` is called in a process that was forked from this one, once it trains.
+
+    Given a ``folder``, it makes a recorder with ``options`` for each run. Given a ``recorder`` instead, also as the
+    first argument, it records one model with that: ``model``, or the one that the first optimizer trains. ``gradients``
+    and ``optimizer_state`` commit to these as well.
+
+    Raises:
+        TypeError: neither a folder nor a recorder is given, or both are.
     """
 
-    def __init__(
+    def __init__(  # noqa: PLR0913  two released signatures
         self,
-        folder: Path | str,
-        model: Any,
-        options: Mapping[str, Any],
+        folder: Path | str | Recorder | None = None,
+        model: Any = None,
+        options: Mapping[str, Any] | None = None,
         *,
+        recorder: Recorder | None = None,
+        gradients: bool = False,
+        optimizer_state: bool = False,
         first_step: int | None = None,
         shared_name: str | None = None,
         gather: bool = False,
     ) -> None:
+        target = recorder if folder is None else folder
+        if target is None or (recorder is not None and folder is not None):
+            raise TypeError("Attached takes either a folder or a recorder")
+        commits = [name for name, wanted in (("gradients", gradients), ("optimizer", optimizer_state)) if wanted]
+        options = {"commits": commits, **(options or {})}
+        self.inputs = RunInputs()  # stored beside the journal of each run that begins
         self.values = dict[str, float]()
         self.tokens = self.epoch = self.flop = 0
         self.enabled = True  # off: steps are not recorded, and what they change is declared
         self.at_fork: Callable[[], object] = lambda: None
-        self._folder, self._options, self._first_step, self._shared_name = folder, options, first_step, shared_name
+        self._given = target if isinstance(target, Recorder) else None
+        self._target, self._options, self._first_step, self._shared_name = target, options, first_step, shared_name
         self._gather = gather
         self._only = None if model is None else self._new_training(model)
         self._undo = list[Callable[[], None]]()
@@ -88,12 +109,15 @@ class Attached:
         if self._only is None:
             before = modules.register_module_forward_pre_hook(skip_in_compiler(self._before_call))
             self._undo.append(before.remove)
+            for method in ("_apply", "state_dict"):  # ``to``, ``half`` and ``bfloat16`` go through the first
+                self._watch_method(torch, method)
         warnings.filterwarnings("ignore", r"Using `torch\.compile\(module\)` when there are global hooks")  # ours
 
     @property
     def recorder(self) -> Recorder | None:
         """The recorder of the model's run; without a model, of the run that began last."""
-        return next((one.recorder for one in reversed(self._trainings) if one.recorder is not None), None)
+        begun = (training.recorder for training in reversed(self._trainings) if training.recorder is not None)
+        return next(begun, self._given)
 
     @property
     def used(self) -> bool:
@@ -104,6 +128,23 @@ class Attached:
         """Commit to the start of the model's run now, rather than in the first step."""
         if self._only is not None and self._only.recorder is None:
             self._begin(self._only)
+
+    def tensors(self) -> list[Memory]:
+        """Return what is hashed: the model's state, by the names its checkpoint has.
+
+        Without a model it is that of the run that began last, and empty before the first step.
+        """
+        begun = (training for training in reversed(self._trainings) if training.recorder is not None)
+        training = self._only or next(begun, None)
+        return [] if training is None else list(list_tensors(training.state()))
+
+    def saved(self, model: Any, folder: Path | str | None = None, *, checkpoint: bool = False) -> None:
+        """Note that the script saves ``model`` to ``folder``, and store the tensor list of its last step.
+
+        A ``checkpoint`` also ends the segment; with ``gather`` every rank has to report it.
+        """
+        if os.getpid() == self._pid:
+            self._guarded(lambda: self._do_saved(model, folder, checkpoint=checkpoint))
 
     def checkpoint(self) -> None:
         """Record that the state as it is now was kept."""
@@ -118,11 +159,11 @@ class Attached:
             undo()
         self._undo.clear()
         for one in list(self._trainings):
-            if one.recorder is None:
+            if one.recorder is None and self._given is None:
                 self._guarded(partial(self._declare_unseen, one))
         for one in list(self._trainings):
             self._end(one)
-        self._line = self._line or self._describe()
+        self._line = self._line or (self._describe() if self._given is None else self._given.close())
         return self._line
 
     # --- hooks ---------------------------------------------------------------------------------------
@@ -163,7 +204,7 @@ class Attached:
             self.tokens = self.flop = 0  # counted once, whatever was updated
 
     def _before_call(self, module: Any, _: Any) -> None:
-        if module.training and module not in self._known:
+        if module.training and module not in self._known and self._only is None:
             self._guarded(lambda: self._do_before_call(module))
 
     def _after_call(self, module: Any, args: Any, kwargs: Any, _: Any) -> None:
@@ -185,6 +226,48 @@ class Attached:
                 training.look()
                 self._called[module] = training.inputs
                 self._add(training)
+
+    def _do_saved(self, model: Any, folder: Path | str | None, *, checkpoint: bool) -> None:
+        outputs = RunInputs(outputs=() if folder is None else (str(Path(folder).absolute()),))
+        ids = {id(value) for value in model.parameters()}
+        for training in self._trainings:
+            if (recorder := training.recorder) is None:
+                continue
+            recorder.add_inputs(outputs)  # to every run: a merged or reloaded copy shares no tensor with its model
+            if not training.alive or (training.model is not unwrap(model) and ids.isdisjoint(training.list_ids())):
+                continue
+            if checkpoint:
+                training.checkpoint_if_recorded()
+            else:
+                training.add_casts()
+                recorder.save_state()
+            recorder.flush()
+
+    def _watch_method(self, torch: Any, method: str) -> None:
+        """Tell the trainings before the script calls this method of any module."""
+        original = getattr(torch.nn.Module, method)
+
+        @wraps(original)
+        def watched(module: Any, *args: Any, **kwargs: Any) -> Any:
+            if torch.compiler.is_compiling() or getattr(self._running, "inside", False):
+                return original(module, *args, **kwargs)
+            self._running.inside = True  # the method calls itself for each child, and the recorder calls it too
+            try:
+                if self.enabled and os.getpid() == self._pid:
+                    with self._lock, suppress(Exception):  # it costs only the bfloat16 list
+                        for training in self._trainings:
+                            training.before_call(method, module)
+                return original(module, *args, **kwargs)
+            finally:
+                self._running.inside = False
+
+        setattr(torch.nn.Module, method, watched)
+
+        def restore() -> None:
+            if getattr(torch.nn.Module, method) is watched:
+                setattr(torch.nn.Module, method, original)
+
+        self._undo.append(restore)
 
     def _watch_scaler(self, scaler: Any) -> None:
         original = scaler.step
@@ -214,6 +297,7 @@ class Attached:
     def _guarded(self, act: Callable[[], None]) -> None:
         if not self.enabled:
             return
+        inside, self._running.inside = getattr(self._running, "inside", False), True
         try:
             if os.getpid() != self._pid:
                 if self._only is not None:
@@ -228,6 +312,8 @@ class Attached:
             elif not self._warned:
                 self._warned = True
                 warn(f"{type(error).__name__}: {error}")
+        finally:
+            self._running.inside = inside
 
     def _take_values(self) -> dict[str, float]:
         values, self.values = self.values, {}
@@ -246,13 +332,18 @@ class Attached:
         return trainings
 
     def _assign(self, optimizer: Any, ids: set[int]) -> list[Training]:
+        values = [value for group in optimizer.param_groups for value in group["params"]]
+        if self._only is None and self._given is not None:
+            model = find_model(optimizer)
+            seen = (training for training in self._trainings if model is not None and training.model is model)
+            self._only = next(seen, None) or self._new_training(model, () if model is not None else values)
+            self._trainings = [self._only]
         if self._only is not None:
             return [self._only] if ids & self._only.list_ids() else []
         for one in reversed(self._trainings):
             if one.alive and ids <= one.list_ids():
                 return [one]
         found = list[Training]()
-        values = [value for group in optimizer.param_groups for value in group["params"]]
         for model in find_models(values):
             known = (one for one in self._trainings if one.alive and one.model is model)
             found.append(next(known, None) or self._add(self._new_training(model)))
@@ -262,13 +353,16 @@ class Attached:
         return found
 
     def _new_training(self, model: Any, loose: Collection[Any] = ()) -> Training:
-        return Training(model, loose, commits=self._options.get("commits", ()), gather=self._gather)
+        local = self._given is not None and not self._gather
+        return Training(model, loose, commits=self._options["commits"], gather=self._gather, local=local)
 
     def _add(self, training: Training) -> Training:
         self._trainings.append(training)
         return training
 
-    def _begin(self, training: Training, unwatched: str = "") -> None:
+    def _new_recorder(self, training: Training, unwatched: str) -> Recorder:
+        if isinstance(self._target, Recorder):
+            return self._target
         ranks = find_ranks()
         rank = ranks.get("rank", 0)
         options = {**ranks, **self._options}
@@ -279,8 +373,12 @@ class Attached:
             said[UNWATCHED] = unwatched
         if UNWATCHED in said:
             options |= {"level": Level.L0, "commits": ()}
-        recorder = Recorder(self._folder, **options, environment=said)
+        return Recorder(self._target, **options, environment=said)
+
+    def _begin(self, training: Training, unwatched: str = "") -> None:
+        recorder = self._new_recorder(training, unwatched)
         training.begin(recorder, self._first_step if self._only else None, self._names)
+        recorder.add_inputs(replace(self.inputs, base=self.inputs.base or find_base(training.model)))
         if recorder.path is not None:
             self._names.add(recorder.path.stem)
         for one in [one for one in self._trainings if not one.alive]:
@@ -340,11 +438,12 @@ def attach(
     Raises:
         OperatingError: only with ``strict=True``, as ``Recorder.begin``.
     """
-    commits = [name for name, wanted in (("gradients", gradients), ("optimizer", optimizer_state)) if wanted]
     attached = Attached(
         folder,
         unwrap(model),
-        {"commits": commits, **options},
+        options,
+        gradients=gradients,
+        optimizer_state=optimizer_state,
         first_step=first_step,
         shared_name=shared_name,
         gather=gather,

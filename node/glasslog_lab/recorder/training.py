@@ -3,16 +3,17 @@
 from __future__ import annotations
 
 import weakref
-from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from importlib import import_module
 from typing import Any
 
-from glasslog_lab.recorder.digests import State, new_hasher, read_state
+from glasslog_lab.recorder.digests import Memory, State, new_hasher, read_state
 from glasslog_lab.recorder.environment import SAME_RUN, TIED, UNWATCHED, WEIGHTS
 from glasslog_lab.recorder.modules import (
     NOT_GATHERED,
     describe_tied,
     find_sharding,
+    hash_as_bfloat16,
     is_copied,
     list_tensors,
     rng_digest,
@@ -21,6 +22,7 @@ from glasslog_lab.recorder.recording import Recorder
 
 _TIED_MAX = 30_000  # a run's start has a bound
 _GROUPS_MAX = 16
+_STREAK_MAX = 8  # a call made after more steps in a row than this is part of the loop, such as a moving average
 
 
 class Inputs:
@@ -48,10 +50,13 @@ class Inputs:
 class Training:
     """The weights of a model, or loose ones, while they are updated.
 
-    It holds neither the model nor an optimizer: what the program drops is freed, and the training is over.
+    It holds neither the model nor an optimizer: what the program drops is freed, and the training is over. With
+    ``local``, sharded tensors are recorded as the parts that this process has.
     """
 
-    def __init__(self, model: Any, loose: Iterable[Any] = (), *, commits: Collection[str], gather: bool) -> None:
+    def __init__(
+        self, model: Any, loose: Iterable[Any] = (), *, commits: Collection[str], gather: bool, local: bool = False
+    ) -> None:
         self.recorder: Recorder | None = None
         self.inputs = Inputs()
         self._model: Callable[[], Any] | None = None if model is None else weakref.ref(model)
@@ -62,6 +67,9 @@ class Training:
         self._commits, self._gather = commits, gather
         self._first: State | None = None  # before the first forward pass, which may change buffers
         self._gradient_state: Any = None
+        self._local = local
+        self._casts = dict[tuple[str, bytes], bytes]()  # by type and digest: frozen tensors are cast once
+        self._calls = dict[str, tuple[int, int]]()  # by method: the last step it followed, and how many in a row
 
     @property
     def model(self) -> Any:
@@ -84,7 +92,7 @@ class Training:
     def sharding(self) -> str:
         """How the weights are spread over processes."""
         model = self.model
-        return "" if model is None else find_sharding(model)
+        return "" if model is None or self._local else find_sharding(model)
 
     def state(self) -> dict[str, Any]:
         """Return what is hashed: the model's state by the names its checkpoint has, or the loose tensors."""
@@ -113,7 +121,7 @@ class Training:
     def look(self) -> None:
         """Keep the state as it is, before the model's first forward pass."""
         if not self.unwatched:
-            self._first = _read(self.state())
+            self._first = self._read(self.state(), cast=True)
 
     def describe(self, rank: int) -> dict[str, str]:
         """Return what the run's start says of the weights."""
@@ -136,19 +144,19 @@ class Training:
         first, self._first = self._first, None
         if self.unwatched:
             self._commits = ()
-        elif first is None or first.list_changed(list_tensors(self.parameters(), whole=True)):
-            first = _read(self.state())
+        elif first is None or first.list_changed(self._list_parameters()):
+            first = self._read(self.state(), cast=True)
         self.recorder = recorder.begin(first, first_step=first_step, apart_from=apart_from)
 
     def list_changed(self) -> list[str]:
         """Return which weights something else changed since the last record."""
         if self.recorder is None:
-            return [] if self._first is None else self._first.list_changed(list_tensors(self.parameters(), whole=True))
-        return self.recorder.list_changed(list_tensors(self.parameters(), whole=True)) if self.recorder.level else []
+            return [] if self._first is None else self._first.list_changed(self._list_parameters())
+        return self.recorder.list_changed(self._list_parameters()) if self.recorder.level else []
 
     def declare_change(self, changed: Sequence[str]) -> None:
         """Declare that something else changed these weights."""
-        self._get_recorder().declare_change(_read(self.state()), _describe_change(changed))
+        self._get_recorder().declare_change(self._read(self.state()), _describe_change(changed))
 
     def close(self) -> str:
         """End the run and return its closing line."""
@@ -161,9 +169,12 @@ class Training:
 
     def _settle(self, recorder: Recorder) -> str:
         """Return what changed the weights after the last step, if anything; a recorded state is a rollback to it."""
-        if not self.alive or self.sharding or not (changed := self.list_changed()):
+        if not self.alive or self.sharding or not recorder.level:
             return ""
-        state, reason = _read(self.state()), _describe_change(changed)
+        if not (changed := self.list_changed()):
+            self.add_casts()
+            return ""
+        state, reason = self._read(self.state(), cast=True), _describe_change(changed)
         if recorder.steps and not recorder.knows(state.root):
             return reason
         recorder.declare_change(state, reason)
@@ -189,7 +200,7 @@ class Training:
         if "gradients" in self._commits:
             named = ((name, value.grad) for name, value in self.state().items())
             with self._get_recorder().measure():
-                self._gradient_state = _read({name: grad for name, grad in named if grad is not None})
+                self._gradient_state = self._read({name: grad for name, grad in named if grad is not None})
 
     def after_step(self, optimizer: Any, values: Mapping[str, float], **stated: int) -> None:
         """Record an optimizer's step; ``stated`` are tokens, epoch and flop."""
@@ -199,8 +210,9 @@ class Training:
                 place = next(number for number, known in self._list_optimizers() if known is optimizer)
                 groups = enumerate(optimizer.param_groups[:_GROUPS_MAX])
                 rates = {f"lr/{place}/{number}": float(one.get("lr", 0.0)) for number, one in groups}
+                gathered = self._gather and bool(self.sharding)  # later the ranks cannot gather them again
                 facts |= {
-                    "params": _read(self.state()) if recorder.level else None,
+                    "params": self._read(self.state(), cast=gathered) if recorder.level else None,
                     "batch": self.inputs.take(), "values": {**values, **rates}, "gradients": self._gradient_state,
                     "optimizer": self._list_states(), "rng": rng_digest(), **stated,
                 }  # fmt: skip
@@ -216,8 +228,38 @@ class Training:
 
     def checkpoint(self) -> None:
         """Record that the state as it is now was kept."""
-        state = None if self.unwatched else _read(self.state())
+        state = None if self.unwatched else self._read(self.state(), cast=True)
         self._get_recorder().checkpoint(state, self._list_states())
+
+    def checkpoint_if_recorded(self) -> None:
+        """Record a checkpoint that the script saved, unless its weights differ from those of the last step.
+
+        They differ while averaged weights are swapped in, for example. The next step declares a change that lasts.
+        """
+        recorder = self._get_recorder()
+        with recorder.measure():
+            state = None if self.unwatched else self._read(self.state(), cast=True)
+        if state is None or (last := recorder.state) is None or state.root == last.root:
+            recorder.checkpoint(state, self._list_states())
+
+    def add_casts(self) -> None:
+        """Compute the bfloat16 digests of the last step's weights, if missing and the weights are unchanged."""
+        recorder = self._get_recorder()
+        if (last := recorder.state) is not None and last.casts is None and not self.sharding:
+            with recorder.measure():
+                recorder.replace_state(self._read(self.state(), cast=True))
+
+    def before_call(self, method: str, module: Any) -> None:
+        """Compute the bfloat16 digests before the script casts or exports ``module``, and then perhaps frees it."""
+        recorder = self.recorder
+        if recorder is None or (last := recorder.state) is None or last.casts is not None:
+            return
+        step, streak = self._calls.get(method, (-1, 0))
+        if step != recorder.steps and not self.list_ids().isdisjoint(map(id, module.parameters())):
+            streak = streak + 1 if step == recorder.steps - 1 else 1
+            self._calls[method] = recorder.steps, streak
+            if streak <= _STREAK_MAX:
+                self.add_casts()
 
     def end(self) -> None:
         """Take no further step."""
@@ -229,6 +271,22 @@ class Training:
         if self.recorder is None:
             raise RuntimeError("the run has not begun")
         return self.recorder
+
+    def _list_parameters(self) -> Iterator[Memory]:
+        return list_tensors(self.parameters(), whole=not self._local)
+
+    def _read(self, named: Mapping[str, Any], *, cast: bool = False) -> State:
+        tensors = list_tensors(named, whole=not self._local)
+        if not cast:
+            return read_state(tensors)
+        earlier, self._casts = self._casts, {}
+
+        def hash_cast(tensor: Memory, content: bytes) -> bytes:
+            key = tensor.dtype, content
+            self._casts[key] = self._casts.get(key) or earlier.get(key) or hash_as_bfloat16(tensor)
+            return self._casts[key]
+
+        return read_state(tensors, hash_cast)
 
     def _list_optimizers(self) -> list[tuple[int, Any]]:
         there = [(place, one()) for place, one in enumerate(self._optimizers)]
@@ -243,11 +301,7 @@ class Training:
             for number, state in optimizer.state_dict()["state"].items()
             for name, value in state.items()
         }
-        return _read({name: value for name, value in found.items() if hasattr(value, "data_ptr")})
-
-
-def _read(named: Mapping[str, Any]) -> State:
-    return read_state(list_tensors(named, whole=True))
+        return self._read({name: value for name, value in found.items() if hasattr(value, "data_ptr")})
 
 
 def _describe_change(changed: Sequence[str]) -> str:

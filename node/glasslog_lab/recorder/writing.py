@@ -10,11 +10,13 @@ import queue
 import threading
 import time
 from collections.abc import Callable, Iterator
+from contextlib import suppress
 from functools import partial
 
 from glasslog.custody import Chain, Counts, Event, EventKind, RunEnd, count_event, end_of
 from glasslog.errors import ProtocolError
 from glasslog_lab.recorder.journal import BOUNDARY, RECORD, JournalFile
+from glasslog_lab.recorder.outcome import note
 
 QUEUE_MAX = 4_096
 SYNC_SECONDS = 1.0
@@ -29,7 +31,8 @@ class Writer:
         self.faults: list[str] = []
         self._chain, self._file = chain, file
         self._every, self._seconds = every, seconds
-        self._queue = queue.Queue[Event | None](QUEUE_MAX)
+        self._queue = queue.Queue[Event | Callable[[], None] | None](QUEUE_MAX)
+        self._stepped = False
         self._lost = 0  # events that found the queue full
         self._finished = False
         self._kept = False  # the last record is a checkpoint: its parameters are the end of a segment
@@ -50,6 +53,19 @@ class Writer:
         except queue.Full:
             self._lost += 1
             self._note("the queue of events is full")
+
+    def submit(self, task: Callable[[], None]) -> None:
+        """Run ``task`` after the events so far. It is dropped if the queue is full; the chain does not depend on it."""
+        if self._finished:
+            self._finished, self._thread = False, self._start()
+        with suppress(queue.Full):
+            self._queue.put_nowait(task)
+
+    def flush(self, timeout: float) -> None:
+        """Wait at most ``timeout`` seconds until everything queued is written."""
+        done = threading.Event()
+        self.submit(done.set)
+        done.wait(timeout)
 
     def finish(self, timeout: float) -> bool:
         """Write what is queued, end the segment and stop until the next event.
@@ -81,14 +97,16 @@ class Writer:
                 self._guarded(self._do_due)
                 continue
             running = event is not None
-            self._guarded(partial(self._take, event))
+            self._guarded(event if callable(event) else partial(self._take, event))
             self._queue.task_done()
         self._file.close()
 
     def _guarded(self, act: Callable[[], None]) -> None:
         try:
             act()
-        except (OSError, ProtocolError) as error:
+        except OSError as error:  # without the file's path: this becomes the reason of a gap, which is published
+            self._note(str(OSError(*error.args)))
+        except ProtocolError as error:
             self._note(str(error))
         except Exception as error:  # noqa: BLE001  our own bug is a gap in the chain, never an end of the training
             self._note(f"{type(error).__name__}: {error}")
@@ -115,6 +133,9 @@ class Writer:
             self._chain.accept(one, data)
             self.counts += count_event(one)
             self._kept = one.kind is EventKind.CHECKPOINT
+        if event.kind is EventKind.STEP and not self._stepped:
+            self._stepped = True
+            note("recorded", str(self._file.path.absolute().parent))
 
     def _bridge(self, event: Event) -> Iterator[Event]:
         """Yield the event, behind a declared gap where steps before it are missing."""

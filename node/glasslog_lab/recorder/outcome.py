@@ -1,0 +1,165 @@
+"""What ``glasslog record`` prints when its command has ended: the next step, or why nothing was recorded (C13).
+
+The command replaces ``record``, and may train in any of its child processes. So each process leaves notes, small files
+in one folder, and only one reports: the command itself when Python exits normally, otherwise a detached watcher.
+"""
+
+from __future__ import annotations
+
+import os
+import select
+import shutil
+import sys
+import tempfile
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
+from pathlib import Path
+from typing import Any, Literal
+
+from glasslog_host.commands import spell_command
+
+NOTES = "GLASSLOG_RECORD_NOTES"
+DEFAULT_FOLDER = Path("glasslog-records")
+_RULE = "=" * 100
+_NEXT_FOR_NO_PYTHON = (
+    "put `glasslog record --` directly before the Python command that trains (3.11 or later, without -I, -E or -S),"
+    " inside any container, remote shell or background job"
+)
+
+Note = Literal["command", "python", "torch", "framework", "exception", "fault", "recorded", "output"]
+
+
+def note(kind: Note, text: str = "", *, replace: bool = True) -> None:
+    """Leave a note for the final report; one of each kind is kept. Does nothing outside ``record``."""
+    if folder := os.environ.get(NOTES):
+        with suppress(OSError):
+            Path(folder).mkdir(parents=True, exist_ok=True)  # the script may have emptied its output folder
+            with Path(folder, kind).open("wb" if replace else "xb") as file:
+                file.write(os.fsencode(text))
+
+
+def open_notes(folder: Path) -> Path:
+    """Create the folder for notes: in the records folder, which processes on other machines can reach too."""
+    try:
+        folder.mkdir(parents=True, exist_ok=True)
+        return Path(tempfile.mkdtemp(prefix=".notes-", dir=folder))
+    except OSError:  # the training runs anyway, and the report says why it was not recorded
+        return Path(tempfile.mkdtemp(prefix="glasslog-notes-"))
+
+
+def take_notes(notes: Path) -> dict[str, str] | None:
+    """Return the notes and remove them; None if they are already taken."""
+    try:
+        found = {path.name: os.fsdecode(path.read_bytes()) for path in notes.iterdir()}
+    except OSError:
+        return None
+    shutil.rmtree(notes, ignore_errors=True)
+    return found
+
+
+def report(notes: Path, command: Sequence[str], started_in: Path, *, orderly: bool) -> None:
+    """Print the outcome, once. ``orderly`` says that the command is a Python process that ran its exit handlers."""
+    found = take_notes(notes)
+    if found is None:
+        return
+    if "recorded" in found:
+        text = _describe_next_step(found, started_in)
+    else:
+        cause, next_step = _find_cause(found, command, orderly=orderly)
+        text = f"{_RULE}\nRECORD-13 WARNING: glasslog recorded nothing: {cause}.\nNext: {next_step}.\n{_RULE}"
+    with suppress(OSError):
+        os.write(2, os.fsencode(f"{text}\n"))
+
+
+def watch(notes: Path, command: Sequence[str]) -> None:
+    """Start a process that reports when this one has ended. It is not this one's child and gets none of its signals."""
+    try:
+        descriptor, wait = _prepare_wait(os.getpid())
+    except (OSError, AttributeError):  # Linux before 5.3: only a Python command reports
+        return
+    if child := os.fork():
+        with suppress(ChildProcessError):  # SIGCHLD is ignored
+            os.waitpid(child, 0)
+        os.close(descriptor)
+        return
+    try:
+        os.setsid()
+        if not os.fork():
+            for other in map(int, os.listdir("/dev/fd")):  # noqa: PTH208  the names are numbers
+                if other not in (2, descriptor):
+                    with suppress(OSError):
+                        os.close(other)
+            wait()
+            report(notes, command, Path.cwd(), orderly=False)
+    finally:
+        os._exit(0)
+
+
+def _prepare_wait(pid: int) -> tuple[int, Callable[[], object]]:
+    """Return a descriptor to keep open, and a function that blocks until the process has ended."""
+    if sys.platform == "linux":
+        descriptor = os.pidfd_open(pid)
+        return descriptor, lambda: select.select([descriptor], [], [])
+    bsd: Any = select
+
+    def wait() -> None:  # a kernel queue is not inherited, so the watcher makes its own
+        with suppress(ProcessLookupError):
+            bsd.kqueue().control([bsd.kevent(pid, bsd.KQ_FILTER_PROC, bsd.KQ_EV_ADD, bsd.KQ_NOTE_EXIT)], 1)
+
+    return os.open(os.devnull, os.O_RDONLY), wait
+
+
+def _describe_next_step(found: Mapping[str, str], started_in: Path) -> str:
+    def shorten(path: Path) -> Path:
+        return path.relative_to(started_in) if path.is_relative_to(started_in) else path
+
+    output = Path(found["output"]) if found.get("output") else None
+    model = shorten(output) if output is not None and output.is_dir() else "FOLDER"
+    records = shorten(Path(found["recorded"]))
+    run = None if records == DEFAULT_FOLDER else records
+    return f"Next, to publish the model: {spell_command('publish', model, name='NAME@VERSION', run=run)}"
+
+
+def _find_cause(found: Mapping[str, str], command: Sequence[str], *, orderly: bool) -> tuple[str, str]:
+    """Return the most specific cause that the notes support, and the next step."""
+    if "fault" in found:
+        return f"the recorder failed ({found['fault']})", "correct that, and record the training again"
+    if "python" not in found:
+        if option := _find_isolating_option(command):
+            return f"python {option} does not load the recorder", f"run the command again without {option}"
+        return f"{Path(command[0]).name!r} ended before any Python process had loaded the recorder", _NEXT_FOR_NO_PYTHON
+    if "exception" in found:
+        cause = f"Python ended with {found['exception']} before the first optimizer step"
+        return cause, "correct the error shown above, and record the training again"
+    if "command" in found and not orderly:
+        cause = "the command was killed, crashed or skipped Python's exit handlers before the first optimizer step"
+        return cause, "check its exit status, and record the training again"
+    if "framework" in found:
+        cause = f"the command used {found['framework']}, and `record` only sees PyTorch optimizers"
+        return cause, "record it from Python with glasslog_lab.recorder.jax.wrap or glasslog_lab.recorder.Recorder"
+    if "torch" not in found:
+        cause = "no Python process that loaded the recorder imported torch"
+        return cause, "check that the command trains with PyTorch, and passes PYTHONPATH on to the process that trains"
+    return (
+        "torch was imported, but no torch.optim.Optimizer took a step",
+        "check that the command trains; record updates made without an optimizer with glasslog_lab.recorder.Recorder",
+    )
+
+
+def _find_isolating_option(command: Sequence[str]) -> str | None:
+    """Return the interpreter option that makes Python ignore the injected ``sitecustomize``."""
+    if not Path(command[0]).name.startswith("python"):
+        return None
+    words = iter(command[1:])
+    for word in words:
+        if not word.startswith("-") or word.startswith("--"):
+            break
+        for place, letter in enumerate(word[1:], 2):
+            if letter in "IES":
+                return f"-{letter}"
+            if letter in "cm":
+                return None
+            if letter in "WX":  # the rest of the word, or the next word, is its value
+                _ = word[place:] or next(words, None)
+                break
+    return None
