@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 from audit_ledger import LAB, OTHER_LAB
-from claims_ledger import Step, Story, dataset, fixes, model, names, root, withdrawal_of
+from claims_ledger import Step, Story, dataset, fixes, model, names, root, withdrawal, withdrawal_of
 from explorer.telling import list_edges, list_said, tell
 from glasslog.claims import Judgement
 from glasslog.claims.answers import answer_about
@@ -19,6 +19,7 @@ from glasslog.claims.lineage import trace
 from glasslog.predicates.model import Operation, RecordedState
 from glasslog.predicates.values import HEAD, RECORDS, TENSORS, Resource
 from graded_findings import EXAMINER, make_case
+from published_story import COMMIT, PIN, REPOSITORY, correct, make_published
 from spoilers import SPOILERS, STRANGER, make_unspoilt
 
 MODELS = ("tuned", "base", "student", "cast", "wild", "aside")
@@ -58,11 +59,29 @@ def make_spoilt() -> Story:
     return story
 
 
+def make_corrected() -> Story:
+    """Dataset, run, model and release are each attested with a mistake, withdrawn as errors and attested again."""
+    story = correct(make_published(), "corpus", license="MIT")
+    correct(story, "tune-run", parent=names(TENSORS, "wild"), name="mistaken run")
+    correct(story, "tuned", name="mistaken", base_model=(names(TENSORS, "aside"),))
+    return correct(story, "release", license="MIT")
+
+
+def make_withdrawn() -> Story:
+    """Errors that were not corrected: a dataset by its id, a model by its content root."""
+    story = make_published().add("gone", Step(LAB, withdrawal_of("corpus")))
+    story.add("cast", Step(LAB, model("cast", base_model=(PIN,)))).add("wild", Step(LAB, model("wild")))
+    return story.add("wrong", Step(LAB, withdrawal("wild", TENSORS))).change("wrong", reason="error")
+
+
 STORIES: Mapping[str, Callable[[], Story]] = {
     "honest": Story,
     "thin": make_thin,
     "rich": make_rich,
     "findings": lambda: make_case().add("retracted", Step(EXAMINER, withdrawal_of("by-imprint"))),
+    "pinned": make_published,
+    "corrected": make_corrected,
+    "withdrawn": make_withdrawn,
     "spoilt": make_spoilt,
     "snatched": lambda: make_unspoilt().add("snatched", Step(STRANGER, model("tuned")), after="tune-2"),
 }
@@ -107,7 +126,7 @@ def test_answers_are_those_of_assess(told: dict[str, Both], name: str) -> None:
             assert not page["isCut"]
 
 
-@pytest.mark.parametrize("name", ["honest", "thin", "rich", "findings"])
+@pytest.mark.parametrize("name", ["honest", "thin", "rich", "findings", "pinned", "corrected", "withdrawn"])
 def test_lineage_is_that_of_assess(told: dict[str, Both], name: str) -> None:
     for one, page in told[name].pages.items():
         if page is not None:
@@ -116,7 +135,21 @@ def test_lineage_is_that_of_assess(told: dict[str, Both], name: str) -> None:
             assert sorted(list_edges(page["up"])) == sorted(edges)
             missing = [(fact, [] if index < 0 else [index]) for fact, index in lineage.missing]
             assert [(each["said"], each["indices"]) for each in page["missing"]] == missing
-            assert {*lineage.indices} <= {*page["indices"]}
+            assert {*lineage.indices} - {entry.claim.index for entry in lineage.withdrawn} <= {*page["indices"]}
+
+
+def test_pinned_base_is_shown_as_cited_and_without_an_author(told: dict[str, Both]) -> None:
+    base = told["pinned"].pages["tuned"]["up"]["branches"][0]["thing"]
+    assert (base["name"], base["author"]) == (REPOSITORY, None)
+    assert base["pin"] == {"repository": REPOSITORY, "commit": COMMIT, "author": LAB}
+
+
+def test_only_uncorrected_errors_are_warnings(told: dict[str, Both]) -> None:
+    corrected = told["corrected"].pages["tuned"]
+    assert (corrected["thing"]["name"], corrected["warnings"], len(corrected["releases"])) == ("tuned", [], 1)
+    for page, name in (("tuned", "corpus"), ("wild", "wild")):
+        warnings = list_said(told["withdrawn"].pages[page]["warnings"])
+        assert warnings == [f"{LAB} withdrew “{name}” from 2027-03-01 on. Reason: error."]
 
 
 def test_findings_are_told_with_the_grades_of_assess(told: dict[str, Both]) -> None:

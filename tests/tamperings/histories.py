@@ -20,6 +20,7 @@ from glasslog.predicates.training_run import BuildDefinition
 from glasslog.predicates.training_segment import Seam
 from glasslog.predicates.values import HEAD, ORDER, RECORDS, STATEMENT, TENSORS, Period, Quantity, Resource
 from glasslog.statement import Statement, decode_statement
+from published_story import derivation
 from tamperings.row import Found, Original, Tampering
 
 Edit = Callable[[Story], object]
@@ -122,6 +123,9 @@ DISHONEST: tuple[History, ...] = (
               lambda s: s.change("tune-run", initial_weights=fixes(TENSORS, "another")), "tune-run"),
     History("a run names a model as its parent whose weights it did not begin with", "parent-mismatch",
               lambda s: s.change("tune-run", parent=names(TENSORS, "another")), "tune-run"),
+    History("only a third party attests that a run's first weights derive from its parent", "parent-mismatch",
+            lambda s: s.change("tune-run", initial_weights=fixes(TENSORS, "first")).add(
+                "first", Step(OTHER_LAB, told.model("first", derivation=derivation("base")))), "tune-run"),
     History("one segment of a training run is never logged", "step-gap", lambda s: s.drop("tune-1"), "tune-run tune-2",
             "dangling-reference compute-mismatch"),
     History("a segment does not go on from the one before", "step-gap",
@@ -251,8 +255,9 @@ DISHONEST: tuple[History, ...] = (
     History("a sealed bar is opened after the day it was promised for", "file-drawer",
               lambda s: s.add("opening", Step(LAB, opened_late, DAY * 40), after="withdrawal"), "announcement opening",
               "dangling-reference"),
-    History("a model is released without any result", "release-unevaluated",
-              lambda s: s.change("release", evaluations=()), "release"),
+    History("a release that missed its pre-registered threshold is withdrawn as an error", "released-below-bar",
+            lambda s: s.change("evaluation", value="0.50", passed=False).add(
+                "gone", Step(LAB, told.withdrawal_of("release"))), "evaluation release"),
     History("a model is released on a result of other weights", "release-unevaluated",
               lambda s: s.about("evaluation", subject(TENSORS, "base")), "evaluation release"),
     History("less training compute is declared than the segments add up to", "compute-mismatch",
@@ -288,10 +293,10 @@ DISHONEST: tuple[History, ...] = (
 
 
 def list_failures(judgement: Judgement) -> list[Found]:
-    """Every rule that fails, with all leaves that it rests on. A seal that stays shut is counted, and never fails."""
+    """Every rule that fails, with all leaves that it rests on. Two rules never fail: their gaps are listed."""
     found: list[Found] = []
     for result in judgement.results:
-        worst = Outcome.UNABLE if result.rule.name == "unopened-seals" else Outcome.FAIL
+        worst = Outcome.UNABLE if result.rule.name in ("unopened-seals", "orphan-weights") else Outcome.FAIL
         if result.outcome is worst:
             failed = [one for one in result.kept if one.outcome is worst]
             leaves = sorted({index for one in failed for index in one.indices})

@@ -9,7 +9,7 @@ import { type Edge, isDescribedLater, type Lineage } from "./lineage.ts";
 import { authorOf, keyOfPart, toThing } from "./part.ts";
 import { listRights, tellGrant, tellLicences, tellSource } from "./terms.ts";
 import type { Answer, Told } from "./types.ts";
-import { call, cut, keyOf, sinceAndWhy } from "./words.ts";
+import { call, callPin, cut, keyOf, sinceAndWhy } from "./words.ts";
 
 export type Check = Claim<"evaluation:v1" | "finding:v1" | "audit-report:v1" | "replay:v1">;
 
@@ -21,6 +21,8 @@ export interface Case {
   lineage: Lineage;
   first: Claim;
   stated: Claim[];
+  /** The releases in `stated` that count (Q14). */
+  releases: Claim<"release:v1">[];
   withdrawals: Claim<"withdrawal:v1">[];
   replays: Claim<"replay:v1">[];
   /** What the evaluations in `stated` answer, by their log index. */
@@ -76,9 +78,13 @@ export function answerAll(known: Case): Answer[] {
 }
 
 /** Tell licences, sources and grants of a model and of what went into it: by their own authors first. */
-export async function listTerms(claims: Claims, { parts }: Lineage): Promise<Told[]> {
-  const stated = parts.filter((part) => part.kind !== "run" && authorOf(part) !== null);
+export async function listTerms(claims: Claims, { parts, own }: Lineage): Promise<Told[]> {
+  const stated = parts.filter((part) => part.kind !== "run" && (authorOf(part) !== null || part.pin));
   const terms = await gather(stated, async (part) => {
+    if (part.pin && authorOf(part) === null) {
+      const indices = own.filter((edge) => edge.pin === part.pin).map((edge) => edge.by.index);
+      return [{ said: say("model.right.pinned", { name: callPin(part.pin) }), indices, isOwn: true }];
+    }
     const [licences, rights] = await Promise.all([tellLicences(claims, part), listRights(claims, part)]);
     return [...licences, ...tellSource(part), ...rights.map((one) => tellGrant(part, one))];
   });
@@ -126,6 +132,9 @@ function tellEdge(edge: Edge): Told[] {
   const isLater = isDescribedLater(edge);
   const name = call(isLater || source.stated === null ? edge.called : first?.said.name, source.digest);
   const [values, indices] = [{ author: by.author, name }, [by.index]];
+  if (edge.pin && target.kind !== "dataset") {
+    return [{ said: say("model.data.pinned", { author: by.author, name: callPin(edge.pin) }), indices }];
+  }
   if (source.kind === "model" && target.kind !== "dataset") return [{ said: say("model.data.base", values), indices }];
   if (source.kind !== "dataset" || target.kind !== "run") return [];
   if (source.stated?.length === 0) return [{ said: say("model.data.undescribed", values), indices }];
@@ -141,7 +150,7 @@ function tellEdge(edge: Edge): Told[] {
 /** Tell what was measured: first what its author released it on, then its other results. */
 function listResults(known: Case): Told[] {
   const { first, stated, retracted } = known;
-  const releases = only(stated, "release:v1").filter((one) => one.author === first.author);
+  const releases = known.releases.filter((one) => one.author === first.author);
   const ids = releases.flatMap((one) => one.said.evaluations.flatMap((each) => digestOf(each, STATEMENT) ?? []));
   const released = new Set(ids.map(toHex));
   const results = firstThose(only(stated, "evaluation:v1"), (one) => one.author === first.author);

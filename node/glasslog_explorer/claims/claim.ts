@@ -1,10 +1,10 @@
 /** One statement of ours as it stands in the log: where, by whom, and what it says (specs/claims.md, Q4). */
 
-import { equal } from "../verifier/bytes.ts";
+import { equal, toHex } from "../verifier/bytes.ts";
 import type { Entry, Subject } from "../verifier/types.ts";
-import type { Digests, Predicates } from "./declarations.ts";
+import type { Digests, Predicates, Resource } from "./declarations.ts";
 import { type Kind, kindOf, readPredicate } from "./reading.ts";
-import type { Thing } from "./types.ts";
+import type { Pin, Thing } from "./types.ts";
 
 export const TENSORS = "glasslogTensorsV1";
 export const RECORDS = "glasslogRecordsV1";
@@ -29,6 +29,7 @@ export type Claim<K extends Kind = Kind> = {
 /** Whatever names or fixes something by digests: a subject, a resource, a commitment, a file. */
 export type Digested = { digest?: Digests } | undefined;
 
+const PINNED = /^pkg:huggingface\/((?:[\w.-]{1,96}\/)?[\w.-]{1,96})@([0-9a-f]{40})$/;
 const READ = new WeakMap<Entry, Claim | null>();
 
 /** Return what an entry claims, null where it is no readable statement of ours. */
@@ -50,6 +51,14 @@ export function only<K extends Kind>(claims: readonly Claim[], ...kinds: K[]): C
 export function digestOf(what: Digested, algorithm: string): Uint8Array | null {
   const digest = what?.digest?.[algorithm];
   return digest instanceof Uint8Array ? digest : null;
+}
+
+/** Return what a reference pins (Q13). It needs a content root, and the same commit in its URI and digests. */
+export function readPin(what: Resource, author: string): Pin | undefined {
+  const [, repository, commit] = PINNED.exec(what.uri ?? "") ?? [];
+  const digest = digestOf(what, "gitCommit");
+  const isPinned = repository && digest && toHex(digest) === commit && digestOf(what, TENSORS);
+  return isPinned ? { repository, commit, author } : undefined;
 }
 
 /** Return the first of a statement's subjects' digests of one algorithm. */

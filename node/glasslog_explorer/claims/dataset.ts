@@ -10,7 +10,7 @@ import { listExaminations } from "./findings.ts";
 import { Claims } from "./ledger.ts";
 import { trace } from "./lineage.ts";
 import { warnOfLinks, warnOfParts } from "./model.ts";
-import { findAsked, type Part, toThing } from "./part.ts";
+import { asLogged, findAsked, type Part, toThing } from "./part.ts";
 import { listNames, sayClaim } from "./saying.ts";
 import { listRights, tellGrant, tellLicences, tellSource } from "./terms.ts";
 import type { Answer, DatasetStory, Told } from "./types.ts";
@@ -25,15 +25,16 @@ const LISTED = 12;
 /** Return null where no statement says what this data set is. `log` tells which key signed an entry, and when. */
 export async function tellDataset(finder: Finder, digest: Uint8Array, log: Log): Promise<DatasetStory | null> {
   const claims = new Claims(finder);
-  const [part] = await Promise.all([findAsked(claims, "dataset", digest), claims.cover()]);
+  const [found] = await Promise.all([findAsked(claims, "dataset", digest), claims.cover()]);
+  const part = found.stated?.length ? found : asLogged(found); // withdrawn, it keeps its page under a warning
   const [first] = only(part.stated ?? [], "dataset:v1");
   if (first === undefined) return null;
   const [answers, lineage, below, examinations, withdrawn, notices] = await Promise.all([
     answer(claims.within(), part, first),
-    trace(claims, part),
+    trace(claims, found),
     growDown(claims, part),
     listExaminations(claims, [part]),
-    warnOfParts(claims, [part]),
+    warnOfParts(claims, [found]),
     warnOfKeys(claims, log, [first]),
   ]);
   const warnings = [...withdrawn, ...notices, ...warnOfLinks([part], examinations)];

@@ -18,13 +18,15 @@ export interface Model { name: string; version?: string; format: string; content
     optimizerRoot?: Commitment; tensors?: number | bigint; parameters?: number | bigint; files: File[];
     manifest?: Resource; digestsReused?: boolean; architecture?: string; tokenizer?: Resource; baseModel: Resource[];
     baseModelRelation?: "finetune" | "adapter" | "merge" | "quantized" | "distilled"; recorded: RecordedState[];
-    operations: Operation[]; license?: string; description?: string; evidence: Resource[]; }
+    operations: Operation[]; derivation?: Derivation; license?: string; description?: string; evidence: Resource[]; }
 export interface Commitment { digest: Digests; }
 export interface File { name: string; bytes: number | bigint; digest: Digests; }
 export interface RecordedState { run: Commitment; step: number | bigint; paramsRoot: Commitment; }
 export interface Operation {
     name: "tied" | "renamed" | "part" | "adapter" | "cast" | "merged-adapter" | "average" | "moving-average";
     parameters?: ValueMap; repeated: "exact" | "rounding" | "no"; }
+export interface Derivation { sources: Commitment[]; recipe?: Commitment; newParameters: number | bigint;
+    droppedParameters: number | bigint; checked: "exact" | "rounding" | "recorder" | "no"; }
 export interface Dataset { name: string; version?: string; identifier?: string; issuer?: Organisation;
     description?: string; metadata?: Resource; recordsRoot?: Commitment; orderRoot?: Commitment;
     normalForms?: NormalForms; overlap?: OverlapIndex; blinded?: boolean; recordForm?: string;
@@ -225,12 +227,14 @@ export const FORMS: Record<string, Record<string, string>> = {
     tensors: "?#0", parameters: "?#0", files: "?*File", manifest: "?Resource", digestsReused: "?flag",
     architecture: "?$0", tokenizer: "?Resource", baseModel: "?*Resource",
     baseModelRelation: "?=finetune|adapter|merge|quantized|distilled", recorded: "?*RecordedState",
-    operations: "?*Operation", license: "?$7", description: "?$8", evidence: "?*Resource", },
+    operations: "?*Operation", derivation: "?Derivation", license: "?$7", description: "?$8", evidence: "?*Resource", },
   Commitment: { digest: "!digests", },
   File: { name: "!$9", bytes: "!#0", digest: "!digests", },
   RecordedState: { run: "!Commitment", step: "!#0", paramsRoot: "!Commitment", },
   Operation: { name: "!=tied|renamed|part|adapter|cast|merged-adapter|average|moving-average", parameters: "?object",
     repeated: "!=exact|rounding|no", },
+  Derivation: { sources: "!*Commitment", recipe: "?Commitment", newParameters: "!#0", droppedParameters: "!#0",
+    checked: "!=exact|rounding|recorder|no", },
   Dataset: { name: "!$0", version: "?$0", identifier: "?$6", issuer: "?Organisation", description: "?$8",
     metadata: "?Resource", recordsRoot: "?Commitment", orderRoot: "?Commitment", normalForms: "?NormalForms",
     overlap: "?OverlapIndex", blinded: "?flag", recordForm: "?$0", reading: "?#0", records: "?#0", bytes: "?#0",

@@ -81,7 +81,7 @@ async function findChildren(claims: Claims, part: Part): Promise<Child[]> {
     claims.mentioning("training-run:v1", digest, author),
     claims.mentioning("dataset:v1", digest, author),
   ]);
-  return [...models, ...runs, ...datasets].flatMap((by) => {
+  return (await claims.effective([...models, ...runs, ...datasets])).flatMap((by) => {
     const [named, relation] = readNamed(by, kind);
     return named.some((one) => has(one, algorithm, digest)) ? [{ part: partOf(by), relation, by }] : [];
   });
@@ -115,7 +115,7 @@ async function findOutputs(claims: Claims, run: Run): Promise<Child[]> {
     ...models.filter((one) => one.said.recorded.some((state) => has(state.run, HEAD, head))),
     ...releases.filter((one) => one.said.runs.some((named) => has(named, HEAD, head))),
   ].filter((one) => one.author === run.author);
-  const found = claims.bound(saying, FOLLOWED_MAX).map(async (by): Promise<Child[]> => {
+  const found = (await claims.effective(claims.bound(saying, FOLLOWED_MAX))).map(async (by): Promise<Child[]> => {
     const [digest, relation] = [subjectOf(by, TENSORS), say("site.claims.down.gave")];
     if (by.kind === "model:v1") return [{ part: partOf(by), relation, by }];
     if (digest === null) return [];

@@ -6,7 +6,7 @@ import { ALGORITHMS, type Claim, digestOf, distinct, gather, has, STATEMENT, sub
 import type { Resource } from "./declarations.ts";
 import { type Grade, WORTH, workOut } from "./grading.ts";
 import type { Claims } from "./ledger.ts";
-import { about, findPart, keyOfPart, type Part, toThing } from "./part.ts";
+import { about, asLogged, findPart, keyOfPart, type Part, toThing } from "./part.ts";
 import { tellFinding, tellWorth } from "./testing.ts";
 import type { Thing, Told } from "./types.ts";
 import { callResource, cut, inRow, sinceAndWhy } from "./words.ts";
@@ -91,7 +91,7 @@ export async function examine(claims: Claims, claim: Graded, test?: number): Pro
 async function findMeant(claims: Claims, what: Resource): Promise<Thing> {
   for (const kind of SUSPECTS) {
     const digest = digestOf(what, ALGORITHMS[kind]);
-    if (digest !== null) return toThing({ ...(await findPart(claims, kind, digest)), called: what.name });
+    if (digest !== null) return toThing({ ...asLogged(await findPart(claims, kind, digest)), called: what.name });
   }
   let named = await claims.byId(digestOf(what, STATEMENT));
   if (named?.kind === "coins:v1") {

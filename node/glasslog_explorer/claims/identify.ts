@@ -3,7 +3,7 @@
 import type { Finder, Found, Query } from "../search/types.ts";
 import { say } from "../sentences.ts";
 import { equal, toHex } from "../verifier/bytes.ts";
-import { ALGORITHMS, distinct, gather, has, inOrder } from "./claim.ts";
+import { ALGORITHMS, distinct, firstThose, gather, has, inOrder } from "./claim.ts";
 import { Claims } from "./ledger.ts";
 import { findPart, keyOfPart, type Part, partOf, readWork, toThing, type Work, weigh } from "./part.ts";
 import { TYPE_PREFIX } from "./reading.ts";
@@ -28,8 +28,10 @@ export async function identify(finder: Finder, digests: Uint8Array[]): Promise<I
   const sought = await Promise.all(distinct(digests, toHex).map((digest) => findEntries(claims, digest)));
   const entries = inOrder(sought.flatMap((one) => one.entries));
   const found = entries.flatMap((entry) => match(readWork(entry), digests));
+  const effective = found.length > 1 ? await claims.effective(found.map(({ work }) => work)) : [];
+  const ranked = firstThose(found, ({ work }) => effective.includes(work));
   const matches = claims.bound(
-    distinct(found, ({ work, part }) => `${keyOfPart(part)} ${work.author}`),
+    distinct(ranked, ({ work, part }) => `${keyOfPart(part)} ${work.author}`),
     THINGS_MAX,
     (one) => !one.isPart,
   );

@@ -2,13 +2,35 @@
 
 import type { Finder, Found, Paging, Query } from "../search/types.ts";
 import { equal, toHex } from "../verifier/bytes.ts";
-import { type Claim, firstThose, gather, has, inOrder, only, readClaim, STATEMENT } from "./claim.ts";
+import {
+  type Claim,
+  digestOf,
+  firstThose,
+  gather,
+  HEAD,
+  has,
+  inOrder,
+  only,
+  RECORDS,
+  readClaim,
+  STATEMENT,
+  subjectOf,
+  TENSORS,
+} from "./claim.ts";
 import { type Kind, TYPE_PREFIX } from "./reading.ts";
 
 /** Entries that one look-up reads. Each may cost an entry bundle. */
 const HITS_MAX = 32;
 /** Where a digest is the subject of no more, one look-up serves all kinds. */
 const FEW = 16;
+/** The content by which an attestation can be withdrawn, besides its id (Q14). */
+const CONTENT: Partial<Record<Kind, string>> = {
+  "model:v1": TENSORS,
+  "release:v1": TENSORS,
+  "dataset:v1": RECORDS,
+  "training-run:v1": HEAD,
+  "training-segment:v1": HEAD,
+};
 
 /** What one story has asked of the log. */
 export class Claims {
@@ -93,11 +115,28 @@ export class Claims {
     return readAll(found).find((one) => equal(one.id, id)) ?? null;
   }
 
-  /** Return what its own author took a statement back by. */
-  async withdrawing({ id, author }: Claim): Promise<Claim<"withdrawal:v1">[]> {
-    const found = await this.#widely("withdrawal:v1", id, ["subject", "mention"], author);
-    const isOf = (one: Claim<"withdrawal:v1">) => isAbout(one, STATEMENT, id) || has(one.said.target, STATEMENT, id);
-    return found.filter((one) => one.author === author && isOf(one));
+  /** Return the withdrawals that apply to an attestation (Q14), in the order of the log. */
+  async withdrawing(claim: Claim): Promise<Claim<"withdrawal:v1">[]> {
+    const { id, author, index } = claim;
+    const algorithm = CONTENT[claim.kind];
+    const [byId, byContent] = await Promise.all([
+      this.#widely("withdrawal:v1", id, ["subject", "mention"], author),
+      algorithm ? this.of("withdrawal:v1", algorithm, subjectOf(claim, algorithm), author) : [],
+    ]);
+    const found = inOrder([
+      ...byId.filter((each) => isAbout(each, STATEMENT, id) || has(each.said.target, STATEMENT, id)),
+      ...byContent.filter((each) => !subjectOf(each, STATEMENT) && !digestOf(each.said.target, STATEMENT)),
+    ]);
+    return found.filter((each) => each.author === author && (each.said.reason !== "error" || index < each.index));
+  }
+
+  /** Return the attestations that count: those that their authors have not withdrawn as errors (Q14). */
+  effective<T extends Claim>(claims: readonly T[]): Promise<T[]> {
+    return gather(claims, async (claim) => {
+      const isAgreement = claim.kind === "rights:v1" && claim.said.kind === "agreement";
+      const withdrawals = isAgreement ? [] : await this.withdrawing(claim);
+      return withdrawals.some(({ said }) => said.reason === "error") ? [] : [claim];
+    });
   }
 
   /** Return at most so many, in their order. Those of which `isNeeded` holds are the last to be left out. */

@@ -2,12 +2,12 @@
 
 import { type Said, say } from "../sentences.ts";
 import { toHex } from "../verifier/bytes.ts";
-import { ALGORITHMS, type Claim, digestOf, HEAD, only, subjectOf } from "./claim.ts";
+import { ALGORITHMS, type Claim, digestOf, HEAD, only, readPin, subjectOf } from "./claim.ts";
 import type { Model, Resource } from "./declarations.ts";
 import type { Claims } from "./ledger.ts";
 import { authorOf, findPart, keyOfPart, type Part, toThing } from "./part.ts";
 import { findMakers } from "./runs.ts";
-import type { Told } from "./types.ts";
+import type { Pin, Told } from "./types.ts";
 
 /** Parts of its own history that are looked up, then those that strangers name, and the sources of one part. */
 const PARTS_MAX = 24;
@@ -25,6 +25,7 @@ export interface Edge {
   relation: Relation;
   by: Claim;
   called?: string | undefined;
+  pin?: Pin | undefined;
 }
 
 export interface Lineage {
@@ -38,7 +39,8 @@ export interface Lineage {
   runs: Part[];
   /** The models of which no statement says what run or model they come from. */
   untrained: Part[];
-  missing: Told[];
+  /** `of` is the part that has no attestation. */
+  missing: (Told & { of?: Part })[];
 }
 
 export async function trace(whole: Claims, root: Part): Promise<Lineage> {
@@ -72,6 +74,7 @@ export async function trace(whole: Claims, root: Part): Promise<Lineage> {
   }
   const strange = [...new Set(lineage.added.map((edge) => edge.source))].filter((one) => one.stated === null);
   await Promise.all(claims.bound(strange, STRANGE_PARTS_MAX).map((part) => describe(claims, part)));
+  applyPins(lineage);
   if (!claims.isCut) noteGaps(lineage);
   return lineage;
 }
@@ -90,11 +93,19 @@ export function isDescribedLater({ by, source }: Edge): boolean {
 
 interface Sources {
   edges: Edge[];
-  missing: Told[];
+  missing: Lineage["missing"];
 }
 
 async function describe(claims: Claims, part: Part): Promise<void> {
-  if (part.kind !== "run" && !part.isRootless) part.stated = (await findPart(claims, part.kind, part.digest)).stated;
+  if (part.kind !== "run" && !part.isRootless) Object.assign(part, await findPart(claims, part.kind, part.digest));
+}
+
+/** Mark each pinned base, which is then not missing (Q13). Pins that third parties add do not count (Q6). */
+function applyPins(lineage: Lineage): void {
+  for (const { source, target, pin } of lineage.own) {
+    if (pin?.author === authorOf(target)) source.pin ??= pin;
+  }
+  lineage.missing = lineage.missing.filter(({ of }) => !of?.pin).map(({ said, indices }) => ({ said, indices }));
 }
 
 async function findSources(claims: Claims, part: Part, lineage: Lineage): Promise<Sources> {
@@ -103,8 +114,9 @@ async function findSources(claims: Claims, part: Part, lineage: Lineage): Promis
   const { edges, missing } = readSources(part);
   if (!part.stated?.length && !mine.isCut && part.kind !== "run") {
     const indices = lineage.own.filter((edge) => edge.source === part).map((edge) => edge.by.index);
-    const said = say(`lineage.missing.${part.kind}`, { digest: toHex(part.digest).slice(0, 16) });
-    missing.push({ said, indices: indices.slice(0, 1) });
+    const why = part.withdrawn?.length ? "withdrawn" : part.kind;
+    const said = say(`lineage.missing.${why}`, { digest: toHex(part.digest).slice(0, 16) });
+    missing.push({ said, indices: indices.slice(0, 1), of: part });
   }
   const makers = part.kind === "model" ? await findMakers(mine, part) : [];
   const earliestFirst = makers.map(({ run }) => run).sort((one, other) => one.index - other.index);
@@ -125,8 +137,9 @@ function readSources(target: Part): Sources {
       for (const what of named) {
         const [digest, called] = [digestOf(what, ALGORITHMS[kind]), what.name];
         const name = called ?? what.uri ?? say("lineage.unnamed");
+        const pin = kind === "model" ? readPin(what, by.author) : undefined;
         if (digest === null) miss(say(`lineage.missing.root.${kind}`, { name }));
-        else found.edges.push({ source: { kind, digest, stated: null, called }, target, relation, by, called });
+        else found.edges.push({ source: { kind, digest, stated: null, called }, target, relation, by, called, pin });
       }
     };
     if (by.kind === "training-run:v1") {
@@ -152,12 +165,13 @@ function noteGaps(lineage: Lineage): void {
   const made = new Set([...lineage.own, ...lineage.added].map((edge) => edge.target));
   lineage.untrained = lineage.parts.filter((part) => {
     const models = only(part.stated ?? [], "model:v1");
-    return models.length > 0 && !made.has(part) && models.every((one) => !one.said.baseModel.length);
+    return models.length > 0 && !part.pin && !made.has(part) && models.every((one) => !one.said.baseModel.length);
   });
   for (const { name, index } of lineage.untrained.map(toThing)) {
     lineage.missing.push({ said: say("lineage.missing.origin", { name }), indices: index === null ? [] : [index] });
   }
   const isCircle =
     lineage.root.kind === "model" && !lineage.runs.length && !lineage.added.length && !lineage.missing.length;
-  if (isCircle) lineage.missing.push({ said: say("lineage.missing.run"), indices: [] });
+  if (isCircle && !lineage.parts.some((part) => part.pin && !made.has(part)))
+    lineage.missing.push({ said: say("lineage.missing.run"), indices: [] });
 }

@@ -9,7 +9,7 @@ import { growDown, growUp, listIndices } from "./family.ts";
 import { byWorth, type Examination, listExaminations, tellWhole } from "./findings.ts";
 import { Claims } from "./ledger.ts";
 import { type Lineage, trace } from "./lineage.ts";
-import { about, authorOf, findAsked, keyOfPart, type Part, toThing } from "./part.ts";
+import { about, asLogged, authorOf, findAsked, keyOfPart, type Part, toThing } from "./part.ts";
 import { tellSteps } from "./runs.ts";
 import { sayClaim, sayKind } from "./saying.ts";
 import type { ModelStory, Moment, Told } from "./types.ts";
@@ -35,12 +35,15 @@ export async function tellModel(finder: Finder, digest: Uint8Array, log: Log): P
   const claims = new Claims(finder);
   const [root] = await Promise.all([findAsked(claims, "model", digest), claims.cover()]);
   const first =
-    root.stated?.[0] ?? (await claims.earliest(TENSORS, root.digest))[0] ?? (await listStated(claims, root))[0];
+    root.stated?.[0] ??
+    root.withdrawn?.[0] ??
+    (await claims.earliest(TENSORS, root.digest))[0] ??
+    (await listStated(claims, root))[0];
   if (first === undefined) return null;
   const [known, down] = await Promise.all([gatherCase(claims.within(), root, first), growDown(claims, root)]);
   const [warnings, timeline] = await Promise.all([listWarnings(claims, log, known), listMoments(claims, known)]);
   const [same, answers, up] = [answerSame(known), answerAll(known), growUp(known.lineage)];
-  const releases = firstThose(only(known.stated, "release:v1"), (one) => one.author === first.author).map((one) => ({
+  const releases = firstThose(known.releases, (one) => one.author === first.author).map((one) => ({
     said: say("site.claims.quoting", { author: one.author, text: sayClaim(one) }),
     indices: [one.index],
   }));
@@ -57,7 +60,11 @@ export async function tellModel(finder: Finder, digest: Uint8Array, log: Log): P
   ]);
   const called = first.subjects.find((one) => digestOf(one, TENSORS))?.name;
   return {
-    thing: { ...toThing({ ...root, called }), author: first.author, index: first.index },
+    thing: {
+      ...toThing({ ...(authorOf(root) ? root : asLogged(root)), called }),
+      author: first.author,
+      index: first.index,
+    },
     releases,
     warnings,
     same,
@@ -80,20 +87,22 @@ export function warnOfLinks(parts: readonly Part[], examinations: readonly Exami
 
 /** Return the withdrawals of models and data sets by who stated them first. */
 export function warnOfParts(claims: Claims, parts: readonly Part[]): Promise<Told[]> {
-  const stated = parts.filter((part) => part.kind !== "run" && authorOf(part) !== null);
-  return gather(stated, (part) => warnWithdrawn(claims, part, listOwn(part.stated ?? [], authorOf(part))));
+  const stated = parts.map(asLogged).filter((part) => part.kind !== "run" && authorOf(part) !== null);
+  const relied = stated.filter((part) => !part.pin || part.stated?.length !== part.withdrawn?.length);
+  return gather(relied, (part) => warnWithdrawn(claims, part, listOwn(part.stated ?? [], authorOf(part))));
 }
 
 async function gatherCase(claims: Claims, root: Part, first: Claim): Promise<Case> {
   const [lineage, found] = await Promise.all([trace(claims, root), listStated(claims, root, first.author)]);
-  const stated = inOrder([first, ...(root.stated ?? []), ...found]);
+  const stated = inOrder([first, ...(asLogged(root).stated ?? []), ...found]);
   const makers = new Set(only(stated, "model:v1", "release:v1", "training-segment:v1").map((one) => one.author));
-  const [withdrawals, replays, bars, examinations, rights] = await Promise.all([
+  const [withdrawals, replays, bars, examinations, rights, releases] = await Promise.all([
     listWithdrawals(claims, root, listOwn(stated, first.author)),
     gather(lineage.runs, (run) => claims.of("replay:v1", HEAD, run.digest)),
     findBars(claims, stated, first.author),
     listExaminations(claims, lineage.parts),
     listTerms(claims, lineage),
+    claims.effective(only(stated, "release:v1")),
   ]);
   const checks = [...only(stated, "evaluation:v1", "finding:v1", "audit-report:v1"), ...replays];
   const gone = await gather(
@@ -105,6 +114,7 @@ async function gatherCase(claims: Claims, root: Part, first: Claim): Promise<Cas
     lineage,
     first,
     stated,
+    releases,
     withdrawals: own,
     replays,
     bars,
@@ -144,7 +154,11 @@ async function listWarnings(claims: Claims, log: Log, known: Case): Promise<Told
   ];
   const releasedOrStated = listOwn(stated, first.author);
   const found = await Promise.all([
-    warnWithdrawn(claims, lineage.root, releasedOrStated.length ? releasedOrStated : [first]),
+    warnWithdrawn(
+      claims,
+      authorOf(lineage.root) ? lineage.root : asLogged(lineage.root),
+      releasedOrStated.length ? releasedOrStated : [first],
+    ),
     warnOfParts(claims, lineage.parts.slice(1)),
     warnOfKeys(claims, log, relied),
   ]);

@@ -6,7 +6,7 @@ import { ALGORITHMS, type Claim, gather, has, inOrder, readClaim, STATEMENT, sub
 import type { Model } from "./declarations.ts";
 import type { Claims } from "./ledger.ts";
 import { type Kind, readPredicate } from "./reading.ts";
-import type { Thing } from "./types.ts";
+import type { Pin, Thing } from "./types.ts";
 import { call } from "./words.ts";
 
 /** A statement that says what a model or a data set is. */
@@ -17,6 +17,9 @@ export interface Part {
   digest: Uint8Array;
   /** The first is the word of who stated it first. Null where they were not looked for. */
   stated: (Work | Claim<"training-run:v1">)[] | null;
+  /** The attestations that were withdrawn as errors, and are not in `stated` (Q14). */
+  withdrawn?: Work[] | undefined;
+  pin?: Pin | undefined;
   /** What the statement that led here calls it. */
   called?: string | undefined;
   /** It is stated without a root, and `digest` is the id of that statement. */
@@ -31,22 +34,29 @@ export function authorOf(part: Part): string | null {
   return part.stated?.[0]?.author ?? null;
 }
 
-export function toThing({ kind, digest, stated, called }: Part): Thing {
+export function toThing({ kind, digest, stated, called, pin }: Part): Thing {
   const first = stated?.[0];
-  const name = first?.said.name || called || call("", digest);
-  return { kind, digest, name, author: first?.author ?? null, index: first?.index ?? null };
+  const name = first?.said.name || pin?.repository || called || call("", digest);
+  return { kind, digest, name, author: first?.author ?? null, index: first?.index ?? null, ...(pin && { pin }) };
+}
+
+/** Return a part with all its attestations, withdrawn or not. */
+export function asLogged(part: Part): Part {
+  return part.withdrawn?.length ? { ...part, stated: inOrder([...(part.stated ?? []), ...part.withdrawn]) } : part;
 }
 
 /** Return a model or a data set by its root, with all who stated it. */
 export async function findPart(claims: Claims, kind: "model" | "dataset", digest: Uint8Array): Promise<Part> {
   const [first] = await claims.of(`${kind}:v1`, ALGORITHMS[kind], digest);
-  return { kind, digest, stated: await claims.of(`${kind}:v1`, ALGORITHMS[kind], digest, first?.author) };
+  const logged = await claims.of(`${kind}:v1`, ALGORITHMS[kind], digest, first?.author);
+  const stated = await claims.effective(logged);
+  return { kind, digest, stated, withdrawn: logged.filter((work) => !stated.includes(work)) };
 }
 
 /** As `findPart`, for what a reader asks by: that may be the id of a statement too. */
 export async function findAsked(claims: Claims, kind: "model" | "dataset", digest: Uint8Array): Promise<Part> {
   const part = await findPart(claims, kind, digest);
-  if (part.stated?.length) return part;
+  if (asLogged(part).stated?.length) return part;
   const [entry] = (await claims.find({ by: "digest", digest, as: ["id"] }, { most: 1 })).entries;
   const work = entry && readWork(entry);
   if (work?.kind !== `${kind}:v1`) return part;

@@ -21,8 +21,8 @@ const LAST_SEGMENTS = 4;
 /** Return the runs that gave a model, each with what says so: a segment, a release, or the model's own statement. */
 export async function findMakers(claims: Claims, model: Part): Promise<{ run: Run; by: Claim }[]> {
   const [segments, releases] = await Promise.all([
-    about(claims, model, "training-segment:v1"),
-    about(claims, model, "release:v1"),
+    about(claims, model, "training-segment:v1").then((found) => claims.effective(found)),
+    about(claims, model, "release:v1").then((found) => claims.effective(found)),
   ]);
   const named: { by: Claim; head: Uint8Array | null; state?: RecordedState }[] = [
     ...segments.map((by) => ({ by, head: digestOf(by.said.run, HEAD) })),
@@ -38,7 +38,7 @@ export async function findMakers(claims: Claims, model: Part): Promise<{ run: Ru
   );
   const pairs = await gather(sought, async ({ by, head, state }) => {
     const runs = await (state ? claims.of("training-run:v1", HEAD, head) : findRuns(claims, head));
-    return runs
+    return (await claims.effective(runs))
       .filter((run) => by.kind === "release:v1" || run.author === by.author)
       .map((run) => ({ run, by, state }));
   });
@@ -94,7 +94,7 @@ async function cameTo(claims: Claims, run: Run, { step, paramsRoot }: RecordedSt
   const hasRoot = ({ said, subjects }: Segment) =>
     [said.paramsRoot, said.checkpoint, ...subjects].some((one) => has(one, TENSORS, root));
   const naming = await claims.mentioning("training-segment:v1", root);
-  if (naming.some((one) => isOf(one, run) && hasRoot(one))) return true;
+  if ((await claims.effective(naming.filter((one) => isOf(one, run) && hasRoot(one)))).length) return true;
   const { segments, isWhole } = await listSegments(claims, run);
   if (segments.some((one) => hasRoot(one) || (one.said.firstStep <= step && step < one.said.lastStep))) return true;
   if (!isWhole) claims.cut();
@@ -117,7 +117,7 @@ async function readSegments(claims: Claims, run: Run, paging: { most: number; ne
   const found = digest
     ? await claims.read("training-segment:v1", { by: "digest", digest, as: ["mention"] }, paging)
     : [];
-  return found.filter((one) => isOf(one, run));
+  return claims.effective(found.filter((one) => isOf(one, run)));
 }
 
 function isOf(segment: Segment, run: Run): boolean {

@@ -15,7 +15,7 @@ export type Term = Told & { isOwn: boolean };
 export async function tellLicences(whole: Claims, part: Part): Promise<Term[]> {
   const claims = whole.within();
   const { name, author, index } = toThing(part);
-  const releases = part.kind === "model" ? await about(claims, part, "release:v1") : [];
+  const releases = part.kind === "model" ? await claims.effective(await about(claims, part, "release:v1")) : [];
   const { stated } = part.isRootless || part.kind === "run" ? part : await findPart(claims, part.kind, part.digest);
   const works = [...only(stated ?? [], "model:v1", "dataset:v1"), ...releases];
   const named = firstThose(works, (one) => one.author === author).filter((one) => one.said.license !== undefined);
@@ -44,7 +44,8 @@ export async function listRights(claims: Claims, part: Part): Promise<Claim<"rig
     claims.mentioning("rights:v1", part.digest, authorOf(part)),
   ]);
   const algorithm = part.isRootless ? null : ALGORITHMS[part.kind];
-  return inOrder([...of, ...naming.filter((one) => one.said.target.some((each) => has(each, algorithm, part.digest)))]);
+  const named = naming.filter((one) => one.said.target.some((each) => has(each, algorithm, part.digest)));
+  return claims.effective(inOrder([...of, ...named]));
 }
 
 export function tellGrant(part: Part, { author, index, said }: Claim<"rights:v1">): Term {

@@ -17,6 +17,13 @@ export interface Answer {
   isAnswered: boolean;
 }
 
+/** `author` cites a base model by its Hugging Face repository and commit. It says nothing of its maker (Q13). */
+export interface Pin {
+  repository: string;
+  commit: string;
+  author: string;
+}
+
 /** A model, a run or a data set. `author` and `index` are null where no entry states it. */
 export interface Thing {
   kind: "model" | "run" | "dataset";
@@ -26,6 +33,7 @@ export interface Thing {
   name: string;
   author: string | null;
   index: number | null;
+  pin?: Pin;
 }
 
 /** A family tree. `relation` and `index` say how, and by which entry, it hangs on the branch above. */

@@ -26,7 +26,7 @@ export async function listWithdrawals(claims: Claims, part: Part, own: readonly 
   return inOrder(found.flat());
 }
 
-/** Tell where the author of `own` took back a part or its release. That it took back a result is no such warning. */
+/** Tell where the author of `own` withdrew a part or its release. A withdrawn result or a corrected error is no warning. */
 export async function warnWithdrawn(claims: Claims, part: Part, own: readonly Claim[]): Promise<Told[]> {
   const name = cut(toThing(part).name);
   const found = (await listWithdrawals(claims, part, own)).filter((one) => one.author === own[0]?.author);
@@ -34,6 +34,8 @@ export async function warnWithdrawn(claims: Claims, part: Part, own: readonly Cl
     const id = digestOf(said.target, STATEMENT);
     const target = own.find((one) => id && has(said.target, STATEMENT, one.id)) ?? (await claims.byId(id));
     if (target && !only([target], "model:v1", "dataset:v1", "release:v1").length) return [];
+    const peers = said.reason === "error" ? own.filter(({ kind }) => kind === (target ?? own[0])?.kind) : [];
+    if ((await claims.effective(claims.bound(peers, STATEMENTS_MAX))).length) return [];
     const values = { author, name, ...sinceAndWhy(said) };
     const isRelease = target?.kind === "release:v1";
     return [

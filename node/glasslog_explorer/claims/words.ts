@@ -3,6 +3,7 @@
 import { type Filling, type Said, say } from "../sentences.ts";
 import { toHex } from "../verifier/bytes.ts";
 import type { Resource, Withdrawal } from "./declarations.ts";
+import type { Pin } from "./types.ts";
 
 /** Characters of a name inside a sentence. */
 const NAME_MAX = 80;
@@ -41,4 +42,9 @@ export function sinceAndWhy({ since, reason }: Withdrawal): Said["values"] {
 /** Return a key that is the same for sentences that say the same. */
 export function keyOf(said: Said): string {
   return JSON.stringify(said, (_, value) => (typeof value === "bigint" ? String(value) : value));
+}
+
+/** Return a pinned base's repository and abbreviated commit. */
+export function callPin({ repository, commit }: Pin): string {
+  return `${repository}@${commit.slice(0, 12)}`;
 }

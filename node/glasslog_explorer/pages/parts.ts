@@ -110,8 +110,9 @@ export function tree({ branches }: Branch): HTMLElement | null {
     const kind = say(`site.thing.${thing.kind}`);
     const about = thing.author
       ? say("site.tree.stated", { kind, author: thing.author })
-      : say("site.tree.unstated", { kind });
-    const line = [relation && say("site.tree.relation", { relation }), thingLink(thing), about];
+      : !thing.pin && say("site.tree.unstated", { kind });
+    const pinned = thing.pin && say("site.tree.pinned", { ...thing.pin });
+    const line = [relation && say("site.tree.relation", { relation }), thingLink(thing), about, pinned];
     return [
       joined([...line, isRepeated && say("site.tree.repeated"), sources(index === null ? [] : [index])]),
       tree(branch),
