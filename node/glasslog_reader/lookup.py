@@ -18,7 +18,7 @@ from pathlib import Path
 from string import ascii_lowercase, ascii_uppercase
 from typing import TYPE_CHECKING, TypeAlias, TypeVar
 
-from glasslog.bundle.making import make_dated_bundle
+from glasslog.bundle.making import DatedBundles
 from glasslog.dating import show_time
 from glasslog.errors import DecodeError
 from glasslog.light.epochs import read_ending
@@ -80,6 +80,7 @@ class Lookup:
         files = IndexFiles(opened.source.label, opened.head, opened.read_index, opened.fetch)
         self._index = AttestedIndex(self._log, files, validators)
         self._log.may_close = self._index.may_close
+        self._bundles = DatedBundles(self._log)
 
     @cached_property
     def time_ms(self) -> int:
@@ -178,8 +179,10 @@ class Lookup:
         Raises:
             OperatingError: BUNDLE-09, there is no author's entry at this index; or as ``find``.
         """
+        if index < 0:
+            refuse("BUNDLE-09", f"{index} is not a log index")
         with as_operating():
-            return make_dated_bundle(self._log, index)
+            return self._bundles.make(index)
 
     def time_of(self, index: int) -> int:
         """Return the time of the height that contains an entry, in milliseconds since 1970."""

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 
 from audit_ledger import LAB, World
@@ -65,12 +65,17 @@ def make_long_mirror(folder: Path, model: Path, entries: int = 1_000_000) -> dic
 
     The statement of ``model`` stands in the middle of a full block, halfway. All four institutes state the index.
     """
-    world, fillers = World(speak=True), StatementMaker(ENTRY_BYTES, LAB)
     stated = encode_statement(state_model(make_model(measure(model), name="needle-7B"))[0])
     place = entries // 2 // BLOCK_ENTRIES_MAX * BLOCK_ENTRIES_MAX + BLOCK_ENTRIES_MAX // 2
+    return write_long_mirror(folder, {place: stated}, entries)
+
+
+def write_long_mirror(folder: Path, placed: Mapping[int, bytes], entries: int = 1_000_000) -> dict[str, str]:
+    """Write such a mirror with the given statements, by their entry numbers among the first lab's entries."""
+    world, fillers = World(speak=True), StatementMaker(ENTRY_BYTES, LAB)
 
     def make_entry(number: int) -> bytes:
-        return number_entry(LAB, number, stated if number == place else fillers.list(1)[0])
+        return number_entry(LAB, number, placed.get(number) or fillers.list(1)[0])
 
     size = (entries + entries // 2_000 + 64) // SMALL * SMALL
     grow(world, size + 3, LAB, make_entry)

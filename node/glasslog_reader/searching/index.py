@@ -181,10 +181,10 @@ class AttestedIndex:
                 agreed = agree_on_ranges(lists.values(), least)
         self.attesters = sorted(name for name, ranges in lists.items() if ranges.items() & agreed.items())
         newest = max((span.end for span in agreed), default=0)
-        self.problems.append(
-            f"{least} validators have to attest the same index, which they did "
-            + (f"only for the first {newest:,} entries" if newest else "in no entry that this copy points to")
-        )
+        if newest == 0:
+            self.problems.append(f"no list was found that {least} validators attested")
+        elif self._log.checkpoint.size - newest > LARGE:
+            self.problems.append(f"the newest list found that {least} validators attested covers {newest:,} entries")
         return agreed
 
     def _list_hints(self, validators: Collection[str]) -> list[Stated]:

@@ -3,13 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from functools import cache
+from functools import cache, cached_property
 from typing import TypeAlias, TypeVar
 
 from glasslog import merkle
-from glasslog.entry import ENDING_START, HEADER_START
+from glasslog.entry import ENDING_START, HEADER_START, MEMBERSHIP_START
 from glasslog.errors import ProtocolError
-from glasslog.limits import MEMBERS_MAX
 from glasslog.tiles import TILE_WIDTH, HashReader, entries_path, split_entries, tile_width
 from glasslog_host.errors import refuse
 from glasslog_reader.sources import Upstream
@@ -21,7 +20,6 @@ Fetch: TypeAlias = Callable[[Callable[[_T], bytes | None], Sequence[_T]], Iterab
 
 _CACHED_BYTES_MAX = 128 << 20
 _BATCH = 16  # entry bundles that are requested together
-_FOUNDING_BUNDLES = MEMBERS_MAX // TILE_WIDTH + 1  # the founding leaves have no keys in the index
 
 
 class ProvedLog(SourceReader):
@@ -41,6 +39,10 @@ class ProvedLog(SourceReader):
         self._tile = cache(self._read_tile)
         self._starting_with = cache(self._scan_bundle)
         self._subtree_hash = cache(HashReader(self.checkpoint.size, self._tile).subtree_hash)
+
+    @property
+    def _size(self) -> int:
+        return self.checkpoint.size  # a replica may hold entries that are not published yet
 
     @property
     def bundle_count(self) -> int:
@@ -127,14 +129,20 @@ class ProvedLog(SourceReader):
         first, last = places[0], places[-1]
         kind = b"header" if starts == (HEADER_START,) else b"ending"
         for number in range(first // TILE_WIDTH, last // TILE_WIDTH + places.step, places.step):
-            if number >= self.bundle_count:
-                break
-            is_needed = self.is_cached(number) or (len(starts) > 1 and number < _FOUNDING_BUNDLES)
+            is_needed = self.is_cached(number) or (len(starts) > 1 and number <= self._last_founding_bundle)
             if is_needed or self.may_close(number, kind):
                 for index in self._starting_with(number, starts)[:: places.step]:
                     if index in places:
                         return index
         return None
+
+    @cached_property
+    def _last_founding_bundle(self) -> int:
+        """The founding leaves precede the first height, and have no keys in the index."""
+        number = 0
+        while (self.entry((number + 1) * TILE_WIDTH - 1) or b"").startswith(MEMBERSHIP_START):
+            number += 1
+        return number
 
     def _scan_bundle(self, number: int, starts: tuple[bytes, ...]) -> list[int]:
         leaves = enumerate(self._leaves_of(number), number * TILE_WIDTH)

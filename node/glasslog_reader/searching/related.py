@@ -19,9 +19,9 @@ from glasslog.searching.keys import Role
 from glasslog.tiles import TILE_WIDTH
 from glasslog_reader.searching.query import DIGEST_ROLES, Entry, Query
 
-OTHERS_BUNDLES_MAX = 256  # entry bundles read for all other members' attestations together
+OTHERS_BUNDLES_MAX = 32  # entry bundles read for all other members' attestations together
 OTHERS_ENTRIES_MAX = 4_096
-OTHERS_DIGESTS_MAX = 256
+OTHERS_DIGESTS_MAX = 128
 EARLIEST_BUNDLES = 4  # read for one search across all authors
 EARLIEST_ENTRIES = 16  # kept of each type and subject from such a search
 
@@ -123,6 +123,7 @@ class _Walk:
         self._entries: dict[int, Entry] = {}
         self._waiting: dict[str, _Wanted] = defaultdict(_Wanted)
         self._known: set[tuple[str, bytes]] = set()  # the ids and heads of the entries so far
+        self._shared: set[bytes] = set()  # of these, others' model and dataset attestations are the earliest only
         self._asked: set[tuple[Query, bytes]] = set()
         self._omitted: list[str] = []
         self._bundles: set[int] = set()
@@ -179,7 +180,10 @@ class _Walk:
         return Related([found[index] for index in sorted(found)], list(dict.fromkeys(self._omitted)))
 
     def _expand(self, author: str, wanted: _Wanted) -> None:
-        self.add(self._by_author(author, wanted.subjects, _SUBJECT, _ORIGINS))
+        self._shared |= wanted.shared
+        shared = set[bytes]() if author == self._author else wanted.subjects & self._shared
+        self.add(self._by_author(author, wanted.subjects - shared, _SUBJECT, _ORIGINS))
+        self.add(self._by_author(author, shared, _SUBJECT, _ORIGINS - _WORKS))
         self.add(self._by_author(author, wanted.subjects, DIGEST_ROLES, _RIGHTS))
         runs = wanted.runs | self._waiting[author].runs  # now, so that their segments' heads are known below
         self.add(self._by_author(author, runs, DIGEST_ROLES, _SEGMENT))
@@ -216,10 +220,11 @@ class _Walk:
         """Return all matches by one author, or None: part of a run's segments would look like a gap in it."""
         if query.author == self._author:
             return self._log.search(query)
-        is_withdrawal = query.types == _WITHDRAWAL
+        is_withdrawal = query.types == _WITHDRAWAL  # no member can use up what another's withdrawals need
         if is_withdrawal or self._may_search(len(query.digests)):
             named, unindexed = self._log.plan(query)
-            if len(self._bundles | named) <= OTHERS_BUNDLES_MAX + is_withdrawal * EARLIEST_BUNDLES:
+            left = max(OTHERS_BUNDLES_MAX - len(self._bundles), EARLIEST_BUNDLES if is_withdrawal else 0)
+            if len(named - self._bundles) <= left:
                 self._bundles |= named
                 found = self._log.read(query, named | unindexed)
                 if len(found) <= OTHERS_ENTRIES_MAX - (0 if is_withdrawal else self._others_entries):
@@ -234,12 +239,13 @@ class _Walk:
 
     def _search_earliest(self, query: Query, referrer: str) -> list[Entry]:
         """Return the earliest matches by any author: the first attester matters, and anybody can add later ones."""
-        if referrer != self._author and not self._may_search(1):
+        if referrer != self._author and not (len(self._bundles) < OTHERS_BUNDLES_MAX and self._may_search(1)):
             self._omitted.append(f"{referrer} has too many related attestations; some are left out")
             return []
         named, unindexed = self._log.plan(query)
         known = {index // TILE_WIDTH for index in self._entries}
         unread = sorted(named - known)
+        self._bundles.update(unread[:EARLIEST_BUNDLES] if referrer != self._author else ())
         found = self._log.read(query, {*unread[:EARLIEST_BUNDLES], *(named & known), *unindexed})
         by_type: dict[str, list[Entry]] = defaultdict(list)
         for entry in found:

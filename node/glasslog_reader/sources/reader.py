@@ -67,6 +67,10 @@ class SourceReader:
         self._source = source
         self._leaves = lru_cache(_KEPT)(self._read)
 
+    @property
+    def _size(self) -> int:
+        return self._source.size
+
     def entry(self, index: int) -> bytes | None:
         """Return the leaf at ``index``."""
         leaves = self._leaves(index // TILE_WIDTH)
@@ -75,7 +79,7 @@ class SourceReader:
 
     def locate(self, index: int) -> BlockPlace | None:
         """Return where the block lies that the leaf is in, by its header, the next one from there on."""
-        at = self._find(range(index, min(self._source.size, index + BLOCK_ENTRIES_MAX + 1)), (HEADER_START,))
+        at = self._find(range(index, min(self._size, index + BLOCK_ENTRIES_MAX + 1)), (HEADER_START,))
         if at is None:
             return None
         try:
@@ -97,7 +101,7 @@ class SourceReader:
 
     def read_epoch(self) -> int:
         """Return the epoch that the log says it is in: 1 where it says nothing that can be read."""
-        size = self._source.size
+        size = self._size
         try:
             ending = decode_leaf((self.entry(size - 1) if size else None) or b"")
         except ProtocolError:
@@ -107,7 +111,7 @@ class SourceReader:
     def height_of(self, index: int) -> range | None:
         """Return the places of a height's leaves: what lies between two ends, or behind the founding leaves."""
         most = 2 * HEIGHT_ENTRIES_MAX + 1  # a header for each entry, and the height's end
-        ending = self._find(range(index, min(self._source.size, index + most)), (ENDING_START,))
+        ending = self._find(range(index, min(self._size, index + most)), (ENDING_START,))
         before = self._find(range(index - 1, max(-1, index - most), -1), (ENDING_START, *_FOUNDING))
         return None if ending is None or before is None else range(before + 1, ending + 1)
 

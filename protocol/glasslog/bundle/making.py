@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
+from functools import cache, partial
 from typing import Protocol
 
 from glasslog import merkle
@@ -104,23 +105,40 @@ def make_dated_bundle(reader: DatedReader, index: int, opening: Opening | None =
     Raises:
         ProofError: as ``make_bundle``.
     """
-    note = _require_entry(reader, index)
-    height = reader.height_of(index)
-    if height is None or height.stop > _size_of(note):
-        raise ProofError("BUNDLE-09", f"the height of leaf {index} is not held here as a whole")
-    tenures = read_tenures(reader, _size_of(note))
-    tenure = tenure_at(tenures, index) if tenures else None
-    is_past = tenure is not None and tenure is not tenures[-1]
-    rules = _find_rules(reader, height.start, tenure)
-    if not rules:
-        note = reader.kept_note(tenures[-1].begins + 1 if is_past else height.stop) or note
-    maker = _Maker(reader, note, tenures)
-    ending = maker.placed(height.stop - 1)
-    first = leaf_kind(_leaf(reader, height.start - 1)) is not LeafKind.ENDING  # behind the founding leaves
-    before = None if first else maker.placed(height.start - 1)
-    date = DateProof(ending, before, tuple([maker.placed(at) for at in rules]))
-    members = tenure.members.leaves() if tenure is not None and is_past and rules else ()
-    return replace(maker.bundle(index, opening), date=date, members=members).encode()
+    return DatedBundles(reader).make(index, opening)
+
+
+class DatedBundles:
+    """Makes many dated bundles from a reader whose log does not grow meanwhile, and computes what they share once."""
+
+    def __init__(self, reader: DatedReader) -> None:
+        self._reader = reader
+        self._tenures = cache(partial(read_tenures, reader))
+        self._rules: dict[int, list[int]] = {}  # by the first index of a height
+        self._makers: dict[bytes, _Maker] = {}  # by note
+
+    def make(self, index: int, opening: Opening | None = None) -> bytes:
+        """Return what ``make_dated_bundle`` returns."""
+        reader = self._reader
+        note = _require_entry(reader, index)
+        size, height = _size_of(note), reader.height_of(index)
+        if height is None or height.stop > size:
+            raise ProofError("BUNDLE-09", f"the height of leaf {index} is not held here as a whole")
+        tenures = self._tenures(size)
+        tenure = tenure_at(tenures, index) if tenures else None
+        is_past = tenure is not None and tenure is not tenures[-1]
+        if (rules := self._rules.get(height.start)) is None:
+            rules = self._rules[height.start] = _find_rules(reader, height.start, tenure)
+        if not rules:
+            note = reader.kept_note(tenures[-1].begins + 1 if is_past else height.stop) or note
+        if (maker := self._makers.get(note)) is None:
+            maker = self._makers[note] = _Maker(reader, note, tenures)
+        ending = maker.placed(height.stop - 1)
+        first = leaf_kind(_leaf(reader, height.start - 1)) is not LeafKind.ENDING  # behind the founding leaves
+        before = None if first else maker.placed(height.start - 1)
+        date = DateProof(ending, before, tuple([maker.placed(at) for at in rules]))
+        members = tenure.members.leaves() if tenure is not None and is_past and rules else ()
+        return replace(maker.bundle(index, opening), date=date, members=members).encode()
 
 
 class _Maker:
@@ -131,6 +149,8 @@ class _Maker:
         self._tenures = tenures
         self._note = note
         self._hashes = HashReader(_size_of(note), lambda level, at, width: reader.tile(level, at, width) or b"")
+        self._subtree_hash = cache(self._hashes.subtree_hash)
+        self._blocks: dict[int, merkle.SubtreeHash] = {}  # by first index
 
     def placed(self, index: int) -> PlacedLeaf:
         return PlacedLeaf(index, _leaf(self._reader, index), self._path(index))
@@ -142,10 +162,7 @@ class _Maker:
             raise ProofError("BUNDLE-09", f"leaf {index} is in no block")
         count, position = place.leaves - 1, index - place.first_index
         header = self.placed(place.first_index + count)
-        # A block's own tree starts at its first entry, so its inner nodes are not the log's.
-        in_block = merkle.prove_leaf(
-            position, b"".join([hashes.leaf_hash(place.first_index + at) for at in range(count)])
-        )
+        in_block = merkle.inclusion_proof(position, count, self._block_tree(place.first_index, count))
         author, tenures = decode_header_leaf(header.leaf)[0].author, self._tenures
         member = self.placed(
             _place_member(tenure_at(tenures, index), author) if tenures else _find_founder(reader, author, hashes.size)
@@ -156,7 +173,14 @@ class _Maker:
         )  # fmt: skip
 
     def _path(self, index: int) -> bytes:
-        return b"".join(self._hashes.inclusion_proof(index))
+        return b"".join(merkle.inclusion_proof(index, self._hashes.size, self._subtree_hash))
+
+    def _block_tree(self, first: int, count: int) -> merkle.SubtreeHash:
+        """Return a block's own tree. It starts at the block's first entry, so its inner nodes are not the log's."""
+        if first not in self._blocks:
+            hashes = [self._hashes.leaf_hash(index) for index in range(first, first + count)]
+            self._blocks[first] = cache(lambda start, end: merkle.root(b"".join(hashes[start:end])))
+        return self._blocks[first]
 
 
 def _require_entry(reader: LedgerReader, index: int) -> bytes:
