@@ -194,7 +194,8 @@ def is_url(word: str) -> bool:
 def mask_credentials(url: str) -> str:
     """Return a URL with its user, password and query replaced by ``***``."""
     found = _USER.search(url)
-    if found is not None and (":" in found["user"] or not url.lower().startswith(_NAME_BEFORE_AT)):
+    may_be_name = url.lower().startswith(_NAME_BEFORE_AT)
+    if found is not None and (not may_be_name or ":" in found["user"] or found["user"].startswith("hf_")):
         url = f"{url[: found.end('before')]}***@{url[found.end() :]}"
     address, _, query = url.partition("?")
     return f"{address}?***" if query else url

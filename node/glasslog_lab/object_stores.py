@@ -10,7 +10,7 @@ import io
 import os
 import re
 from collections import deque
-from collections.abc import Generator, Mapping
+from collections.abc import Generator, Mapping, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import contextmanager
 from dataclasses import dataclass, field
@@ -20,6 +20,7 @@ from urllib.parse import unquote, urlsplit
 
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.texts import quote
+from glasslog_lab.names import leads_out
 
 if TYPE_CHECKING:
     from _typeshed import WriteableBuffer
@@ -85,7 +86,10 @@ class Store:
 
 
 class StoredObject(NamedTuple):
-    """An object as it was listed. ``etag`` is set on S3 only; ``is_regular`` is False for a link or device."""
+    """An object as it was listed. ``etag`` is set on S3 only; ``is_regular`` is False for a link or device.
+
+    ``content`` is set by ``preload``.
+    """
 
     store: Store
     path: str
@@ -93,6 +97,7 @@ class StoredObject(NamedTuple):
     size: int
     etag: str | None
     is_regular: bool = True
+    content: bytes | None = None
 
     def __str__(self) -> str:
         return f"{quote(self.name)} in {self.store.text}"
@@ -106,6 +111,8 @@ class StoredObject(NamedTuple):
         Raises:
             OperatingError: FILE-05 the object changed, FILE-01 it is gone; LOCATION-nn.
         """
+        if self.content is not None:
+            return self.content[begin:end]
         with self.store.explaining("read", self.name):
             if self.etag is not None:
                 data = self._fetch_from_s3(begin, end)
@@ -118,14 +125,34 @@ class StoredObject(NamedTuple):
             refuse("LOCATION-04", fact, "use a server that supports range requests, or download the file first")
         return data
 
+    def require_file(self) -> StoredObject:
+        """Return this object if it could be a file in a folder.
+
+        Raises:
+            OperatingError: FILE-03 it is a link or device, FILE-04 its key is not a relative path.
+        """
+        if not self.is_regular:
+            refuse("FILE-03", f"{self} is not a regular file")
+        if leads_out(self.name) or not {"", "."}.isdisjoint(self.name.split("/")):
+            refuse("FILE-04", f"{self} has a key that is not a relative file path", "rename or delete the object")
+        return self
+
     def has_changed(self) -> bool:
         """Whether the object differs from when it was first read. On S3, each request checks that instead."""
-        if self.etag is not None:
+        if self.etag is not None or self.content is not None:
             return False
         with self.store.explaining("read", self.name):
             info = self.store.system.info(self.path)
         version = [info.get(key) for key in _VERSION_FIELDS]
         return info.get("size") != self.size or self.store.versions.setdefault(self.path, version) != version
+
+    def read_whole(self) -> bytes:
+        """Return all bytes of a small object; raises as ``fetch``."""
+        with ObjectReader(self) as reader:
+            data = reader.read_at(0, self.size)
+        if self.has_changed():
+            raise _changed(self.name)
+        return data
 
     def _fetch_from_s3(self, begin: int, end: int) -> bytes:
         system, attempts = self.store.system, _ATTEMPTS
@@ -142,6 +169,13 @@ class StoredObject(NamedTuple):
         if response["ETag"].strip('"') != str(self.etag).strip('"'):  # a server may ignore If-Match
             raise _changed(self.name)
         return data
+
+
+def preload(objects: Sequence[StoredObject]) -> list[StoredObject]:
+    """Return small objects with their content, fetched in parallel because each costs a request's latency."""
+    with ThreadPoolExecutor(objects[0].store.connections) as pool:
+        contents = pool.map(StoredObject.read_whole, objects)
+        return [stored._replace(content=content) for stored, content in zip(objects, contents, strict=True)]
 
 
 async def _read_body(body: Any) -> bytes:  # noqa: ANN401  aiobotocore's
@@ -301,7 +335,7 @@ class ObjectTree:
             refuse("FILE-01", f"cannot read {stored}: it is not a file")
         if stored.size > size_max:
             refuse("FILE-09", f"{stored} has more than {size_max} bytes")
-        return stored.fetch(0, stored.size) if stored.size else b""
+        return stored.read_whole()
 
     def write_file(self, name: str, data: bytes) -> None:
         """Upload an object. An object store makes it visible only when it is complete."""
@@ -354,8 +388,8 @@ def _connect(url: str, scheme: str, text: str) -> tuple[Any, str]:
         fsspec: Any = import_module("fsspec")
         if scheme not in fsspec.available_protocols():
             refuse("LOCATION-01", f"{text} has the scheme {quote(scheme)}, which fsspec does not know")
-        # Cached listings would hide a change from `has_changed`.
-        options: dict[str, Any] = {"use_listings_cache": False}
+        # Cached listings would hide a change from `has_changed`, and a cached client would keep expired credentials.
+        options: dict[str, Any] = {"use_listings_cache": False, "skip_instance_cache": True}
         if scheme in _S3:
             configured = fsspec.config.conf.get("s3", {}).get("config_kwargs", {})
             options["config_kwargs"] = {"max_pool_connections": CONNECTIONS, **configured}

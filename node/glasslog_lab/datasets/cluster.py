@@ -144,7 +144,7 @@ def _key_ranges(job: Job, source: FoundFile, ranges: Sequence[_Range]) -> tuple[
 
 def _read_range(source: FoundFile, start: int, size: int) -> bytes:
     try:
-        with open_plain(Path(source.place), follow=False) as file:
+        with open_plain(Path(str(source.place)), follow=False) as file:
             file.seek(start)
             return file.read(size)
     except OSError as error:

@@ -23,8 +23,9 @@ from glasslog_lab.datasets.keys import KeysWriter
 from glasslog_lab.datasets.manifest import total_files
 from glasslog_lab.datasets.options import Notes, Planned, ReadOptions
 from glasslog_lab.datasets.pieces import Keying
-from glasslog_lab.datasets.sources import OnRead, find_files, name_sources
+from glasslog_lab.datasets.sources import OnRead, find_files, find_objects, name_sources
 from glasslog_lab.datasets.unchanged import Indexed, LastPass
+from glasslog_lab.locations import Location, Where, as_location
 from glasslog_lab.progress import READING_BYTES, Steps, count_steps, tell_nobody
 
 if TYPE_CHECKING:
@@ -96,7 +97,7 @@ class SequenceTaker(Protocol):
 
 
 def measure_dataset(  # noqa: PLR0913  all but two are named, and may be left out
-    path: Path,
+    path: Where,
     index: Path,
     *,
     options: ReadOptions | None = None,
@@ -115,18 +116,21 @@ def measure_dataset(  # noqa: PLR0913  all but two are named, and may be left ou
     given all records, some at a time: they are then all read in this thread, from the first on.
 
     Raises:
-        OperatingError: DATA-nn, and nothing is left where the index would have been; CLUSTER-nn.
+        OperatingError: DATA-nn, and nothing is left where the index would have been; CLUSTER-nn; LOCATION-nn.
     """
-    options, means, notes = options or ReadOptions(), means or Means(), Notes()
+    path = as_location(path, "dataset")
+    options, means, notes = options or ReadOptions(), _fit_means(means or Means(), path), Notes()
     described = None if croissant is None else open_croissant(croissant)
     others = [index, *list_leftovers(index), *apart, *([] if croissant is None else [croissant])]
-    files = find_files(path, others, described)
+    storage = path.storage
+    files = find_files(storage, others, described) if isinstance(storage, Path) else find_objects(storage, described)
     if not files and not options.empty:
         if described is not None:
             refuse("DATA-35", f"{path} holds none of the files that its description names")
         refuse("DATA-35", f"{path} holds no file")
-    job, name, last = _make_job(options, blinding, described, sequences), path.name or path.resolve().name, None
-    if means.cache is not None and on_records is None and sequences is None and not job.wants_md5:
+    job, name, last = _make_job(options, blinding, described, sequences), path.name, None
+    is_cacheable = on_records is None and sequences is None and not job.wants_md5
+    if means.cache is not None and is_cacheable and not isinstance(files, list):
         last = LastPass(means.cache, index, files, job, (name, None if described is None else described.data))
         if (known := last.find()) is not None:
             means.tell(f"no file has changed since {index} was written, so none was read; --no-cache reads them")
@@ -134,7 +138,7 @@ def measure_dataset(  # noqa: PLR0913  all but two are named, and may be left ou
     from glasslog_lab.datasets.planning import plan  # not above: what the cache knows takes no reader
     from glasslog_lab.datasets.resuming import open_work
 
-    planned = plan(name_sources(files), options, described, notes)
+    planned = plan(files if isinstance(files, list) else name_sources(files), options, described, notes)
     opened = _open_pass(job, planned, means, on_records, None if last is None else last.list_sizes(planned))
     with opened as reader, open_work(index, job, planned, means.tell) as work:
         keys_root = reader.machine.keying.start(_hash_bucket_keys, job)  # beside the reading, and never on a cluster
@@ -160,6 +164,13 @@ def measure_dataset(  # noqa: PLR0913  all but two are named, and may be left ou
         if last is not None:
             last.keep(indexed)
     return _describe(indexed, declared, described)
+
+
+def _fit_means(means: Means, location: Location) -> Means:
+    """Return the means that can read a location. A store with a single connection is read by one process."""
+    if means.scheduler is not None:
+        location.require_path("the workers of --scheduler read a shared file system")
+    return replace(means, jobs=1) if location.objects is not None and location.objects.store.connections == 1 else means
 
 
 def _make_job(

@@ -22,12 +22,14 @@ from glasslog_host.texts import quote
 from glasslog_lab.datasets.compressions import CHUNK_BYTES, SHORT_TARS, UNPACKERS, ByteSource
 from glasslog_lab.datasets.folders import is_left
 from glasslog_lab.datasets.signatures import HEAD_BYTES
+from glasslog_lab.locations import Where, as_location, list_link_targets
 from glasslog_lab.names import is_name
 from glasslog_lab.unfetched import recognise_pointer
-from glasslog_lab.walking import READ_ONLY, Listing, walk
+from glasslog_lab.walking import READ_ONLY, Listing, Place, walk
 
 if TYPE_CHECKING:
     from glasslog_lab.datasets.croissant import Croissant
+    from glasslog_lab.object_stores import ObjectReader, ObjectTree, StoredObject
 
 EXPANSION_MAX = 200  # times what was read; text of real corpora stays below 20
 EXPANSION_FREE_BYTES = 64 << 20
@@ -41,7 +43,7 @@ class FoundFile(NamedTuple):
     """A file: its POSIX path below what is measured, and where it really is."""
 
     name: str
-    place: str | Path
+    place: Place
 
 
 class Input(ByteSource, Protocol):
@@ -63,7 +65,7 @@ Opener: TypeAlias = Callable[[FoundFile], AbstractContextManager[Input]]  # for 
 class Reading:
     """One pass over a file: its chunks as they lie, hashed on the way."""
 
-    def __init__(self, stream: io.FileIO, on_read: OnRead, *, with_md5: bool) -> None:
+    def __init__(self, stream: io.RawIOBase, on_read: OnRead, *, with_md5: bool) -> None:
         self._stream = stream
         self._on_read = on_read
         self._sha256 = sha256()
@@ -108,9 +110,61 @@ class Reading:
         return found if self._md5 is None else {**found, "md5": self._md5.digest()}
 
 
-def list_sources(path: Path) -> list[FoundFile]:
-    """Return the files at or below ``path``, sorted by name as bytes; raises as ``find_files``."""
-    return name_sources(find_files(path))
+class _ObjectReading(Reading):
+    """One pass over an object in a store."""
+
+    def __init__(self, reader: ObjectReader, on_read: OnRead, *, with_md5: bool) -> None:
+        super().__init__(reader, on_read, with_md5=with_md5)
+        self._stored = reader.stored
+        reader.expect_sequential()
+
+    @property
+    def state(self) -> tuple[int, int]:
+        return self._stored.size, int(self._stored.has_changed())
+
+    @contextmanager
+    def borrow(self) -> Generator[BinaryIO]:
+        from glasslog_lab.object_stores import ObjectReader
+
+        with io.BufferedReader(ObjectReader(self._stored)) as file:
+            yield file
+
+
+def list_sources(where: Where) -> list[FoundFile]:
+    """Return the files at or below a location, sorted by name as bytes; raises as ``find_files``."""
+    storage = as_location(where, "dataset").storage
+    return name_sources(find_files(storage)) if isinstance(storage, Path) else find_objects(storage)
+
+
+def find_objects(tree: ObjectTree, described: Croissant | None = None) -> list[FoundFile]:
+    """Return a dataset's objects, sorted by name as bytes; with a description, only those it names.
+
+    Raises:
+        OperatingError: FILE-03, FILE-04 an object that could not be a file in a folder; LOCATION-nn.
+    """
+    objects = tree.list_objects()
+    names = objects if described is None else described.select(objects)
+    return [FoundFile(name, stored.require_file()) for name, stored in objects.items() if name in names]
+
+
+def preload_objects(sources: Sequence[FoundFile]) -> Sequence[FoundFile]:
+    """Return a batch of small objects, fetched in parallel; raises as ``read_source``."""
+    from glasslog_lab.object_stores import preload
+
+    with _as_dataset_errors():
+        objects = preload([cast("StoredObject", source.place) for source in sources])
+    return [FoundFile(source.name, stored) for source, stored in zip(sources, objects, strict=True)]
+
+
+@contextmanager
+def _as_dataset_errors() -> Generator[None]:
+    """Report an object that changed with the code of a dataset file that changed."""
+    try:
+        yield
+    except OperatingError as error:
+        if error.code == "FILE-05":
+            refuse("DATA-12", error.fact)
+        raise
 
 
 def name_sources(files: Listing) -> list[FoundFile]:
@@ -128,9 +182,7 @@ def find_files(path: Path, apart: Sequence[Path] = (), described: Croissant | No
     try:
         root = Path(os.path.realpath(path, strict=True))
         if root.is_dir():
-            # The Hub's own cache: a snapshot is links into the folder of contents beside all snapshots.
-            contents = root.parent.parent / "blobs"
-            roots = (root, contents) if root.parent.name == "snapshots" and contents.is_dir() else (root,)
+            roots = list_link_targets(root)
             found = walk(str(root), partial(_resolve, roots), within=roots)
         else:
             found = Listing()
@@ -165,6 +217,12 @@ def open_source(source: FoundFile, on_read: OnRead = _tell_nobody, *, with_md5: 
     Raises:
         OperatingError: FILE-01 not readable, DATA-12 something else stands in its place.
     """
+    if not isinstance(source.place, str | Path):
+        from glasslog_lab.object_stores import ObjectReader
+
+        with _as_dataset_errors(), ObjectReader(source.place) as reader:
+            yield _ObjectReading(reader, on_read, with_md5=with_md5)
+        return
     try:
         descriptor = os.open(source.place, READ_ONLY)
         with io.FileIO(descriptor, "rb") as stream:

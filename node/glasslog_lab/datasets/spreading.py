@@ -6,7 +6,6 @@ the first byte on, and the workers key its pieces.
 
 from __future__ import annotations
 
-import os
 from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
 from contextlib import AbstractContextManager, closing, contextmanager
 from dataclasses import dataclass
@@ -23,6 +22,7 @@ from glasslog_lab.datasets.record import Record
 from glasslog_lab.datasets.sources import FoundFile, OnRead, split_compression
 from glasslog_lab.datasets.stretches import Listed, Mark, Stretch, cut_file, digest_files, key_piece, read_listed
 from glasslog_lab.datasets.workers import Machine, Started, Workers, in_order, open_machine
+from glasslog_lab.walking import find_size
 
 OnRecords: TypeAlias = Callable[[Sequence[Record]], None]
 
@@ -54,7 +54,7 @@ def find_sizes(planned: Planned) -> list[int]:
     sizes = list[int]()
     for source, _ in planned:
         try:
-            sizes.append(os.lstat(source.place).st_size)
+            sizes.append(find_size(source.place))
         except OSError:
             sizes.append(0)
     return sizes

@@ -16,13 +16,14 @@ from glasslog_lab.datasets.options import Notes, Planned, RecordFormat
 from glasslog_lab.datasets.pieces import Keyed, Piece
 from glasslog_lab.datasets.reading import read_pieces
 from glasslog_lab.datasets.shapes import SeenShapes
-from glasslog_lab.datasets.sources import FoundFile, OnRead, open_source, read_source
+from glasslog_lab.datasets.sources import FoundFile, OnRead, open_source, preload_objects, read_source
 from glasslog_lab.datasets.whole_files import describe_small_files, read_small_files
+from glasslog_lab.walking import Place
 
 BATCH_KEYS_BYTES_MAX = 128 << 20  # that one task holds: a small file may expand to very many records
 
 
-Listed: TypeAlias = list[tuple[str, str | Path, RecordFormat | None]]  # name, place and form: cheap to send
+Listed: TypeAlias = list[tuple[str, Place, RecordFormat | None]]  # name, place and form: cheap to send
 FileEnd: TypeAlias = tuple[int, int, bytes, bytes | None]
 """A file that was read to its end: behind how many records of a stretch, its size, its SHA-256, its MD5 if wanted.
 
@@ -78,6 +79,9 @@ def read_batch(job: Job, files: Planned) -> Stretch:
     found, held = Stretch(), 0
     options, keying, notes = job.options, job.keying, found.notes
     try:
+        if len(files) > 1 and not isinstance(files[0][0].place, str | Path):
+            sources = preload_objects([source for source, _ in files])
+            files = [(source, form) for source, (_, form) in zip(sources, files, strict=True)]
         while len(found.ends) < len(files):
             if _read_small(job, files, found):
                 continue

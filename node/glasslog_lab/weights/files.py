@@ -21,7 +21,7 @@ from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.files import cannot_read, read_at, read_into
 from glasslog_host.texts import quote
 from glasslog_lab.locations import Location, Skip, Where, as_location, is_download_metadata, list_link_targets
-from glasslog_lab.names import is_name, leads_out, locate
+from glasslog_lab.names import is_name, locate
 from glasslog_lab.unfetched import HEAD_BYTES, Readable, recognise, recognise_pointer
 from glasslog_lab.walking import READ_ONLY, FileKey, Place, walk
 from glasslog_lab.walking import find_size as find_size  # noqa: PLC0414  re-exported
@@ -251,7 +251,7 @@ def _list(
 
     if not isinstance(path := location.storage, Path):
         objects = {name: stored for name, stored in path.list_objects().items() if not name.startswith(f"{_IGNORED}/")}
-        return {name: stored for name, stored in objects.items() if check(name, partial(_check_object, stored))}
+        return {name: stored for name, stored in objects.items() if check(name, stored.require_file)}
     try:
         root = Path(os.path.realpath(path, strict=True))
         if not root.is_dir():
@@ -293,16 +293,8 @@ def find_beside(location: Location, names: Mapping[str, str], *, follow: bool = 
         elif (stored := storage.find(_check_name(name))) is None:
             raise absent
         else:
-            found[name] = _check_object(stored)
+            found[name] = stored.require_file()
     return found
-
-
-def _check_object(stored: StoredObject) -> StoredObject:
-    if not stored.is_regular:
-        refuse("FILE-03", f"{stored} is not a regular file")
-    if leads_out(stored.name) or not {"", "."}.isdisjoint(stored.name.split("/")):
-        refuse("FILE-04", f"{stored} has a key that is not a relative file path", "rename or delete the object")
-    return stored
 
 
 def _resolve(place: Path, limits: Sequence[Path] | None) -> str:

@@ -71,7 +71,7 @@ def require_tensors(path: Path | Location, measured: ModelMeasured) -> bytes:
     return measured.content_root
 
 
-def list_digests(path: Where) -> Mapping[str, bytes]:
+def list_digests(path: Where, on_read: Progress = lambda _count: None) -> Mapping[str, bytes]:
     """Return the content root of the weights at ``path``, and its own sha256 where it is a file.
 
     Raises:
@@ -79,7 +79,7 @@ def list_digests(path: Where) -> Mapping[str, bytes]:
     """
     path = as_location(path)
     try:
-        measured = measure(path, digests=("sha256", "tensors"))
+        measured = measure(path, digests=("sha256", "tensors"), on_read=on_read)
     except OperatingError as error:
         if error.code != "INDEX-05" or path.is_folder:
             raise
