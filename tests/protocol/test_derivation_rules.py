@@ -24,7 +24,9 @@ from glasslog.predicates.withdrawal import Withdrawal
 from glasslog.predicates.withdrawing import withdrawal_applies
 from glasslog.report.lineage import cut_lineage
 from glasslog.statement import Statement
+from glasslog_reader.reporting.page import render_page
 from published_story import COMMIT, PIN, REPOSITORY, correct, derivation, make_published
+from reported import report_story
 from tamperings.histories import Edit, other_terms
 
 PASS, FAIL, UNABLE = Outcome.PASS, Outcome.FAIL, Outcome.UNABLE
@@ -75,10 +77,11 @@ def test_lineage_shows_release_model_run_base_and_dataset(published: Assessment)
     assert f"pinned to {REPOSITORY}@{COMMIT} by {LAB}" in [part.pin for part in cut_lineage(lineage, date).parts]
 
 
-def test_assessment_rests_on_the_first_state() -> None:
-    story = make_published()
+def test_assessment_rests_on_every_step_of_both_derivations() -> None:
+    story = make_published().change("tuned", derivation=derivation("merged"))
+    story.add("merged", Step(LAB, told.model("merged", derivation=derivation("last"))))
     assessment = assess_story(story)
-    assert story.indices["first"] in assessment.indices
+    assert {story.indices["first"], story.indices["merged"]} <= {*assessment.indices}
 
 
 def test_what_lies_beyond_a_pinned_base_is_reported_as_unknown(published: Assessment) -> None:
@@ -129,6 +132,23 @@ def test_two_labs_may_start_from_the_same_first_state() -> None:
     story = make_published().copy("theirs", "first").by("theirs", OTHER_LAB)
     story.add("their-run", Step(OTHER_LAB, told.run("their-run", "first", parent=PIN)))
     assert result_of(story.tell(), "same-tensors-elsewhere").outcome is PASS
+
+
+def test_released_first_state_is_judged_like_any_model() -> None:
+    story = make_published().about("release", subject(TENSORS, "first"))
+    assert result_of(story.tell(), "licence-unknown").outcome is FAIL
+
+
+def test_report_shows_the_pin_and_marks_what_was_withdrawn() -> None:
+    story = correct(make_published(), "release", license="MIT")
+    document = report_story(story)
+    said = {entry.index: entry.said for entry in document.standing.stated}
+    assert said[story.indices["release"]].startswith(f"Withdrawn by {LAB} from 2027-03-01 on, for the reason error.")
+    assert said[story.indices["release-again"]].startswith("Released")
+    assert {"licence-widened beyond a pinned base", "contamination beyond a pinned base"} <= {
+        entry.what for entry in document.not_checked
+    }
+    assert f"pinned to {REPOSITORY}@{COMMIT} by {LAB}" in render_page(document).decode()
 
 
 def test_pin_needs_repository_commit_and_root() -> None:

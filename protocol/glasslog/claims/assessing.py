@@ -8,10 +8,10 @@ from dataclasses import dataclass
 from glasslog.audit.report import Report, Verdict
 from glasslog.claims.answers import Answer, answer_about
 from glasslog.claims.claim import digest_of, list_mentions
-from glasslog.claims.derivations import derive_start
+from glasslog.claims.derivations import derive_start, derives
 from glasslog.claims.findings import Examination, list_examinations
 from glasslog.claims.ledger import Claims
-from glasslog.claims.lineage import Lineage, follow, list_segments, trace
+from glasslog.claims.lineage import Lineage, follow, list_outputs, list_segments, trace
 from glasslog.claims.profiles import Coverage, Documented, Requirement, Requirements
 from glasslog.claims.terms import Terms, list_terms
 from glasslog.claims.verdicts import ClaimsVerdict, Judgement, judge_claims
@@ -126,8 +126,9 @@ def _concerned(claims: Claims, lineage: Lineage) -> frozenset[int]:
             found.update(one.index for one in named if one is not None)
     for run in lineage.runs.values():
         found.update(segment.index for segment in list_segments(claims, run))
-        start = derive_start(claims, run)
-        found.update(() if start is None else start.indices)
+        authors = {run.author, *(release.claim.author for release in lineage.releases)}
+        output = derives(claims, list_outputs(claims, run), lineage.root, authors=authors)
+        found.update(index for path in (derive_start(claims, run), output) if path for index in path.indices)
     found.update(attested.withdrawal.index for attested in lineage.withdrawn if attested.withdrawal is not None)
     return frozenset(found)
 

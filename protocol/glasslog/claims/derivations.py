@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from glasslog.claims.claim import Claim, digest_of
 from glasslog.claims.ledger import Claims
 from glasslog.predicates.model import Model
+from glasslog.predicates.release import Release
 from glasslog.predicates.training_run import TrainingRun
 from glasslog.predicates.values import TENSORS
 
@@ -66,7 +67,7 @@ def derive_start(claims: Claims, run: Claim[TrainingRun]) -> DerivationPath | No
 def is_first_state(claims: Claims, model: Claim[Model]) -> bool:
     """Return whether an attestation only links a run of its author to the run's parent, and publishes no model."""
     root = model.digest(TENSORS)
-    if model.said.derivation is None or _is_trained(model.said):
+    if model.said.derivation is None or _is_trained(model.said) or claims.of(Release, TENSORS, root):
         return False
     return any(
         run.author == model.author

@@ -82,6 +82,10 @@ class CompromiseNotice(Predicate):
     incident: Resource | None = member("The report of the incident, by digest.", default=None)
     description: Text | None = member("In words.", default=None)
 
+    def covers(self, number: int, time: str) -> bool:
+        """Return whether the notice distrusts the owner's entry ``number``, logged at ``time`` (RFC 3339, UTC)."""
+        return time >= self.since if self.last_trusted_entry is None else number > self.last_trusted_entry
+
 
 CLOCK_RULE = 1  # O1 of specs/times.md
 

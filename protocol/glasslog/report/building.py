@@ -234,7 +234,11 @@ def _not_checked(judgement: Judgement) -> tuple[NotChecked, ...]:
         NotChecked("what originals say that statements name by digest", "they are kept outside the log"),
     ]
     unseen = [(result.rule.name, note) for result in judgement.results for note in result.notes]
-    out += [NotChecked(rule, note.fact) for rule, note in unseen if note.outcome is Outcome.NOT_APPLICABLE]
+    out += [
+        NotChecked(f"{rule} beyond a pinned base", note.fact)
+        for rule, note in unseen
+        if note.outcome is Outcome.NOT_APPLICABLE
+    ]
     if judgement.claims.sealed_entries:
         out.append(NotChecked("what sealed entries say that nobody opened", "their authors keep that to themselves"))
     if judgement.claims.others:

@@ -111,7 +111,7 @@ def signed_after_compromise(case: Case) -> Iterator[Judged]:
             continue
         believed = notice.author == owner or len(doubters[key]) >= least
         for claim in _signed_by(case.claims, owner, key):
-            late = _is_after(claim, notice)
+            late = notice.said.covers(claim.number, show_time(claim.time))
             fact = f"entry {claim.number} of {owner} is after what {notice.author} says the key is trusted for"
             late_as = failed if believed else unable
             yield late_as(fact, claim.index, notice.index) if late else passed(claim.index, notice.index)
@@ -134,9 +134,3 @@ def _owner(tenures: Tenures, fingerprint: bytes | None) -> str | None:
 
 def _is_of(key: bytes | None, fingerprint: bytes | None) -> bool:
     return key is not None and sha256(key).digest() == fingerprint
-
-
-def _is_after(claim: Claim[Predicate], notice: Claim[CompromiseNotice]) -> bool:
-    if notice.said.last_trusted_entry is not None:
-        return claim.number > notice.said.last_trusted_entry
-    return show_time(claim.time) >= notice.said.since
