@@ -133,7 +133,7 @@ def judge_claims(claims: Claims, report: Report, *, within: AbstractSet[int] | N
             if _concerns(within, judged, rule):
                 result.add(judged)
         results.append(result)
-    return Judgement(report, claims, tuple(results))
+    return Judgement(report, claims.logged, tuple(results))
 
 
 def _concerns(within: AbstractSet[int] | None, judged: Judged, rule: CustodyRule) -> bool:
