@@ -148,7 +148,7 @@ def test_report_shows_the_pin_and_marks_what_was_withdrawn() -> None:
     assert {"licence-widened beyond a pinned base", "contamination beyond a pinned base"} <= {
         entry.what for entry in document.not_checked
     }
-    assert f"pinned to {REPOSITORY}@{COMMIT} by {LAB}" in render_page(document).decode()
+    assert f"pinned to {REPOSITORY}@{COMMIT} by {LAB}" in render_page(document).decode().replace("<wbr>", "")
 
 
 def test_pin_needs_repository_commit_and_root() -> None:
