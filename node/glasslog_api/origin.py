@@ -5,9 +5,10 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, cast
 
-from glasslog.predicates.values import HEAD, TENSORS, Resource
+from glasslog.predicates.model import Derivation, Operation, RecordedState
+from glasslog.predicates.values import HEAD, TENSORS, Commitment, Resource
 from glasslog_host.commands import spell_command
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.files import write_whole
@@ -15,9 +16,14 @@ from glasslog_host.texts import quote
 from glasslog_lab.locations import Location, as_location
 
 if TYPE_CHECKING:
-    from glasslog_lab.recorder.journal import Journal
-    from glasslog_lab.released.origin import Origin
+    from glasslog_lab.derivation.linking import Link, Weights
+    from glasslog_lab.derivation.runs import Run
+    from glasslog_lab.derivation.searching import Search
     from glasslog_lab.weights.measuring import ModelMeasured
+
+OPERATIONS = "cast", "merged-adapter", "average", "moving-average"
+"""The operations that change values, which a caller can name. The others are always found by the planner."""
+_RUNS_NAMED = 3
 
 
 class NoOriginError(OperatingError):
@@ -26,12 +32,13 @@ class NoOriginError(OperatingError):
 
 @dataclass(frozen=True, slots=True)
 class OriginRequest:
-    """What the caller says of a model's origin: a journal or a folder of them, locations, and the operation."""
+    """What the caller says of a model's origin, and where to write the proof of its step and its recipe."""
 
     run: Path | None
     made_from: Sequence[str]
     operation: str | None
     step_proof: Path | None
+    recipe: Path | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -43,31 +50,33 @@ class ModelOrigin:
     value: dict[str, Any]
 
 
-def check_request(request: OriginRequest, base_model: object) -> list[Journal]:
-    """Check the request before the model is read, and return the runs' journals.
+def check_request(request: OriginRequest, base_model: object) -> list[Run]:
+    """Check the request before the model is read, and return the runs.
 
     Raises:
         OperatingError: MODEL-07, MODEL-09 arguments that do not go together; RECORD-nn no journal.
     """
-    if request.run is None and request.step_proof is None and request.operation is None:
-        return []
-    from glasslog_lab.recorder.journal import list_journals, read_journal
-    from glasslog_lab.released.origin import OPERATIONS
-
     if request.step_proof is not None and request.run is None:
         refuse("MODEL-07", "a step is proved from the run's journal, and none is named")
     if request.operation is not None and request.operation not in OPERATIONS:
         refuse("MODEL-09", f"there is no operation {quote(request.operation)}", f"choose {', '.join(OPERATIONS)}")
     if request.operation is not None and not (request.run or request.made_from or base_model):
         refuse("MODEL-09", f"nothing says what {quote(request.operation)} was done to")
-    return [] if request.run is None else [read_journal(path) for path in list_journals(request.run)]
+    if request.recipe is not None and not (request.run or request.made_from):
+        refuse("MODEL-09", "a recipe needs sources, and none are named", "add --run JOURNAL or --made-from FILE")
+    if request.run is None:
+        return []
+    from glasslog_lab.derivation.runs import read_runs
+    from glasslog_lab.recorder.journal import list_journals
+
+    return read_runs(list_journals(request.run))
 
 
 def find_model_origin(
-    model: Location,
+    location: Location,
     measured: ModelMeasured,
     request: OriginRequest,
-    journals: Sequence[Journal],
+    runs: Sequence[Run],
     bases: Sequence[Resource],
     read: Callable[[Location], ModelMeasured],
 ) -> ModelOrigin:
@@ -77,54 +86,178 @@ def find_model_origin(
         NoOriginError: the model comes from none of the runs.
         OperatingError: MODEL-nn, RECORD-nn.
     """
-    from glasslog.predicates.pinning import pin_base
-    from glasslog_lab.recorder.environment import SAME_RUN
-    from glasslog_lab.released.contents import Weights
-    from glasslog_lab.released.finding import describe_none
-    from glasslog_lab.released.origin import find_origin
+    from glasslog_lab.derivation.linking import Weights
 
     if not measured.tensors:
-        refuse("MODEL-06", f"no tensors were read of {quote(str(model))}, so nothing says what run it is of")
-    if request.run is not None and request.run.is_dir():  # one rank of a run is attested, and speaks for the others
-        journals = [journal for journal in journals if SAME_RUN not in journal.chain.start.environment]
-    locations = [as_location(where, weights_only=True) for where in request.made_from]
-    sources = [Weights(location, read(location)) for location in locations]
-    origin = find_origin(Weights(model, measured), journals, sources, request.operation)
-    if origin is None:
-        step = "name weights at hand that it was made from with --made-from, or your word with --operation"
-        if all(journal.end.params is None for journal in journals):
-            step = "leave --run out, and name the run in the model's release: its --runs is your word"
-        raise NoOriginError("MODEL-06", describe_none(journals, quote(str(model))), step)
-    pins: dict[bytes | str | None, Resource] = {
-        root: pin_base(location.pin.repository, location.pin.commit, root)
-        for location, source in zip(locations, sources, strict=True)
-        if location.pin is not None and location.pin.kind == "model" and (root := source.measured.content_root)
-    }
-    base_model = (*bases, *(pins.get((base.digest or {}).get(TENSORS), base) for base in origin.base_model)) or None
-    fields = {"recorded": origin.recorded, "operations": origin.operations, "base_model": base_model}
-    return ModelOrigin(fields, (*origin.lines, *_write_proof(model, origin, request.step_proof)), _describe(origin))
+        refuse("MODEL-06", f"no tensors were read from {quote(str(location))}, so it cannot be linked to anything")
+    places = [as_location(where, weights_only=True) for where in request.made_from]
+    model, sources = Weights(location, measured), [Weights(place, read(place)) for place in places]
+    if unread := [source for source in sources if not source.measured.tensors]:
+        refuse("MODEL-08", f"no tensors were read from {unread[0].label}")
+    link = _link(model, runs, sources, request.operation)
+    cited = (*bases, *map(_cite, _list_bases(model, link, sources)))
+    lines = (*link.lines, *_write_proof(model, link, request.step_proof), *_write_recipe(link, request.recipe))
+    return ModelOrigin(link.fields | {"base_model": cited or None}, lines, _describe(link))
 
 
-def _write_proof(path: Location, origin: Origin, place: Path | None) -> list[str]:
-    """Write the proof of the model's step where that is wanted, and return how it is verified."""
-    if place is None:
+def _link(model: Weights, runs: Sequence[Run], sources: Sequence[Weights], operation: str | None) -> Link:
+    from glasslog_lab.derivation.linking import link_found
+    from glasslog_lab.derivation.names import is_adapter
+    from glasslog_lab.derivation.planner import Planner
+    from glasslog_lab.derivation.searching import Search
+
+    planner = Planner()
+    search, adapts = Search(model, runs, planner), is_adapter(model.measured.tensors)
+    files = sources if adapts or _name_operation(sources, operation) in ("cast", "merged-adapter") else ()
+    if found := search.find(files):
+        return link_found(model, found, files)
+    if adapts and sources and not runs:
+        bases = " and ".join(source.label for source in sources)
+        return _report(f"{model.label} is an adapter for {bases}", (), (), None)
+    if operation and not (adapts and runs) and (not sources or operation == "moving-average"):
+        return _accept(model, runs, sources, operation, search)
+    if sources and not adapts:
+        link = _redo(model, runs, sources, _name_operation(sources, operation))
+        if link.states or not runs:
+            return link
+    raise _explain(model, runs, search)
+
+
+def _name_operation(sources: Sequence[Weights], operation: str | None) -> str:
+    """Return the operation that the caller named, or else the one that the sources suggest."""
+    from glasslog_lab.derivation.names import is_adapter
+
+    if any(is_adapter(source.measured.tensors) for source in sources) and len(sources) > 1:
+        return operation or "merged-adapter"
+    return operation or ("cast" if len(sources) == 1 else "average")
+
+
+def _redo(model: Weights, runs: Sequence[Run], sources: Sequence[Weights], operation: str) -> Link:
+    from glasslog_lab.derivation.linking import link_average, link_files
+    from glasslog_lab.derivation.names import is_adapter
+    from glasslog_lab.derivation.planner import Planner
+
+    adapters = [source for source in sources if is_adapter(source.measured.tensors)]
+    models = [source for source in sources if source not in adapters]
+    match operation, len(models), len(adapters):
+        case ("cast", 1, 0) | ("merged-adapter", 1, 1):
+            return link_files(model, models[0], adapters[0] if adapters else None, Planner())
+        case "average", count, 0 if count > 1:
+            return link_average(model, models, runs, Planner())
+        case _:
+            fact = f"{operation} of {len(sources)} files, {len(adapters)} of them adapters, cannot be redone"
+            refuse("MODEL-08", fact, "name one model for a cast, a base and an adapter for a merge, or several models")
+
+
+def _accept(model: Weights, runs: Sequence[Run], sources: Sequence[Weights], operation: str, search: Search) -> Link:
+    """Attest an operation that is not redone: on the files' recorded states, or else on the run's last one."""
+    from glasslog_lab.derivation.planner import Planner
+    from glasslog_lab.derivation.searching import Search
+
+    recorded, roots = list[RecordedState](), list[bytes]()
+    for source in sources:
+        found = Search(source, runs, Planner()).find([source])
+        recorded += [found.state.recorded] if found else []
+        roots.append(found.state.tensors.root if found else source.listed.root)
+    if runs and sources and not recorded:
+        raise _explain(model, runs, search)
+    what = " and ".join(source.label for source in sources)
+    if runs and not sources:
+        ended = [(run, run.journal.end.params) for run in runs if run.journal.end.params is not None]
+        if len(ended) != 1:
+            refuse("MODEL-09", f"{len(ended)} runs here recorded their last state, and {model.label} needs exactly one")
+        [(run, root)] = ended
+        recorded, roots = [run.name_state(run.journal.end.last_step, root)], [root]
+        what = f"the last state of {run.label}"
+    return _report(f"{model.label} is made by {operation}{what and f' from {what}'}", recorded, roots, operation)
+
+
+def _report(claim: str, recorded: Sequence[RecordedState], roots: Sequence[bytes], operation: str | None) -> Link:
+    from glasslog_lab.derivation.linking import Link
+
+    sources = tuple(Commitment(digest={TENSORS: root}) for root in dict.fromkeys(roots))
+    derivation = Derivation(sources=sources, new_parameters=0, dropped_parameters=0, checked="no") if roots else None
+    operations = (Operation(name=cast("Any", operation), repeated="no"),) if operation else ()
+    fields = {"recorded": tuple(recorded), "operations": operations, "derivation": derivation}
+    return Link(fields, None, (f"{claim}; this is self-reported and was not checked",))
+
+
+def _explain(model: Weights, runs: Sequence[Run], search: Search) -> NoOriginError:
+    ends = "; ".join(run.describe_end() for run in runs[:_RUNS_NAMED])
+    ends += f"; and {len(runs) - _RUNS_NAMED} more runs" if len(runs) > _RUNS_NAMED else ""
+    if search.cause is not None:
+        return NoOriginError("MODEL-06", search.cause.fact, search.cause.next_step)
+    next_step = "name the weights that it was made from with --made-from, or a self-reported step with --operation"
+    if all(run.journal.end.params is None for run in runs):
+        next_step = "leave --run out, and name the run in the model's release with --runs, which is self-reported"
+    return NoOriginError("MODEL-06", f"{model.label} is found in no recorded step: {ends}", next_step)
+
+
+def _list_bases(model: Weights, link: Link, sources: Sequence[Weights]) -> list[Weights]:
+    """Return the sources to cite as base models: all but the run's own adapters and checkpoints."""
+    from glasslog_lab.derivation.names import is_adapter
+
+    names = {operation.name for operation in link.fields["operations"]}
+    if not link.fields["recorded"] or is_adapter(model.measured.tensors) or names.isdisjoint(OPERATIONS):
+        return list(sources)
+    if "merged-adapter" in names:
+        return [source for source in sources if not is_adapter(source.measured.tensors)]
+    if "cast" in names and "average" not in names:
+        return [source for source in sources if source not in link.needs]
+    roots = {root.digest[TENSORS] for root in link.fields["derivation"].sources}
+    roots -= {state.params_root.digest[TENSORS] for state in link.fields["recorded"]}
+    return [source for source in sources if source.listed.root in roots]
+
+
+def _cite(source: Weights) -> Resource:
+    from glasslog.predicates.pinning import pin_base
+
+    if (pin := source.location.pin) is not None and pin.kind == "model":
+        return pin_base(pin.repository, pin.commit, source.listed.root)
+    return Resource(name=source.location.name or None, digest={TENSORS: source.listed.root})
+
+
+def _write_proof(model: Weights, link: Link, path: Path | None) -> list[str]:
+    """Write the proof of the model's step if it is wanted, and return the command that verifies it."""
+    from glasslog_lab.derivation.guessing import is_state
+
+    if path is None:
         return []
-    if origin.found is None:
-        step = "leave --step-proof out, or attest the weights that were trained"
-        refuse("MODEL-07", f"{quote(str(path))} itself is no recorded step", step)
-    proof, segment = origin.found.prove()
-    write_whole(place, proof.encode())
-    return [f"Next: {spell_command('verify-step', place, steps_root=segment.steps_root.hex(), model=path)}"]
+    if not link.states or any(operation.name in OPERATIONS for operation in link.fields["operations"]):
+        next_step = "leave --step-proof out, or attest the weights that were trained"
+        refuse("MODEL-07", f"{model.label} itself is no recorded step", next_step)
+    proof, segment = link.states[0].prove()
+    write_whole(path, proof.encode())
+    checkable = is_state(model.measured, proof.ties, link.states[0].tensors.root)
+    options = {"model": model.location} if checkable else {}
+    return [f"Next: {spell_command('verify-step', path, steps_root=segment.steps_root.hex(), **options)}"]
 
 
-def _describe(origin: Origin) -> dict[str, Any]:
+def _write_recipe(link: Link, path: Path | None) -> list[str]:
+    if path is not None and link.recipe is None:
+        return [f"{path} was not written: nothing was redone, so there is no recipe"]
+    if path is not None and link.recipe is not None:
+        write_whole(path, link.recipe)
+    return []
+
+
+def _describe(link: Link) -> dict[str, Any]:
     recorded = [
-        {"run": _show(one.run.digest[HEAD]), "step": one.step, "paramsRoot": _show(one.params_root.digest[TENSORS])}
-        for one in origin.recorded
+        {"run": _hex(state.run, HEAD), "step": state.step, "paramsRoot": _hex(state.params_root, TENSORS)}
+        for state in link.fields["recorded"]
     ]
-    operations = [{"name": one.name, "repeated": one.repeated} for one in origin.operations]
-    return {"recorded": recorded, "operations": operations, "line": "; ".join(origin.lines)}
+    operations = [{"name": operation.name, "repeated": operation.repeated} for operation in link.fields["operations"]]
+    derivation: Derivation | None = link.fields["derivation"]
+    derived = derivation and {
+        "sources": [_hex(source, TENSORS) for source in derivation.sources],
+        "recipe": derivation.recipe and _hex(derivation.recipe, "sha256"),
+        "newParameters": derivation.new_parameters,
+        "droppedParameters": derivation.dropped_parameters,
+        "checked": derivation.checked,
+    }
+    return {"recorded": recorded, "operations": operations, "derivation": derived, "line": "; ".join(link.lines)}
 
 
-def _show(digest: bytes | str) -> str:
+def _hex(commitment: Commitment, algorithm: str) -> str:
+    digest = commitment.digest[algorithm]
     return digest if isinstance(digest, str) else digest.hex()

@@ -87,10 +87,8 @@ def read_steps_roots(text: str | None, statement: Path | None) -> list[bytes]:
 
 
 def _check_model(path: Path, proof: StepProof, params: bytes | None) -> None:
-    from glasslog_lab.released.rebuilding import list_states
+    from glasslog_lab.derivation.guessing import is_state
     from glasslog_lab.weights.measuring import measure
 
-    measured = measure(path, digests=("tensors",), follow=True)
-    states = list_states(measured.tensors, recorded_ties=proof.ties or None, metadata=measured.metadata)
-    if not measured.tensors or not any(state.root == params for state in states if not state.others):
+    if not is_state(measure(path, digests=("tensors",), follow=True), proof.ties, params):
         refuse("STEP-14", f"{quote(str(path))} is not what the run had after this step")

@@ -1,0 +1,54 @@
+"""Weights at hand: their tensor list, and the bytes of one tensor at a time."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from functools import cached_property
+
+from blake3 import blake3
+
+from glasslog.tensors import Tensor
+from glasslog_host.errors import refuse
+from glasslog_host.texts import quote
+from glasslog_lab.derivation.recipe import TensorSet
+from glasslog_lab.locations import Where, as_location
+from glasslog_lab.weights.contents import Held, find_tensors
+from glasslog_lab.weights.layout import Owner
+from glasslog_lab.weights.measuring import ModelMeasured
+
+
+class Weights:
+    """A model, an adapter or a checkpoint in files, with what ``measure`` found in them."""
+
+    def __init__(self, where: Where, measured: ModelMeasured) -> None:
+        self.location, self.measured = as_location(where), measured
+        self.label = quote(self.location.text)
+
+    @cached_property
+    def listed(self) -> TensorSet:
+        """The tensor list."""
+        return TensorSet(self.measured.tensors)
+
+    @cached_property
+    def _held(self) -> Mapping[str, Held]:
+        """Where each tensor is stored. Files that were not measured, or that hold another model, are left out."""
+        mine = set(self.measured.tensors)
+        names = {
+            file.name for file in self.measured.files
+            if not file.tensors or all(held.tensor in mine for held in file.tensors if held.owner is Owner.MODEL)
+        }  # fmt: skip
+        return find_tensors(self.location, follow=True, skip=(lambda name: name not in names) if names else None)
+
+    def read(self, tensor: Tensor) -> bytearray:
+        """Return the bytes of a tensor, checked against its digest.
+
+        Raises:
+            OperatingError: FILE-nn, LOCATION-nn: they cannot be read, or are not the ones that were measured.
+        """
+        data, held = bytearray(), self._held.get(tensor.name)
+        for piece in () if held is None else held.read_bytes():
+            data += piece
+        if blake3(data).digest() != tensor.content:
+            fact = f"{quote(tensor.name)} of {self.label} is not the tensor that was measured"
+            refuse("FILE-05", fact, "try again when nothing writes to it; save weights chosen by --weights as a file")
+        return data
