@@ -16,7 +16,7 @@ from example_counts import few
 from glasslog.claims import PROFILES, Assessment, ClaimsVerdict, Judgement, Outcome, Result, assess
 from glasslog.claims.lineage import describe_releases, describe_withdrawn
 from glasslog.predicates.base import Subject, statement_id
-from glasslog.predicates.model import Operation, RecordedState
+from glasslog.predicates.model import Model, Operation, RecordedState
 from glasslog.predicates.pinning import pin_base, read_pin
 from glasslog.predicates.rights import Rule as Term
 from glasslog.predicates.values import HEAD, RECORDS, STATEMENT, TENSORS, Resource
@@ -313,8 +313,10 @@ def test_withdrawn_model_is_known_and_a_gap_until_it_is_attested_again() -> None
     assert assess_story(story).status == 0, "the same attestations, logged after the withdrawal"
 
 
-def test_release_withdrawn_for_safety_is_marked() -> None:
-    assessment = assess_story(make_published().add("gone", by_content("tuned", TENSORS, "safety")))
+@pytest.mark.parametrize("target", ["content", "tuned", "release"])
+def test_release_withdrawn_for_safety_is_marked(target: str) -> None:
+    step = by_content("tuned", TENSORS, "safety") if target == "content" else Step(LAB, withdrawal_of(target))
+    assessment = assess_story(make_published().add("gone", step).change("gone", reason="safety"))
     [line] = describe_releases(assessment.lineage, assessment.judgement.report.date)
     assert "WITHDRAWN since 2027-03-01, reason: safety" in line
 
@@ -406,8 +408,7 @@ class Entry:
 
 
 def test_withdrawal_applies_by_id_or_by_content() -> None:
-    said: Any = told.model("tuned")(Story())[0]
-    model = Entry(5, LAB, said.statement(subject(TENSORS, "tuned")))
+    model = Entry(5, LAB, Model(name="tuned", format="safetensors").statement(subject(TENSORS, "tuned")))
     result = Entry(5, LAB, told.evaluation(Story())[0].statement(subject(TENSORS, "tuned")))
 
     def entry(target: Resource, reason: Literal["error", "safety"], index: int = 9, author: str = LAB) -> Entry:

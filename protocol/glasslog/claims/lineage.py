@@ -21,7 +21,7 @@ from glasslog.predicates.pinning import PinnedBase, read_pin
 from glasslog.predicates.release import Release
 from glasslog.predicates.training_run import TrainingRun
 from glasslog.predicates.training_segment import TrainingSegment
-from glasslog.predicates.values import HEAD, RECORDS, TENSORS, Resource
+from glasslog.predicates.values import HEAD, RECORDS, STATEMENT, TENSORS, Resource
 from glasslog.predicates.withdrawal import Withdrawal
 from glasslog.sentences import say, show_places
 
@@ -296,7 +296,7 @@ def trace(claims: Claims, root: bytes, begin: PartKind = PartKind.MODEL) -> Line
     claims = claims.effective()
     lineage = follow(claims, root, begin)
     releases = claims.of(Release, TENSORS, root)
-    lineage.releases = [Attested(release, next(iter(claims.withdrawing(release)), None)) for release in releases]
+    lineage.releases = [Attested(release, _find_withdrawal(claims, release)) for release in releases]
     if claims.has_errors:
         nodes = follow(claims.logged, root, begin).nodes.values()
         about = {
@@ -307,6 +307,13 @@ def trace(claims: Claims, root: bytes, begin: PartKind = PartKind.MODEL) -> Line
                 errors = (each for each in claims.withdrawing(claim) if each.said.reason == "error")
                 lineage.withdrawn.append(Attested(claim, next(errors)))
     return lineage
+
+
+def _find_withdrawal(claims: Claims, release: Claim[Release]) -> Claim[Withdrawal] | None:
+    """Return the first withdrawal of a release, or of the model attestation that it names and that still counts."""
+    model = claims.stated(Model, digest_of(release.said.model, STATEMENT))
+    found = claims.withdrawing(release) or ([] if model is None else claims.withdrawing(model))
+    return found[0] if found else None
 
 
 def follow(claims: Claims, root: bytes, begin: PartKind = PartKind.MODEL) -> Lineage:
