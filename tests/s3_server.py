@@ -72,10 +72,11 @@ def serve_s3(folder: Path) -> Generator[S3Server]:
         "AWS_ENDPOINT_URL": f"http://127.0.0.1:{ports[0]}", "AWS_EC2_METADATA_DISABLED": "true",
         "AWS_CONFIG_FILE": os.devnull, "AWS_SHARED_CREDENTIALS_FILE": os.devnull, "NO_PROXY": "127.0.0.1",
     }  # fmt: skip
+    one_volume = {"WEED_MASTER_VOLUME_GROWTH_COPY_1": "1"}  # a new server waits 15 s before it creates a second
     s3fs: Any = import_module("s3fs")
     with (
         (folder / "log").open("wb") as log,
-        subprocess.Popen(command, cwd=folder, stdout=log, stderr=log) as process,
+        subprocess.Popen(command, cwd=folder, stdout=log, stderr=log, env=one_volume) as process,
         pytest.MonkeyPatch.context() as patch,
     ):
         try:
@@ -95,6 +96,8 @@ def serve_s3(folder: Path) -> Generator[S3Server]:
             yield S3Server(client, environment)
         finally:
             process.kill()
+            for left in [path for port in ports for path in Path("/tmp").glob(f"seaweedfs-*-grpc-{port}.sock")]:
+                left.unlink(missing_ok=True)
 
 
 def _find_free_ports(count: int) -> list[int]:

@@ -13,7 +13,7 @@ from urllib.parse import unquote
 
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.files import cannot_write
-from glasslog_lab.locations import STANDARD_WEIGHTS, HubPin, Kind
+from glasslog_lab.locations import STANDARD_WEIGHTS, HubPin, Kind, is_configuration
 from glasslog_lab.names import leads_out
 
 _URL = re.compile(
@@ -21,6 +21,7 @@ _URL = re.compile(
     r"(?:@(?P<revision>refs/(?:pr|convert)/[^/]+|[^/]+))?(?:/(?P<below>[^?]*))?",
     re.ASCII | re.IGNORECASE,
 )
+_WEIGHTS = re.compile(r"model[^/]*\.safetensors(?:\.index\.json)?")
 _LOG_IN = "run `hf auth login` or set HF_TOKEN"
 
 
@@ -81,7 +82,10 @@ def _choose_files(hub: Any, pin: HubPin, below: str, *, weights_only: bool) -> l
             refuse("LOCATION-02", f"{pin.url} has no file or folder {below}", "check the path and the revision")
         return [f"{escape(below)}/*"]
     if weights_only and any(name in names for name in STANDARD_WEIGHTS):
-        return [escape(name) for name in names if re.fullmatch(r"model[^/]*\.safetensors|[^/]*\.json", name)]
+        is_offline = hub.is_offline_mode()  # from_pretrained may have cached the weights without the rest
+        return [
+            escape(name) for name in names if _WEIGHTS.fullmatch(name) or (not is_offline and is_configuration(name))
+        ]
     return None
 
 

@@ -102,6 +102,13 @@ class Location:
         """
         return self.path or refuse("LOCATION-05", f"{self.text} is not on a local disk, and {reason}")
 
+    def find_file(self, name: str) -> Location:
+        """Return the location of a file in this folder; raises OperatingError FILE-01 if an object does not exist."""
+        if isinstance(storage := self.storage, Path):
+            return _resolve_path(storage / name)
+        tree = storage.select(name)
+        return Location(f"{self.text.rstrip('/')}/{name}", tree.name, None, is_folder=False, objects=tree)
+
     def read_file(self, name: str, size_max: int) -> bytes | None:
         """Return a small file in the folder (or beside the single file); None if it does not exist.
 
@@ -212,6 +219,11 @@ def is_metadata(name: str) -> bool:
     An ignored file is unauthenticated, so nothing that a model loader reads or imports may be added here.
     """
     return name in _VERSION_CONTROL_FILES or name.startswith(_VERSION_CONTROL_FOLDERS) or is_download_metadata(name)
+
+
+def is_configuration(name: str) -> bool:
+    """Whether a relative name may be part of a transformers model's configuration or tokenizer."""
+    return "/" not in name and name.endswith((".json", ".txt", ".model", ".jinja", ".tiktoken", ".spm"))
 
 
 def list_link_targets(folder: Path) -> list[Path]:

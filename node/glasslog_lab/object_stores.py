@@ -327,6 +327,12 @@ class ObjectTree:
             raise
         return _describe(self.store, self._prefix + name, name, info)
 
+    def select(self, name: str) -> ObjectTree:
+        """Return a tree of one of the objects; raises OperatingError FILE-01 if it does not exist."""
+        stored = self.find(name) or refuse("FILE-01", f"there is no {quote(name)} in {self.store.text}")
+        last = name.rpartition("/")[2]
+        return ObjectTree(self.store, stored.path, last, stored._replace(name=last))
+
     def read_file(self, name: str, size_max: int) -> bytes | None:
         """Do what ``Location.read_file`` does."""
         if (stored := self.find(name)) is None:

@@ -100,10 +100,7 @@ def show_progress(measure: Callable[[], int]) -> Generator[Callable[[int], None]
 
 @contextmanager
 def show_reading(where: Where) -> Generator[Callable[[int], None]]:
-    """Show how much of a model was read; yield the ``on_read`` for ``measure``.
-
-    A transfer can be slow at any size, so an object store gets a bar after a second, or a line a minute in a log.
-    """
+    """Show how much of a model was read; yield the ``on_read`` for ``measure``."""
     from glasslog_host.errors import OperatingError
     from glasslog_lab.locations import as_location
     from glasslog_lab.walking import find_size
@@ -116,18 +113,21 @@ def show_reading(where: Where) -> Generator[Callable[[int], None]]:
             return sum(map(find_size, list_model(location, follow=True).values()))
         return 0
 
-    if location.objects is None:
-        with show_progress(sum_sizes) as on_read:
-            yield on_read
-        return
-    with show_stages() as on_steps:
-        advance, lock = count_steps(on_steps, READING_BYTES, sum_sizes()), Lock()
+    with show_progress(sum_sizes) if location.objects is None else show_transfer(sum_sizes()) as on_read:
+        yield on_read
 
-        def on_transfer(count: int) -> None:
+
+@contextmanager
+def show_transfer(total: int) -> Generator[Callable[[int], None]]:
+    """Show a transfer of ``total`` bytes, which can be slow at any size; any thread may report bytes."""
+    with show_stages() as on_steps:
+        advance, lock = count_steps(on_steps, READING_BYTES, total), Lock()
+
+        def on_read(count: int) -> None:
             with lock:
                 advance(count)
 
-        yield on_transfer
+        yield on_read
 
 
 @contextmanager

@@ -232,7 +232,8 @@ def test_failures_name_their_cause(s3: S3Server, monkeypatch: pytest.MonkeyPatch
         monkeypatch.setattr(type(s3.client), "retries", 1)
         monkeypatch.setenv("AWS_MAX_ATTEMPTS", "1")
         said = refusal(url, AWS_ENDPOINT_URL=f"http://127.0.0.1:{closed.getsockname()[1]}")
-    assert said.startswith("LOCATION-04") and "Could not connect" in said
+    assert said.startswith("LOCATION-04")
+    assert "Could not connect" in said
 
 
 def test_presigned_url_is_read_and_its_signature_is_never_shown(s3: S3Server, tmp_path: Path) -> None:

@@ -32,12 +32,13 @@ from glasslog_api.references import References, may_be_taken
 from glasslog_cli.lab.emit import Destination, emit, with_destination
 from glasslog_cli.lab.facts import explain_kind, print_template, read_facts, read_subjects, state
 from glasslog_cli.lab.lookup import LookedUpIn, Places, TrustedIn
+from glasslog_cli.location_parameters import location_option
 from glasslog_host.errors import OperatingError
 
 _PREFIX = "state_"
 Subjects = Annotated[
     list[str] | None,
-    typer.Option(help="What it is about: NAME=sha256:HEX, or a file to be digested; again for more."),
+    location_option("What it is about (repeatable): NAME=sha256:HEX, a file or a model.", metavar="SUBJECT"),
 ]
 About = Annotated[
     list[Path] | None,

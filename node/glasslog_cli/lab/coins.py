@@ -18,6 +18,7 @@ from glasslog.policy import Policy
 from glasslog.predicates.values import STATEMENT
 from glasslog_cli.lab.emit import AsJson, Destination, NodeAddress, TokenFile, check_destination
 from glasslog_cli.lab.own_log import list_beacons, open_own_log
+from glasslog_cli.location_parameters import location_option
 from glasslog_cli.node.connection import find_policy
 from glasslog_cli.reading.find import POLICY_HELP
 from glasslog_host.commands import spell_command
@@ -29,7 +30,7 @@ from glasslog_lab.coins.beacons import PERIOD_MS, Drawn, find_drawn
 from glasslog_lab.coins.key import ServingKey, Use
 from glasslog_lab.coins.plan import Plan, read_plan
 from glasslog_lab.coins.preparing import Preparation, Wanted, await_drawn
-from glasslog_lab.coins.settings import find_root
+from glasslog_lab.coins.settings import find_given_model
 from glasslog_lab.sealing.vault import Vault
 from glasslog_reader.files import load_policy
 from glasslog_reader.listing import CheckedLog
@@ -38,7 +39,8 @@ from glasslog_reader.listing import CheckedLog
 def new(  # noqa: PLR0913 - a command's options
     *,
     model: Annotated[
-        str, typer.Option(metavar="ROOT", help="The model that you serve: its content root, or its statement's file.")
+        str,
+        location_option("The model that you serve, also by its content root or its statement's file.", metavar="MODEL"),
     ],
     plan: Annotated[
         Path, typer.Option(metavar="FOLDER", help="Texts and settings to measure suspects with: specs/coins.md, B2.")
@@ -86,7 +88,7 @@ def new(  # noqa: PLR0913 - a command's options
     if node is None:
         refuse("CLIENT-03", "no node is named", "add --node CONFIG, where CONFIG is your node's configuration file")
     found = read_plan(plan)
-    wanted = Wanted(find_root(model, Path(), "--model"), _choose_use(use, found), institute, group)
+    wanted = Wanted(find_given_model(model, "--model")[0], _choose_use(use, found), institute, group)
     opened, trusted = Vault.open(vault), _load_policy(node, policy)
     with Client(node, token_file=token_file) as client:
         if institute is not None:

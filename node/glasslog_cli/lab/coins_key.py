@@ -9,6 +9,7 @@ from typing import Annotated
 import typer
 
 from glasslog_cli.lab.emit import AsJson
+from glasslog_cli.location_parameters import location_argument, location_option
 from glasslog_cli.output import print_json
 from glasslog_host.commands import spell_command
 from glasslog_host.errors import refuse
@@ -22,7 +23,8 @@ EXIT_UNKNOWN = 3
 
 def pick(
     versions: Annotated[
-        list[Path] | None, typer.Argument(help="Two versions of a data set, record by record. Left out for labels.")
+        list[str] | None,
+        location_argument("Two versions of a dataset, record by record; none for labels.", dataset=True),
     ] = None,
     plan: Annotated[Path, typer.Option(help=f"The plan's folder, whose {INPUTS} numbers the coins.")] = Path("plan"),
     key: Annotated[
@@ -35,8 +37,9 @@ def pick(
 ) -> None:
     """Let the coins pick: the answer to each input of a plan, or the version of each record to publish."""
     from glasslog_lab.coins.picking import answer_inputs, list_choices, pick_versions
+    from glasslog_lab.locations import as_location
 
-    pair, notes = versions or [], Notes()
+    pair, notes = [as_location(version, "dataset") for version in versions or []], Notes()
     if len(pair) not in {0, 2}:
         refuse("COINS-11", f"{len(pair)} version of a data set is given", "name both versions; none for labels")
     if key is None:
@@ -71,13 +74,13 @@ def pick(
 
 def quality(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an argument
     key: Annotated[Path, typer.Argument(help="The key's file. What is measured is written into it.")],
-    model: Annotated[str, typer.Argument(help="Your model: a folder, a name at Hugging Face, or a server's address.")],
+    model: Annotated[str, location_argument("Your model, also by its Hub name or its server's HTTP address.")],
     tasks: Annotated[Path, typer.Argument(help="Your tasks: objects with `prompt` and `answer`, one a line.")],
     rounds: Annotated[int, typer.Option(min=1, help="How often each task is answered, with the key and without.")] = 8,
     temperature: Annotated[float, typer.Option(min=0.01, help="At which temperature you serve.")] = 1.0,
     length: Annotated[int, typer.Option(min=1, help="How many tokens an answer may have.")] = 128,
     tokenizer: Annotated[
-        str | None, typer.Option(help="With an address: the model's tokenizer, a folder or a name.")
+        str | None, location_option("With an address: the model's tokenizer, also by its Hub name.")
     ] = None,
     name: Annotated[
         str | None, typer.Option(help="With an address: the model's name there. [default: its first]")

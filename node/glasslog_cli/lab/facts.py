@@ -25,6 +25,7 @@ from glasslog_api.references import say_resource
 from glasslog_host.errors import OperatingError
 from glasslog_host.files import read_small
 from glasslog_host.texts import TextError, parse_table
+from glasslog_lab.locations import is_url, mask_credentials, resolve
 
 _MEMBER = re.compile(r"predicate\.([A-Za-z0-9]+)")
 _HEX = "0123456789abcdef" * 4
@@ -62,11 +63,35 @@ def read_subjects(words: Sequence[str]) -> list[Subject]:
     """
     found = list[Subject]()
     for word in words:
-        named = say_resource(word)
+        named = _read_location(word) or say_resource(word)
         if named.digest is None:
-            raise OperatingError("ATTEST-03", f"the subject {word[:80]!r} is neither a digest nor a file")
+            shown = mask_credentials(word) if is_url(word) else word
+            raise OperatingError("ATTEST-03", f"the subject {shown[:80]!r} is neither a digest nor a file")
         found.append(Subject(named.name or "unnamed", named.digest))
     return found
+
+
+def _read_location(word: str) -> values.Resource | None:
+    """Return a model folder by its content root, or a remote file by its digest. A web address is not fetched."""
+    if not (is_url(word) or (word.strip() and Path(word).is_dir())) or word.lower().startswith(("http:", "https:")):
+        return None
+    from glasslog_lab.progress import show_reading
+    from glasslog_lab.weights.measuring import measure
+
+    location = resolve(word, weights_only=True)
+    with show_reading(location) as on_read:
+        if not location.is_folder:
+            [file] = [
+                file
+                for file in measure(location, digests=["sha256"], as_files=True, on_read=on_read).files
+                if file.name == location.name
+            ]
+            return values.Resource(name=location.name, digest=file.digest)
+        root = measure(location, digests=["tensors"], on_read=on_read).content_root
+    if root is None:
+        step = "for a dataset, run `glasslog attest dataset` and give its statement with --about"
+        raise OperatingError("ATTEST-02", f"{location} is a folder without model weights", step)
+    return values.Resource(name=location.name, digest={values.TENSORS: root})
 
 
 def state(predicate: type[Predicate], subjects: Sequence[Subject], facts: dict[str, Any]) -> Statement:

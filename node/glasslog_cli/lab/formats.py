@@ -11,6 +11,7 @@ import typer
 
 from glasslog.statement import Statement, to_json
 from glasslog_api.statement_lookup import FILE_BYTES_MAX, parse_statements, read_file
+from glasslog_cli.location_parameters import location_argument
 from glasslog_host.errors import OperatingError
 from glasslog_host.files import read_small, write_whole
 from glasslog_host.texts import on_one_line
@@ -26,9 +27,7 @@ _FORMATS = "oms, dsse, slsa, croissant, cyclonedx, spdx or card"
 
 def export(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an argument
     form: Annotated[str, typer.Argument(metavar="FORMAT", help=f"{_FORMATS}.")],
-    inputs: Annotated[
-        list[Path], typer.Argument(help="Statements as attest writes them; for oms the model's folder or file.")
-    ],
+    inputs: Annotated[list[str], location_argument("Files of statements as attest writes them; or, for oms, a model.")],
     output: Annotated[Path | None, typer.Option("--output", "-o", help="Where to. [default: standard output]")] = None,
     key: Annotated[
         list[Path] | None, typer.Option(help="A private key to sign with, no password on it (oms, dsse).")
@@ -75,7 +74,7 @@ def export(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an argument
         options = _read_serialization(shards, digest, allow_symlinks, ignore or [])
         data = _sign_model(inputs, output, keys, certificate or [], name, options)
     else:
-        statements, logged = _gather_inputs(inputs, log, policy)
+        statements, logged = _gather_inputs([Path(word) for word in inputs], log, policy)
         if form == "dsse":
             data = _sign_statement(statements, logged, keys, keyid or [])
         else:
@@ -187,7 +186,7 @@ def _read_serialization(shards: int | None, digest: str, links: bool, ignore: li
 
 
 def _sign_model(
-    inputs: list[Path],
+    inputs: list[str],
     output: Path | None,
     keys: list[PrivateKey],
     certificates: list[Path],

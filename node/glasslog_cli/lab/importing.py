@@ -13,6 +13,7 @@ from glasslog.statement import Statement
 from glasslog_api.statement_lookup import read_statements
 from glasslog_cli.lab.emit import Destination, emit, find_rules, with_destination
 from glasslog_cli.lab.publishing import publish_option
+from glasslog_cli.location_parameters import location_option
 from glasslog_host.errors import OperatingError
 from glasslog_host.files import cannot_write, write_whole
 from glasslog_host.texts import on_one_line
@@ -33,7 +34,7 @@ def import_(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an argument
     root: Annotated[list[Path] | None, typer.Option(help="Certificates to trust, PEM; may be given again.")] = None,
     threshold: Annotated[int, typer.Option(min=1, help="How many of the keys have to have signed an envelope.")] = 1,
     folder: Annotated[
-        Path | None, typer.Option(help="The files it is about, or the one: hashed here, and compared.")
+        str | None, location_option("The files it is about, or the one: hashed here, and compared.")
     ] = None,
     model: Annotated[
         Path | None, typer.Option(help="The statement of the model it is about, as attest wrote it: to be filled.")
@@ -58,11 +59,13 @@ def import_(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an argument
     from glasslog_lab.formats.keys import read_public_key
     from glasslog_lab.formats.sigstore import TrustedSigners
     from glasslog_lab.formats.statements import enter
+    from glasslog_lab.locations import as_location
 
     roots = [one for place in root or [] for one in read_roots(place)]
     trust = TrustedSigners(keys=[read_public_key(place) for place in key or []], roots=roots)
+    files = None if folder is None else as_location(folder)
     options = ImportOptions(
-        trust=trust, folder=folder, threshold=threshold, allow_extra=ignore_unsigned_files, run_id=run_id,
+        trust=trust, folder=files, threshold=threshold, allow_extra=ignore_unsigned_files, run_id=run_id,
         rules=find_rules(to),
     )  # fmt: skip
     measured = _read_model(model) if model is not None else None

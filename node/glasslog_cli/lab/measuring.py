@@ -11,10 +11,12 @@ from typing import TYPE_CHECKING, Annotated, Any
 import typer
 
 from glasslog_cli.lab.emit import Destination, check_destination, emit, with_destination
+from glasslog_cli.location_parameters import location_argument, location_option
 from glasslog_cli.output import print_json
 from glasslog_host.commands import spell_command
 from glasslog_host.errors import as_operating, refuse
 from glasslog_host.files import read_small, write_whole
+from glasslog_lab.locations import is_url, mask_credentials
 from glasslog_lab.progress import show_steps
 
 if TYPE_CHECKING:
@@ -29,15 +31,13 @@ def measure(  # noqa: PLR0913 - a command's options
     *,
     suspect: Annotated[
         str,
-        typer.Argument(
-            help="A model's folder or name at Hugging Face, the address of its interface, or a file of what it said."
-        ),
+        location_argument("A model, also by its Hub name or its API's HTTP address; or a local file of its outputs."),
     ],
     plan: Annotated[Path, typer.Option(metavar="FOLDER", help="The owner's plan: what is measured, and how.")],
     reference: Annotated[
         str | None,
-        typer.Option(
-            help="The model to compare with: its nearest ancestor that is older than the key, or one of the plan."
+        location_option(
+            "The model to compare with: its nearest ancestor that is older than the key, or one of the plan."
         ),
     ] = None,
     output: Annotated[Path, typer.Option("--output", "-o", metavar="TABLE", help="Where to write what was measured.")],
@@ -50,8 +50,8 @@ def measure(  # noqa: PLR0913 - a command's options
     ] = None,
     of: Annotated[
         str | None,
-        typer.Option(
-            metavar="ROOT", help="With a file of answers: whose they are, by content root or the model's statement."
+        location_option(
+            "With a file of answers: the model that gave them, also by content root or statement.", metavar="MODEL"
         ),
     ] = None,
     log: Annotated[
@@ -76,8 +76,9 @@ def measure(  # noqa: PLR0913 - a command's options
     check_destination(to, output)
     if log:
         _check_named(coins, examiner)
-    name, table = model or Path(suspect).name, _read_table(Path(suspect))
-    root, name = (None, name) if of is None else _find_model(of, suspect, is_table=table is not None)
+    shown = mask_credentials(suspect) if is_url(suspect) else suspect
+    name, table = model or Path(shown).name, _read_table(Path(suspect))
+    root, name = (None, name) if of is None else _find_model(of, shown, is_table=table is not None)
     if table is not None:
         name = "suspect"  # a table knows it by digest alone
     else:
@@ -125,11 +126,11 @@ def _read_table(path: Path) -> Table | None:
 
 def _find_model(of: str, suspect: str, *, is_table: bool) -> tuple[bytes, str]:
     """Return content root and name of the model whose answers are in a file: the log knows a model by its root."""
-    from glasslog_lab.coins.settings import find_model
+    from glasslog_lab.coins.settings import find_given_model
 
     if is_table or not Path(suspect).is_file():
         refuse("COINS-22", f"--of says whose answers a file has, and {suspect} is no such file", "leave --of out")
-    root, name = find_model(of, Path(), "--of")
+    root, name = find_given_model(of, "--of")
     return bytes.fromhex(root), name or "suspect"
 
 

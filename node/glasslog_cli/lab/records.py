@@ -24,6 +24,7 @@ from glasslog.records import (
 from glasslog.statement import JSON_BYTES_MAX, from_json
 from glasslog_cli.lab.data_options import Secret
 from glasslog_cli.lab.questions import answer_question, refuse_answer
+from glasslog_cli.location_parameters import location_argument
 from glasslog_host.commands import spell_command
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.files import read_small, write_whole
@@ -34,8 +35,11 @@ from glasslog_lab.datasets.measure import open_blinding
 from glasslog_lab.datasets.normal import digest_asked
 from glasslog_lab.datasets.one_record import KINDS_BY_HAND, parse_digest, read_files, read_text
 from glasslog_lab.datasets.record import Record
+from glasslog_lab.locations import is_url, mask_credentials
 
-Files = Annotated[list[Path] | None, typer.Argument(help="The record: a file; several are the parts of one sample.")]
+Files = Annotated[
+    list[str] | None, location_argument("The record: a file; several are the parts of one sample.", dataset=True)
+]
 Kind = Annotated[str, typer.Option("--as", help=f"What the record is: {', '.join(KINDS_BY_HAND)}.")]
 Value = Annotated[str | None, typer.Option(help="The record itself instead of a file.")]
 Digest = Annotated[str | None, typer.Option(help="The record's digest instead of a file: 64 hexadecimal digits.")]
@@ -101,7 +105,8 @@ def prove_record(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an arg
             "as": None if kind == "bytes" else kind, "value": value, "digest": digest, "normal": normal,
             "normal_field": fields if normal else (), "root": (root or b"").hex(),
         }  # fmt: skip
-        typer.echo(f"Next: {spell_command('verify-record', output, *(record or []), **said)}")
+        files = [mask_credentials(word) if is_url(word) else Path(word) for word in map(str, record or [])]
+        typer.echo(f"Next: {spell_command('verify-record', output, *files, **said)}")
 
 
 def _check_form(index: Path, asked: Record, about: MeasuredAs, *, normal: bool) -> None:
@@ -165,7 +170,7 @@ def _read_root(path: Path, proof: RecordProof, *, normal: bool) -> tuple[bytes, 
     return digest, fields
 
 
-def _read_record(record: list[Path] | None, kind: str, value: str | None, digest: str | None) -> Record | bytes:
+def _read_record(record: list[str] | None, kind: str, value: str | None, digest: str | None) -> Record | bytes:
     """Return the record that is meant, or the digest by which it is."""
     if sum((bool(record), value is not None, digest is not None)) != 1:
         refuse("DATA-31", "one of a file, --value and --digest says which record is meant")

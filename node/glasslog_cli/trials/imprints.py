@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from glasslog_cli.lab.imprints import require_numpy
+from glasslog_cli.location_parameters import location_option
 from glasslog_cli.output import print_error, print_json, print_line
 
 if TYPE_CHECKING:
@@ -21,8 +22,8 @@ def calibrate(
     pairs: Annotated[int, typer.Option(min=2, help="Pairs of strangers; each is trained anew.")] = 300,
     copies: Annotated[int, typer.Option(min=1, help="Copies, of all kinds together.")] = 70,
     changes: Annotated[
-        Path | None,
-        typer.Option(metavar="WEIGHTS", help="Train nothing: change this model in nine ways, and see what is found."),
+        str | None,
+        location_option("Train nothing: change this model in nine ways, and see what is found.", metavar="WEIGHTS"),
     ] = None,
     as_json: Annotated[bool, typer.Option("--json", help="Print one JSON object.")] = False,
 ) -> None:
@@ -55,11 +56,12 @@ def calibrate(
         print_line(line)
 
 
-def _try_changes(weights: Path, *, as_json: bool) -> None:
+def _try_changes(weights: str, *, as_json: bool) -> None:
+    from glasslog_lab.locations import as_location
     from glasslog_trials.calibration.changes import try_changes
 
     with tempfile.TemporaryDirectory(prefix="glasslog-bench-") as scratch:
-        found = try_changes(weights, Path(scratch))
+        found = try_changes(as_location(weights), Path(scratch))
         if as_json:
             print_json({"changes": [asdict(one) for one in found]})
             return

@@ -2,29 +2,38 @@
 
 from __future__ import annotations
 
+import atexit
+import shutil
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from importlib import import_module
 from pathlib import Path
+from tempfile import mkdtemp
 from typing import Any, NoReturn, Self, TypeAlias
 
 import numpy as np
 
 from glasslog_host.errors import lacks_package, refuse
+from glasslog_host.files import write_whole
 from glasslog_host.texts import quote
 from glasslog_lab.cache import Cache
 from glasslog_lab.coins.measuring import Passage, Ranked, Scores, Tokens
 from glasslog_lab.coins.passages import PASSAGE_TOKENS, Tokenizer
 from glasslog_lab.coins.settings import Settings
+from glasslog_lab.locations import STANDARD_WEIGHTS, is_configuration, is_url, mask_credentials, resolve
+from glasslog_lab.progress import show_transfer
+from glasslog_lab.walking import Place, find_size
+from glasslog_lab.weights.files import Progress, list_files, open_file
 from glasslog_lab.weights.measuring import measure
 
 Torch: TypeAlias = Any  # neither torch nor transformers need be there
 
 SCORES_BYTES = 256 << 20  # of what one pass gives: a score for each token of the vocabulary at each place
 _ON_GPU = 4  # times as many there
+_COPY_BYTES = 4 << 20
 _PLACES_AT_ONCE = 256
 _PROMPTS_AT_ONCE = 16
-_WEIGHTS = ("model.safetensors", "model.safetensors.index.json", "pytorch_model.bin", "pytorch_model.bin.index.json")
+_WEIGHTS = (*STANDARD_WEIGHTS, "pytorch_model.bin", "pytorch_model.bin.index.json")
 _PLAIN = {"num_beams": 1, "top_k": 0, "top_p": 1.0, "repetition_penalty": 1.0, "no_repeat_ngram_size": 0}
 """Nothing but the temperature comes between a model and its answer, whatever its folder recommends."""
 
@@ -45,26 +54,29 @@ class LanguageModel:
 
     @classmethod
     def open(cls, name: str) -> Self:
-        """Load a model from a folder, or by its name at Hugging Face. No program that comes with it is run.
+        """Load a model from a location, or by its name on the Hub. No program that comes with it is run.
 
         Raises:
             OperatingError: EXTRA-01, torch or transformers are not installed; COINS-21, it is no language model that
                 they load whole.
         """
         torch, transformers = _import("torch", name), _import("transformers", name)
+        name, source = _find_local(name, with_weights=True)
         transformers.utils.logging.disable_progress_bar()
         transformers.utils.logging.set_verbosity_error()
         on_gpu = torch.cuda.is_available()  # processors are slow with half of its precision
         try:
-            path = transformers.utils.cached_file(name, "config.json")
+            path = transformers.utils.cached_file(source, "config.json")
             model, told = transformers.AutoModelForCausalLM.from_pretrained(
-                name, dtype="auto" if on_gpu else torch.float32, output_loading_info=True
+                source, dtype="auto" if on_gpu else torch.float32, output_loading_info=True
             )
         except (OSError, ValueError, ImportError, RuntimeError, KeyError) as error:
             _refuse(name, str(error))
         if missing := sorted(told["missing_keys"]) or sorted(map(str, told["mismatched_keys"])):
             _refuse(name, f"its files lack {missing[0]}")
-        found = cls(name, model.eval().to("cuda" if on_gpu else "cpu"), load_tokenizer(name), Path(str(path)).parent)
+        found = cls(
+            name, model.eval().to("cuda" if on_gpu else "cpu"), _load_tokenizer(name, source), Path(str(path)).parent
+        )
         if found._sees_what_follows():
             _refuse(name, "it sees the words that come later, as models do that fill gaps")
         return found
@@ -162,13 +174,50 @@ class _Scored:
 
 
 def load_tokenizer(name: str) -> Torch:
-    """Return the tokenizer of a model, from a folder or by its name at Hugging Face.
+    """Return the tokenizer of a model, from a location or by its name on the Hub.
 
     Raises:
         OperatingError: EXTRA-01, transformers is not installed; COINS-21, there is none that it loads.
     """
+    return _load_tokenizer(*_find_local(name, with_weights=False))
+
+
+def _find_local(name: str, *, with_weights: bool) -> tuple[str, str]:
+    """Return a model's name for messages, and a name or folder that transformers can load it from.
+
+    transformers cannot stream, so a model in an object store is copied to a folder that is removed at exit.
+    """
+    if not is_url(name):
+        return name, name
+    location = resolve(name, weights_only=True)
+    if location.path is not None:
+        return location.text, str(location.path)
+    listed = list_files(location)
+    suffix = ".safetensors" if any(file in listed for file in STANDARD_WEIGHTS) else ".bin"
+    wanted = {
+        file: place
+        for file, place in listed.items()
+        if is_configuration(file) or (with_weights and "/" not in file and file.endswith(suffix))
+    }
+    folder = mkdtemp(prefix="glasslog-model-")
+    atexit.register(shutil.rmtree, folder, ignore_errors=True)
+    with show_transfer(sum(map(find_size, wanted.values()))) as on_read:
+        for file, place in wanted.items():
+            write_whole(Path(folder, file), _read_chunks(file, place, on_read))
+    return location.text, folder
+
+
+def _read_chunks(name: str, place: Place, on_read: Progress) -> Iterator[bytes]:
+    with open_file(name, place) as file:
+        file.expect_sequential()
+        for offset in range(0, file.size, _COPY_BYTES):
+            yield (chunk := file.read_at(offset, _COPY_BYTES))
+            on_read(len(chunk))
+
+
+def _load_tokenizer(name: str, source: str) -> Torch:
     try:
-        found = _import("transformers", name).AutoTokenizer.from_pretrained(name)
+        found = _import("transformers", name).AutoTokenizer.from_pretrained(source)
     except (OSError, ValueError, ImportError, RuntimeError, KeyError):
         found = ()
     if len(found) < 3:
@@ -181,7 +230,7 @@ def _import(package: str, name: str) -> Torch:
     try:
         return import_module(package)
     except ImportError as error:
-        raise lacks_package(name, error.name or package) from None
+        raise lacks_package(mask_credentials(name), error.name or package) from None
 
 
 def _refuse(name: str, why: str) -> NoReturn:

@@ -16,6 +16,7 @@ from glasslog_lab.coins.plan import FILE_BYTES_MAX, INPUTS, Choice, read_plan
 from glasslog_lab.coins.rows import read_values
 from glasslog_lab.datasets.canonical_json import Json, write
 from glasslog_lab.datasets.options import Notes
+from glasslog_lab.locations import Location
 
 
 class Picked(NamedTuple):
@@ -41,7 +42,7 @@ def answer_inputs(key: ServingKey, folder: Path) -> Iterator[bytes]:
         yield _spell({"input": one.input, "answer": pick_candidate(key, number, one.candidates)})
 
 
-def list_choices(first: Path, second: Path, folder: Path, notes: Notes) -> Picked:
+def list_choices(first: Path | Location, second: Path | Location, folder: Path, notes: Notes) -> Picked:
     """Write into a plan's folder between which versions of each record a coin will pick.
 
     Raises:
@@ -69,7 +70,9 @@ def list_choices(first: Path, second: Path, folder: Path, notes: Notes) -> Picke
     return Picked(records, len(lines))
 
 
-def pick_versions(key: ServingKey, first: Path, second: Path, folder: Path, output: Path, notes: Notes) -> Picked:
+def pick_versions(
+    key: ServingKey, first: Path | Location, second: Path | Location, folder: Path, output: Path, notes: Notes
+) -> Picked:
     """Write of each record the version that its coin picks, one a line: JSON, or plain text into a ``.txt`` file.
 
     Raises:
@@ -114,7 +117,7 @@ def _read_choices(folder: Path) -> Sequence[Choice]:
     return inputs
 
 
-def _read_versions(first: Path, second: Path, notes: Notes) -> Iterator[tuple[Json, Json]]:
+def _read_versions(first: Path | Location, second: Path | Location, notes: Notes) -> Iterator[tuple[Json, Json]]:
     ended = object()
     for number, (one, other) in enumerate(
         zip_longest(read_values(first, notes), read_values(second, notes), fillvalue=ended)

@@ -16,6 +16,7 @@ from glasslog_lab.datasets.planning import plan
 from glasslog_lab.datasets.reading import read_records
 from glasslog_lab.datasets.record import Record
 from glasslog_lab.datasets.sources import find_suffix, list_sources, read_source
+from glasslog_lab.locations import Location
 
 Row: TypeAlias = Mapping[str, Json]
 
@@ -54,7 +55,7 @@ def read_rows(path: Path, *, as_meant: bool = False) -> Rows:
     return Rows(rows, reading.digests()["sha256"], notes.lines())
 
 
-def read_values(path: Path, notes: Notes) -> Iterator[Json]:
+def read_values(path: Path | Location, notes: Notes) -> Iterator[Json]:
     """Yield the records of a data set, read as `glasslog attest dataset` does, but for each line of a ``.txt``.
 
     ``notes`` say how files were taken. Raises as that command.

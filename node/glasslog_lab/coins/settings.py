@@ -17,6 +17,7 @@ from glasslog.statement import JSON_BYTES_MAX, from_json
 from glasslog_host.errors import refuse
 from glasslog_host.files import read_small
 from glasslog_host.texts import TextError, in_utf8, parse_table, quote
+from glasslog_lab.locations import is_url, resolve
 
 WEIGHTING = "reference-v1"
 _ROOT = re.compile(rf"(?:{TENSORS}:)?([0-9a-f]{{64}})", re.IGNORECASE)
@@ -153,6 +154,21 @@ def find_model(word: str, folder: Path, what: str) -> tuple[str, str | None]:
     if not isinstance(root, bytes):
         refuse("COINS-10", f"{place} states a model without a content root", "name a model whose tensors could be read")
     return root.hex(), said.name
+
+
+def find_given_model(word: str, what: str) -> tuple[str, str | None]:
+    """Do what ``find_model`` does for a command-line word, which may also be a model's location.
+
+    A plan may come from a third party, so its references are never fetched.
+    """
+    if _ROOT.fullmatch(word.strip()) or not (is_url(word) or (word and Path(word).is_dir())):
+        return find_model(word, Path(), what)
+    from glasslog_lab.progress import show_reading
+    from glasslog_lab.weights.sides import read_side
+
+    location = resolve(word, weights_only=True)
+    with show_reading(location) as on_read:
+        return read_side(location, cache=None, on_read=on_read).root.hex(), location.name
 
 
 def _attesting() -> str:

@@ -20,6 +20,7 @@ from glasslog_lab.coins.examining import Examination
 from glasslog_lab.coins.language_models import LanguageModel
 from glasslog_lab.coins.passages import Tokenizer
 from glasslog_lab.coins.plan import TOKENIZER, Plan
+from glasslog_lab.locations import is_url
 from glasslog_lab.progress import Steps, tell_nobody
 from glasslog_lab.weights.containers import is_weights
 
@@ -57,7 +58,7 @@ class Measuring:
         """
         place, is_address = Path(self.suspect), self.suspect.startswith(("http://", "https://"))
         is_model = place.is_dir() or (bool(_MODEL_NAME.fullmatch(self.suspect)) and place.suffix not in _FILES)
-        if not (is_address or place.is_file() or is_model):
+        if not (is_url(self.suspect) or place.is_file() or is_model):
             refuse("FILE-01", f"there is no {quote(self.suspect)}", "name a folder, a file, an address or a model")
         if place.is_file() and is_weights(place.name):
             step = (

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import os
 import shlex
-import sys
 from functools import cache
 from pathlib import Path
 
@@ -35,7 +34,9 @@ def describe_kernel() -> str:
         return f"in use, with {name_instructions()} SHA-256"
     if _is_off():
         return f"not in use: {why}"
-    install = f"{shlex.quote(sys.executable)} -m pip install --force-reinstall"
+    from glasslog_host.installation import spell_install
+
+    install = spell_install("--force-reinstall")
     if (_SOURCES / "Cargo.toml").is_file():
         return f"not in use: {why}. To get it, install Rust, then: {install} {shlex.quote(str(_SOURCES))}"
     return f"not in use: {why}. To get it, install Rust, then in this glasslog's sources: {install} ./protocol/kernel"

@@ -12,6 +12,7 @@ from glasslog_lab.datasets.canonical_json import JsonError, parse
 from glasslog_lab.datasets.record import RECORD_BYTES_MAX, Record, read_bytes, read_sample, read_value
 from glasslog_lab.datasets.sources import Expanded, FoundFile, read_source
 from glasslog_lab.datasets.tar import split_sample_name
+from glasslog_lab.locations import Where, as_location
 
 As: TypeAlias = Literal["bytes", "json", "typed", "sample"]
 KINDS_BY_HAND: tuple[As, ...] = ("bytes", "json", "typed", "sample")
@@ -32,13 +33,14 @@ def read_text(text: str, kind: As) -> Record:
     return read_bytes([data]) if kind == "bytes" else _read_json(data, kind, "the value")
 
 
-def read_files(paths: Sequence[Path], kind: As) -> Record:
+def read_files(files: Sequence[Where], kind: As) -> Record:
     """Return the record in a file, or the sample whose parts are in several.
 
     Raises:
         OperatingError: FILE-01 and DATA-12 a file cannot be read, DATA-31 several files that are no sample's, DATA-14
             to DATA-17 not the JSON it should be, DATA-19 a part twice.
     """
+    paths = [as_location(file, "dataset") for file in files]
     if kind == "sample":
         parts = dict[str, Record]()
         for path in paths:
@@ -50,7 +52,13 @@ def read_files(paths: Sequence[Path], kind: As) -> Record:
     if len(paths) != 1:
         refuse("DATA-31", f"{len(paths)} files are one record only as a sample")
     path = paths[0]
-    with read_source(FoundFile(path.name, path.resolve())) as reading:
+    if isinstance(storage := path.storage, Path):
+        source = FoundFile(path.name, storage.resolve())
+    else:
+        source = FoundFile(
+            path.name, storage.single or refuse("DATA-31", f"{path} is a folder, and a record is a file")
+        )
+    with read_source(source) as reading:
         chunks = iter(reading.read, b"")
         if kind == "bytes":
             return read_bytes(chunks)

@@ -25,6 +25,7 @@ from glasslog_lab.formats.licences import note_unknown, read_licence, read_licen
 from glasslog_lab.formats.reading import Cursor, refusal, show_decimal
 from glasslog_lab.formats.rehash import find_file
 from glasslog_lab.formats.yaml_reading import load_yaml, split_front_matter
+from glasslog_lab.locations import Where
 
 _RELATIONS = ("finetune", "adapter", "merge", "quantized")
 _POINTER_BYTES_MAX = 1024
@@ -58,7 +59,7 @@ def import_card(data: bytes, where: str) -> Imported:
     return replace(imported, models=(model,), evaluations=evaluations, notes=(*unknown, *passed_over))
 
 
-def import_pointer(data: bytes, where: str, files: Path | None = None) -> Imported:
+def import_pointer(data: bytes, where: str, files: Where | None = None) -> Imported:
     """Import an LFS pointer, and look for the file it stands for where that, or a folder that has it, is given.
 
     Raises:

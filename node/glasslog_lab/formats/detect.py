@@ -29,6 +29,7 @@ from glasslog_lab.formats.rehash import check_folder
 from glasslog_lab.formats.sigstore import TrustedSigners, import_sigstore
 from glasslog_lab.formats.spdx import import_document
 from glasslog_lab.formats.yaml_reading import end_lines, load_yaml
+from glasslog_lab.locations import Where
 from glasslog_lab.unfetched import recognise
 from glasslog_lab.weights.windows import MemoryWindow
 
@@ -48,7 +49,7 @@ class ImportOptions:
     """
 
     trust: TrustedSigners
-    folder: Path | None = None
+    folder: Where | None = None
     threshold: int = 1
     allow_extra: bool = False
     run_id: str | None = None

@@ -31,6 +31,7 @@ from glasslog_lab.formats.oms_manifest import Manifest, Serialization, compare, 
 from glasslog_lab.formats.oms_statement import OMS_TYPE_OLD, read_manifest, write_statement
 from glasslog_lab.formats.reading import refusal
 from glasslog_lab.formats.sigstore import BUNDLE_MEDIA_TYPE, Material, TrustedSigners, read_top, verify
+from glasslog_lab.locations import Where, as_location
 
 _SIGNED = (Checked.SIGNED, Checked.REHASHED)
 
@@ -84,7 +85,7 @@ def import_bundle(
     where: str,
     *,
     trust: TrustedSigners | None = None,
-    folder: Path | None = None,
+    folder: Where | None = None,
     excluded: Sequence[Path] = (),
     allow_extra: bool = False,
 ) -> Imported:
@@ -116,7 +117,7 @@ def import_bundle(
 
 
 def sign_folder(
-    folder: Path,
+    folder: Where,
     private: PrivateKey,
     *,
     serialization: Serialization | None = None,
@@ -136,8 +137,10 @@ def sign_folder(
     if not isinstance(private, ec.EllipticCurvePrivateKey):
         raise OperatingError("EXPORT-04", "OMS has ECDSA keys on P-256, P-384 and P-521 only")
     options = serialization or Serialization()
-    if output is not None and folder.is_dir() and output.absolute().is_relative_to(folder.absolute()):
-        inside = output.absolute().relative_to(folder.absolute()).as_posix()
+    folder = as_location(folder)
+    path = folder.path if folder.is_folder else None
+    if output is not None and path is not None and output.absolute().is_relative_to(path.absolute()):
+        inside = output.absolute().relative_to(path.absolute()).as_posix()
         options = replace(options, ignore_paths=(*options.ignore_paths, inside))
     excluded = [output] if output is not None else []
     return make_bundle(measure_folder(folder, options, name=name, excluded=excluded), private, certificates)

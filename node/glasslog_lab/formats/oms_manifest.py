@@ -16,8 +16,10 @@ from pathlib import Path
 from typing import Literal
 
 from glasslog_lab.formats.reading import check_name, find_inside, refusal
-from glasslog_lab.formats.rehash import hash_file
+from glasslog_lab.formats.rehash import FileRange, hash_files, is_blob_link
+from glasslog_lab.locations import Location, Where, as_location
 from glasslog_lab.names import Spellings, leads_out
+from glasslog_lab.walking import Place, find_size
 
 SHARD_BYTES = 1_000_000_000
 IGNORED_ALWAYS = (".git", ".gitattributes", ".github", ".gitignore")
@@ -65,7 +67,7 @@ class Manifest:
 
 
 def measure_folder(
-    root: Path, serialization: Serialization, *, name: str | None = None, excluded: Iterable[Path] = ()
+    root: Where, serialization: Serialization, *, name: str | None = None, excluded: Iterable[Path] = ()
 ) -> Manifest:
     """Hash what a signature over ``root`` covers.
 
@@ -80,23 +82,21 @@ def measure_folder(
             file is left.
         OSError: a file or folder is not there, or closed to this user.
     """
-    out = {Path(os.path.realpath(path)) for path in excluded}
-    parts = [
-        (label, path, start, end)
-        for file, path in _list(root, serialization, out)
-        for label, start, end in _cut(file, path, serialization)
-    ]
-    algorithm = serialization.hash_type
-    resources = {
-        label: bytes.fromhex(hash_file(path, [algorithm], start, end)[algorithm])
-        for label, path, start, end in sorted(parts)
+    root, out = as_location(root), {Path(os.path.realpath(path)) for path in excluded}
+    parts = {
+        label: FileRange(place, start, end)
+        for file, place in _list(root, serialization, out)
+        for label, start, end in _cut(file, place, serialization)
     }
+    algorithm, labels = serialization.hash_type, sorted(parts)
+    digests = hash_files([parts[label] for label in labels], [algorithm])
+    resources = {label: bytes.fromhex(found[algorithm]) for label, found in zip(labels, digests, strict=True)}
     if not resources:
         raise refusal("IMPORT-05", str(root), "holds no file that a signature would cover", "give the model's folder")
-    return Manifest(name or root.name or root.resolve().name, serialization, resources)
+    return Manifest(name or root.name, serialization, resources)
 
 
-def measure_signed(folder: Path, signed: Manifest, *, excluded: Iterable[Path] = ()) -> Manifest:
+def measure_signed(folder: Where, signed: Manifest, *, excluded: Iterable[Path] = ()) -> Manifest:
     """Hash what a manifest covers; the one file that a model is may have any name, and lie in the folder given.
 
     Raises:
@@ -105,7 +105,9 @@ def measure_signed(folder: Path, signed: Manifest, *, excluded: Iterable[Path] =
     names = {name if signed.serialization.method == "files" else split_shard(name)[0] for name in signed.resources}
     if names != {ITSELF}:
         return measure_folder(folder, signed.serialization, name=signed.name, excluded=excluded)
-    file = folder / signed.name if folder.is_dir() and not leads_out(signed.name) else folder
+    file = as_location(folder)
+    if file.is_folder and not leads_out(signed.name):
+        file = file.find_file(signed.name)
     here = measure_folder(file, signed.serialization, name=signed.name)
     return replace(here, resources={ITSELF + name[len(file.name) :]: one for name, one in here.resources.items()})
 
@@ -150,12 +152,19 @@ def split_shard(name: str) -> tuple[str, int, int]:
     return path, int(start), int(end)
 
 
-def _list(root: Path, serialization: Serialization, out: set[Path]) -> list[tuple[str, Path]]:
+def _list(location: Location, serialization: Serialization, out: set[Path]) -> list[tuple[str, Place]]:
+    ignored = {*IGNORED_ALWAYS, *serialization.ignore_paths}
+    if not isinstance(root := location.storage, Path):
+        prefixes = tuple(f"{name}/" for name in ignored)
+        return [
+            (check_name(name, location.text), stored.require_file())
+            for name, stored in root.list_objects().items()
+            if not (location.is_folder and f"{name}/".startswith(prefixes))
+        ]
     if not root.is_dir():
         return [(check_name(root.name, str(root)), _follow(root, root.parent, serialization))]
     base = Path(os.path.realpath(root, strict=True))
-    ignored = {*IGNORED_ALWAYS, *serialization.ignore_paths}
-    found = list[tuple[str, Path]]()
+    found = list[tuple[str, "Place"]]()
     for folder, folders, names in os.walk(base, onerror=_refuse):
         here = Path(folder).relative_to(base)
         folders[:] = sorted(name for name in folders if (here / name).as_posix() not in ignored)
@@ -170,7 +179,7 @@ def _list(root: Path, serialization: Serialization, out: set[Path]) -> list[tupl
 
 
 def _follow(path: Path, base: Path, serialization: Serialization) -> Path:
-    if path.is_symlink() and not serialization.allow_symlinks:
+    if path.is_symlink() and not serialization.allow_symlinks and not is_blob_link(base, path):
         raise refusal("IMPORT-11", str(path), "is a link", "copy the file in, or say --allow-symlinks")
     real = find_inside(base, path)
     if not stat.S_ISREG(real.stat().st_mode):
@@ -178,8 +187,8 @@ def _follow(path: Path, base: Path, serialization: Serialization) -> Path:
     return real
 
 
-def _cut(name: str, path: Path, serialization: Serialization) -> Iterable[tuple[str, int, int]]:
-    size = path.stat().st_size
+def _cut(name: str, place: Place, serialization: Serialization) -> Iterable[tuple[str, int, int]]:
+    size = find_size(place)
     if serialization.method == "files":
         return [(name, 0, size)]
     step = serialization.shard_size or SHARD_BYTES

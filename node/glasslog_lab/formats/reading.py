@@ -23,6 +23,7 @@ from typing import TypeAlias
 from glasslog_host.errors import OperatingError
 from glasslog_host.files import read_small
 from glasslog_host.texts import in_utf8
+from glasslog_lab.locations import list_link_targets
 from glasslog_lab.names import is_name, leads_out
 
 Json: TypeAlias = "dict[str, Json] | list[Json] | str | int | float | bool | None"
@@ -60,7 +61,7 @@ def find_inside(folder: Path, path: Path) -> Path:
         OperatingError: IMPORT-11, a link out of the folder.
     """
     real = Path(os.path.realpath(path))
-    if not real.is_relative_to(os.path.realpath(folder)):
+    if not any(map(real.is_relative_to, list_link_targets(Path(os.path.realpath(folder))))):
         raise refusal("IMPORT-11", str(path), "is a link out of the folder")
     return real
 

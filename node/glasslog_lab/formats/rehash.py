@@ -7,19 +7,27 @@ from __future__ import annotations
 
 import hashlib
 import os
-from collections.abc import Iterable
+from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
-from typing import Protocol, TypeVar
+from typing import TYPE_CHECKING, BinaryIO, NamedTuple, Protocol, TypeVar, cast
 
 from glasslog_host.errors import OperatingError
-from glasslog_host.files import NOFOLLOW, NONBLOCK, PLAIN, cannot_read
+from glasslog_host.files import cannot_read, open_plain
 from glasslog_lab.formats.facts import DatasetFacts, FileFact, Imported, ModelFacts
 from glasslog_lab.formats.reading import DIGEST_HEX, WEAK_DIGESTS, check_name, find_inside, refusal
-from glasslog_lab.names import locate
+from glasslog_lab.locations import Location, Where, as_location, list_link_targets
+from glasslog_lab.names import Spellings, locate
+from glasslog_lab.progress import show_transfer
+from glasslog_lab.walking import Place, find_size
+
+if TYPE_CHECKING:
+    from glasslog_lab.object_stores import StoredObject
 
 _CHUNK_BYTES = 4 << 20
 _FILES_MAX = 10_000
+_OBJECTS_AT_ONCE = 16
 _LEFT_SHOWN = 4
 _F = TypeVar("_F", ModelFacts, DatasetFacts)
 
@@ -29,7 +37,15 @@ class _Hash(Protocol):
     def hexdigest(self) -> str: ...
 
 
-def check_folder(imported: Imported, folder: Path | None) -> Imported:
+class FileRange(NamedTuple):
+    """The bytes of a file from ``start`` up to ``end``; None is its end."""
+
+    place: Place
+    start: int = 0
+    end: int | None = None
+
+
+def check_folder(imported: Imported, folder: Where | None) -> Imported:
     """Compare the files an import names with those of a folder; say what was not compared.
 
     Raises:
@@ -41,7 +57,8 @@ def check_folder(imported: Imported, folder: Path | None) -> Imported:
         return replace(imported, notes=(*imported.notes, *unused))
     if folder is None:
         return replace(imported, unchecked=(*imported.unchecked, "the files themselves: no folder was given"))
-    if not folder.is_dir():
+    folder = as_location(folder)
+    if not folder.is_folder:
         raise refusal("FILE-01", str(folder), "is no folder", "give the folder of the files it describes")
     left = list[str]()
     models = tuple(_check_files(one, folder, left) for one in imported.models)
@@ -54,59 +71,102 @@ def check_folder(imported: Imported, folder: Path | None) -> Imported:
     return replace(imported, models=models, datasets=datasets, unchecked=unchecked, notes=notes)
 
 
-def _check_files(facts: _F, folder: Path, left: list[str]) -> _F:
+def _check_files(facts: _F, folder: Location, left: list[str]) -> _F:
     return replace(facts, files=tuple(_check_file(one, folder, left) for one in facts.files))
 
 
-def _check_file(fact: FileFact, folder: Path, left: list[str]) -> FileFact:
+def _check_file(fact: FileFact, folder: Location, left: list[str]) -> FileFact:
     stated = {name: value for name, value in fact.digests.items() if name not in WEAK_DIGESTS and name in DIGEST_HEX}
-    path = find_inside(folder, locate(folder, check_name(fact.name, str(folder))))
-    if not stated or not path.is_file():
+    place = _find_named(folder, check_name(fact.name, str(folder)))
+    if not stated or place is None:
         left.append(fact.name)
         return fact
-    size, found = path.stat().st_size, hash_file(path, {*stated, "sha256"})
+    size, [found] = find_size(place), hash_files([FileRange(place)], {*stated, "sha256"})
     if any(found[name] != value for name, value in stated.items()) or fact.size not in (None, size):
         raise refusal("IMPORT-13", fact.name, "is here and is not what the document states")
     return replace(fact, size=size, digests={**fact.digests, "sha256": found["sha256"]}, is_rehashed=True)
 
 
-def find_file(files: Path, algorithm: str, digest: str, document: Path) -> Path:
+def _find_named(folder: Location, name: str) -> Place | None:
+    if isinstance(storage := folder.storage, Path):
+        path = find_inside(storage, locate(storage, name))
+        return path if path.is_file() else None
+    objects = storage.list_objects()
+    stored = objects.get(name) or objects.get(Spellings(objects).find(name))
+    return stored if stored is not None and stored.is_regular else None
+
+
+def find_file(files: Where, algorithm: str, digest: str, document: Path) -> Path | StoredObject:
     """Return the file of a digest, among those in a folder or the one that is given; the document itself is none.
 
     Raises:
         OperatingError: IMPORT-13 it is not there, IMPORT-03 there are too many to look at, FILE-01 not readable.
     """
-    listed = sorted(files.rglob("*")) if files.is_dir() else [files]
-    found = (one for one in listed if one == files or (one.is_file() and not one.is_symlink() and one != document))
-    for number, path in enumerate(found):
+    files = as_location(files)
+    found: Iterable[Path | StoredObject]
+    if not isinstance(storage := files.storage, Path):
+        found = (stored for stored in storage.list_objects().values() if stored.is_regular)
+    elif files.is_folder:
+        paths = (path for path in sorted(storage.rglob("*")) if path.is_file() and path != document)
+        found = (path for path in paths if not path.is_symlink() or is_blob_link(storage, path))
+    else:
+        found = [storage]
+    for number, file in enumerate(found):
         if number >= _FILES_MAX:
             raise refusal("IMPORT-03", str(files), f"has over {_FILES_MAX} files", "give the file alone")
-        if hash_file(path.resolve(), [algorithm])[algorithm] == digest:
-            return path
-    what = "has no file" if files.is_dir() else "is not the file"
+        if (
+            hash_files([FileRange(file.resolve() if isinstance(file, Path) else file)], [algorithm])[0][algorithm]
+            == digest
+        ):
+            return file
+    what = "has no file" if files.is_folder else "is not the file"
     raise refusal("IMPORT-13", str(files), f"{what} that {document.name} is about, whose {algorithm} is {digest}")
 
 
-def hash_file(path: Path, algorithms: Iterable[str], start: int = 0, end: int | None = None) -> dict[str, str]:
-    """Return digests of a file, or of its bytes from ``start`` up to ``end``; it must not be a link by now.
+def is_blob_link(folder: Path, link: Path) -> bool:
+    """Whether a link below a folder is how the Hugging Face cache stores a file."""
+    return any(map(Path(os.path.realpath(link)).is_relative_to, list_link_targets(Path(os.path.realpath(folder)))[1:]))
+
+
+def hash_files(ranges: Sequence[FileRange], algorithms: Collection[str]) -> list[dict[str, str]]:
+    """Return the digests of ranges of files, which must not be links by now. Objects are read in parallel.
 
     Raises:
-        OperatingError: FILE-01 it cannot be read, FILE-05 it got shorter meanwhile.
+        OperatingError: FILE-01 one cannot be read, FILE-05 it changed meanwhile; LOCATION-nn.
     """
-    states = {name: _new_hash(name) for name in algorithms}
+    if not ranges or isinstance(first := ranges[0].place, str | Path):
+        return [_hash_range(algorithms, lambda _count: None, part) for part in ranges]
+    from concurrent.futures import ThreadPoolExecutor
+
+    total = sum((find_size(place) if end is None else end) - start for place, start, end in ranges)
+    with show_transfer(total) as on_read, ThreadPoolExecutor(min(_OBJECTS_AT_ONCE, first.store.connections)) as pool:
+        return list(pool.map(partial(_hash_range, algorithms, on_read), ranges))
+
+
+def _hash_range(algorithms: Collection[str], on_read: Callable[[int], None], part: FileRange) -> dict[str, str]:
+    states, (place, start, end) = {name: _new_hash(name) for name in algorithms}, part
     try:
-        with open(os.open(path, os.O_RDONLY | NOFOLLOW | NONBLOCK | PLAIN), "rb") as stream:  # noqa: PTH123  a descriptor, not a path
-            left = (os.fstat(stream.fileno()).st_size if end is None else end) - start
+        with _open(place) as stream:
+            left = (stream.seek(0, os.SEEK_END) if end is None else end) - start
             stream.seek(start)
             while left and (data := stream.read(min(left, _CHUNK_BYTES))):
                 left -= len(data)
+                on_read(len(data))
                 for state in states.values():
                     state.update(data)
     except OSError as error:
-        raise cannot_read(path, error) from error
-    if left:
-        raise OperatingError("FILE-05", f"{path} changed while it was read")
+        raise cannot_read(place, error) from error
+    if left or (not isinstance(place, str | Path) and place.has_changed()):
+        raise OperatingError("FILE-05", f"{place} changed while it was read")
     return {name: state.hexdigest() for name, state in states.items()}
+
+
+def _open(place: Place) -> BinaryIO:
+    if isinstance(place, str | Path):
+        return open_plain(Path(place), follow=False)
+    from glasslog_lab.object_stores import ObjectReader
+
+    return cast("BinaryIO", ObjectReader(place))
 
 
 def _new_hash(name: str) -> _Hash:

@@ -28,6 +28,8 @@ from glasslog_lab.formats.intoto import import_payload
 from glasslog_lab.formats.keys import VerifyingKey, check_public
 from glasslog_lab.formats.reading import DOCUMENT_BYTES_MAX, Cursor, decode_base64, load_json, refusal
 from glasslog_lab.formats.rehash import find_file
+from glasslog_lab.locations import Where
+from glasslog_lab.walking import Place, find_size
 
 BUNDLE_MEDIA_TYPE = "application/vnd.dev.sigstore.bundle.v0.3+json"
 _MEDIA_TYPES = {
@@ -112,7 +114,7 @@ def verify(material: Material, trust: TrustedSigners, where: str, verifies: Call
 
 
 def import_sigstore(
-    data: bytes, where: str, trust: TrustedSigners, files: Path | None = None, rules: Rules = FIRST
+    data: bytes, where: str, trust: TrustedSigners, files: Where | None = None, rules: Rules = FIRST
 ) -> Imported:
     """Import a bundle around a statement of any predicate, or around a file's digest.
 
@@ -142,7 +144,7 @@ def import_sigstore(
 
 
 def _import_blob(
-    message: Cursor, material: Material, evidence: Original, trust: TrustedSigners, files: Path | None
+    message: Cursor, material: Material, evidence: Original, trust: TrustedSigners, files: Where | None
 ) -> Imported:
     """Import the signature over a file, of which a bundle has the digest and no name."""
     stated = message.need("messageDigest")
@@ -160,8 +162,8 @@ def _import_blob(
         lambda key: _verifies_digest(key, signature, digest, hash_type, found),
     )  # fmt: skip
     digests = {hash_type.name: digest.hex()}
-    called = found.name if found is not None else Path(evidence.name).name
-    size = None if found is None else found.stat().st_size
+    called = found.name.rpartition("/")[2] if found is not None else Path(evidence.name).name
+    size = None if found is None else find_size(found)
     file = FileFact(name=called, digests=digests, size=size, is_rehashed=found is not None)
     is_whole = signing.checked is Checked.SIGNED and found is not None
     return Imported(
@@ -174,7 +176,7 @@ def _import_blob(
 
 
 def _verifies_digest(
-    key: VerifyingKey, signature: bytes, digest: bytes, algorithm: hashes.HashAlgorithm, file: Path | None
+    key: VerifyingKey, signature: bytes, digest: bytes, algorithm: hashes.HashAlgorithm, file: Place | None
 ) -> bool:
     """Whether a signature is over what has this digest; Ed25519 signs the file itself, which has to be here."""
     if not isinstance(key.public, ed25519.Ed25519PublicKey):
@@ -182,7 +184,11 @@ def _verifies_digest(
     if file is None:
         fact = "is signed with Ed25519, which signs the file and not its digest"
         raise refusal("IMPORT-09", "the signature", fact, "give the signed file too: --folder FILE")
-    return key.verifies(signature, read_small(file, DOCUMENT_BYTES_MAX))
+    if isinstance(file, str | Path):
+        return key.verifies(signature, read_small(Path(file), DOCUMENT_BYTES_MAX))
+    if file.size > DOCUMENT_BYTES_MAX:
+        raise refusal("FILE-09", str(file), f"has more than {DOCUMENT_BYTES_MAX} bytes")
+    return key.verifies(signature, file.read_whole())
 
 
 def _read_material(material: Cursor) -> Material:

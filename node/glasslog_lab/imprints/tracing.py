@@ -16,6 +16,7 @@ from glasslog_host.texts import quote
 from glasslog_lab.imprints.comparing import Compared, Match, compare_weights
 from glasslog_lab.imprints.judging import Public, Traced, Tracing
 from glasslog_lab.imprints.statements import LoggedImprints
+from glasslog_lab.locations import Location
 from glasslog_lab.weights.files import Progress
 from glasslog_lab.weights.measuring import ModelMeasured
 from glasslog_lab.weights.sides import require_tensors
@@ -23,15 +24,15 @@ from glasslog_lab.weights.sides import require_tensors
 SEED_BITS_MIN = 40  # of 64 random bits all but one in sixteen million have more
 SEEDS_USUAL = frozenset({67280421310721})  # of a torch.Generator that nobody gave one
 
-Showing: TypeAlias = Callable[[Path], AbstractContextManager[Progress]]
+Showing: TypeAlias = Callable[[Path | Location], AbstractContextManager[Progress]]
 
 
 def trace_weights(
-    path: Path,
+    path: Path | Location,
     imprints: LoggedImprints,
     *,
-    public: Sequence[Path] = (),
-    rebuilt: Path | None = None,
+    public: Sequence[Path | Location] = (),
+    rebuilt: Path | Location | None = None,
     committed: Collection[tuple[str, bytes]] = (),
     main: str | None = None,
     follow: bool = False,
@@ -48,7 +49,7 @@ def trace_weights(
     """
     every = [*imprints.trained, *imprints.initial]
 
-    def compare(weights: Path, **how: str | None) -> Compared:
+    def compare(weights: Path | Location, **how: str | None) -> Compared:
         with show(weights) as on_read:
             return compare_weights(weights, [one.matrices for one in every], follow=follow, on_read=on_read, **how)
 

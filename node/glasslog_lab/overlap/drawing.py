@@ -13,11 +13,13 @@ from glasslog.detection.overlap.case import Case, Index, Side
 from glasslog.records import Blinding, encode_proof
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_lab.datasets.index import RecordsIndex
-from glasslog_lab.datasets.measure import measure_dataset
+from glasslog_lab.datasets.measure import Means, measure_dataset
 from glasslog_lab.datasets.options import ReadOptions
 from glasslog_lab.datasets.record import Record
 from glasslog_lab.datasets.spreading import OnRecords
+from glasslog_lab.locations import Location
 from glasslog_lab.overlap.texts import Place, SequenceReader, SequenceSet, list_record_texts, show_record
+from glasslog_lab.progress import Steps, tell_nobody
 
 if TYPE_CHECKING:
     import numpy as np
@@ -28,11 +30,12 @@ if TYPE_CHECKING:
 class DataFiles:
     """A data set, and how it was read when it was attested. ``apart`` lie beside its files and are none of them."""
 
-    path: Path
+    path: Path | Location
     options: ReadOptions = field(default_factory=ReadOptions)
     blinding: Blinding | None = None
     croissant: Path | None = None
     apart: Sequence[Path] = ()
+    on_steps: Steps = tell_nobody
 
     def measure(self, index: Path, on_records: OnRecords) -> bytes:
         """Read it for its sequences, write the index of its records, and return the records root.
@@ -43,7 +46,7 @@ class DataFiles:
         options = replace(self.options, texts=True, order=False, normal=False)
         measured = measure_dataset(
             self.path, index, options=options, blinding=self.blinding, croissant=self.croissant, apart=self.apart,
-            on_records=on_records,
+            on_records=on_records, means=Means(on_steps=self.on_steps),
         )  # fmt: skip
         return measured.records_root
 
@@ -57,7 +60,9 @@ def measure_texts(data: DataFiles, on_records: OnRecords) -> bytes:
 class Drawing:
     """The sequences of an owner's records that come first in a draw, for one index that is to be asked."""
 
-    def __init__(self, index: Index, draw: bytes, count: int, public: Sequence[Path], options: ReadOptions) -> None:
+    def __init__(
+        self, index: Index, draw: bytes, count: int, public: Sequence[Path | Location], options: ReadOptions
+    ) -> None:
         """Read the public texts, whose sequences are not asked for.
 
         Raises:
@@ -74,7 +79,7 @@ class Drawing:
         self._public = [(path.name, *self._read_public(path, options)) for path in public]
         self._struck = np.unique(np.concatenate([np.zeros(0, np.uint64), *[found for *_, found in self._public]]))
 
-    def _read_public(self, path: Path, options: ReadOptions) -> tuple[bytes, NDArray[np.uint64]]:
+    def _read_public(self, path: Path | Location, options: ReadOptions) -> tuple[bytes, NDArray[np.uint64]]:
         found = SequenceSet(self.index.epoch, self.index.one_in)
         root = measure_texts(DataFiles(path=path, options=ReadOptions(tmp=options.tmp)), found.add)
         return root, found.numbers()
@@ -137,7 +142,9 @@ class Drawing:
         )  # fmt: skip
 
 
-def draw_questions(data: DataFiles, case: Case, examiner: str, *, count: int, public: Sequence[Path] = ()) -> Questions:
+def draw_questions(
+    data: DataFiles, case: Case, examiner: str, *, count: int, public: Sequence[Path | Location] = ()
+) -> Questions:
     """Go through all records of an owner's data set, and return the questions to the other side of a case.
 
     Until all are read nobody knows which of the two sides this is; so the questions to both are drawn.
@@ -176,7 +183,7 @@ def draw_questions(data: DataFiles, case: Case, examiner: str, *, count: int, pu
             )
 
 
-def find_owner(case: Case, root: bytes, data: Path) -> Side:
+def find_owner(case: Case, root: bytes, data: Path | Location) -> Side:
     """Return which side of a case a data set is, by its records root.
 
     Raises:

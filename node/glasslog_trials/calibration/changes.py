@@ -14,6 +14,7 @@ import numpy as np
 from glasslog_lab.imprints.comparing import compare_weights
 from glasslog_lab.imprints.matrices import Matrix, Rows, list_matrices
 from glasslog_lab.imprints.taking import PUBLIC, SEALED, take_imprint
+from glasslog_lab.locations import Location
 from glasslog_lab.weights.measuring import measure
 from glasslog_lab.weights.numbers import Array, read_numbers
 
@@ -76,7 +77,7 @@ class Survived:
         return f"{self.change}: {self.public} of {self.matrices} matrices match, {self.sealed} of a sealed imprint"
 
 
-def try_changes(path: Path, folder: Path) -> Iterator[Survived]:
+def try_changes(path: Path | Location, folder: Path) -> Iterator[Survived]:
     """Change the matrices that the imprint of a model is of, in each way, and compare them with it.
 
     Raises:
@@ -93,7 +94,7 @@ def try_changes(path: Path, folder: Path) -> Iterator[Survived]:
         yield Survived(kind, len(public), *(sum(match.holds for match in matches) for matches in found))
 
 
-def _read(matrices: list[Matrix], path: Path) -> Weights:
+def _read(matrices: list[Matrix], path: Path | Location) -> Weights:
     weights: Weights = {one.name: np.zeros((one.rows, one.columns), "<f4") for one in matrices}
 
     def take(matrix: Matrix, first: int, data: Array) -> None:
