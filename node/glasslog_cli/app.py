@@ -17,13 +17,23 @@ from typing import Any, TypeAlias
 import typer
 from typer.core import TyperCommand, TyperGroup
 
-from glasslog_cli.plain_values import PlainCommand, read_plainly
+from glasslog_cli.plain_values import read_plainly
 
 Words: TypeAlias = "Mapping[str, tuple[str, str | Words]]"
 """By word: its help, and ``module:function`` (``command`` where none is named), or a table, which makes it a group."""
 
 COMMANDS: Words = {
     "demo": ("Watch a lab train a model and a network log it.", ".trials.demo"),
+    "context": (
+        "Choose your node, log and trust policy once.",
+        {
+            "add": ("Save a node, log and trust policy under a name.", ".context:add"),
+            "use": ("Make a context the current one.", ".context:use"),
+            "list": ("List your contexts.", ".context:list_contexts"),
+            "show": ("Show the settings in effect, and where each comes from.", ".context:show"),
+            "remove": ("Delete a context.", ".context:remove"),
+        },
+    ),
     "testnet": (
         "A network on one machine, for trying things out.",
         {
@@ -296,8 +306,10 @@ def _as_group(table: Words, help_line: str, *, takes_more: bool = False) -> type
 
 
 def _as_command(name: str, function: Any) -> Any:  # noqa: ANN401 - any signature Typer understands
+    from glasslog_cli.defaults import CommandWithDefaults  # not above: listing the commands does not need it
+
     single = typer.Typer(add_completion=False, rich_markup_mode=None)
-    single.command(name=name, cls=PlainCommand, help=function.__doc__)(function)
+    single.command(name=name, cls=CommandWithDefaults, help=function.__doc__)(function)
     return typer.main.get_command(single)
 
 

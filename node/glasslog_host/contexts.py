@@ -100,7 +100,13 @@ def resolve_node(given: Given = None) -> Setting | None:
 
 
 def resolve_policy(given: Given = None) -> Setting | None:
-    """Return the path of the trust policy. Errors as ``resolve_node``."""
+    """Return the path of the trust policy. Errors as ``resolve_node``.
+
+    A path that the command line filled in (``using_default_policy``) keeps its true source.
+    """
+    default = _default_policy.get()
+    if given is not None and default is not None and default.path == Path(given):
+        return default
     return _resolve("policy", given)
 
 
@@ -113,10 +119,10 @@ def resolve_log(given: Given = None, node: Setting | None = None) -> Setting | N
     Raises:
         OperatingError: as ``resolve_node``; FILE-01 or CONFIG-nn, the node's configuration cannot be read.
     """
-    if (explicit := _resolve_explicit("log", given)) is not None:
+    if (explicit := resolve_explicit("log", given)) is not None:
         return explicit
     selected = find_selected()
-    if selected is not None and (node is None or _is_same_node(node.value, selected[1].node)):
+    if selected is not None and (node is None or is_same_node(node.value, selected[1].node)):
         name, context = selected
         if context.log is not None:
             return Setting(context.log, f"context {name}")
@@ -132,12 +138,12 @@ def resolve_token_file(given: Given, node: Setting | None) -> Setting | None:
 
     None also where the node's configuration file names the token. Errors as ``resolve_node``.
     """
-    if (explicit := _resolve_explicit("token_file", given)) is not None:
+    if (explicit := resolve_explicit("token_file", given)) is not None:
         return explicit
     if node is None or (selected := find_selected()) is None:
         return None
     name, context = selected
-    if context.token_file is None or not _is_same_node(node.value, context.node):
+    if context.token_file is None or not is_same_node(node.value, context.node):
         return None
     return Setting(context.token_file, f"context {name}")
 
@@ -166,7 +172,7 @@ def find_selected() -> tuple[str, Context] | None:
 
 
 def _resolve(kind: str, given: Given) -> Setting | None:
-    if (explicit := _resolve_explicit(kind, given)) is not None:
+    if (explicit := resolve_explicit(kind, given)) is not None:
         return explicit
     if (selected := find_selected()) is None:
         return None
@@ -175,14 +181,16 @@ def _resolve(kind: str, given: Given) -> Setting | None:
     return None if value is None else Setting(value, f"context {name}")
 
 
-def _resolve_explicit(kind: str, given: Given) -> Setting | None:
+def resolve_explicit(kind: str, given: Given) -> Setting | None:
+    """Return a setting, named as in ``VARIABLES``, from the option or the environment but never from a context."""
     if given is not None:
         return Setting(os.fspath(given), OPTION)
     value = os.environ.get(VARIABLES[kind])
     return Setting(value, ENVIRONMENT) if value else None
 
 
-def _is_same_node(node: str, stored: str | None) -> bool:
+def is_same_node(node: str, stored: str | None) -> bool:
+    """Whether ``node`` is the address or configuration file that a context stores."""
     if stored is None or node.startswith(ADDRESS_PREFIXES) or stored.startswith(ADDRESS_PREFIXES):
         return node.rstrip("/") == stored
     return os.path.realpath(node) == os.path.realpath(stored)
@@ -211,9 +219,7 @@ class PolicyUsed:
 
 
 def describe_policy(policy: Setting | Given) -> PolicyUsed:
-    """Describe the trust policy that a verdict used.
-
-    A bare path counts as given by option, unless the command line filled it in (``using_default_policy``).
+    """Describe the trust policy that a verdict used; None means that it used none.
 
     Raises:
         OperatingError: FILE-01 or FILE-09, the file cannot be read.
@@ -222,11 +228,10 @@ def describe_policy(policy: Setting | Given) -> PolicyUsed:
 
     from glasslog.policy import POLICY_BYTES_MAX
 
+    if policy is not None and not isinstance(policy, Setting):
+        policy = resolve_policy(policy)
     if policy is None:
         return PolicyUsed()
-    if not isinstance(policy, Setting):
-        default = _default_policy.get()
-        policy = default if default and default.path == Path(policy) else Setting(os.fspath(policy), OPTION)
     if not policy.path.is_file():  # a pipe cannot be read a second time
         return PolicyUsed(policy.value, policy.source)
     text = plain_lines(read_small(policy.path, POLICY_BYTES_MAX), POLICY_BYTES_MAX)
@@ -235,7 +240,7 @@ def describe_policy(policy: Setting | Given) -> PolicyUsed:
 
 @contextmanager
 def using_default_policy(policy: Setting | None) -> Generator[None]:
-    """Let ``describe_policy`` name the source of a policy that is passed on as a bare path."""
+    """Let ``resolve_policy`` and ``describe_policy`` name the source of a policy that is passed on as a path."""
     token = _default_policy.set(policy)
     try:
         yield

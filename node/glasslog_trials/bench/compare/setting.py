@@ -63,4 +63,5 @@ def make_environment(folder: Path) -> dict[str, str]:
     """
     kept = {name: value for name, value in os.environ.items() if not name.startswith("GLASSLOG_")}
     kept.pop("PYTHONDONTWRITEBYTECODE", None)
+    kept["XDG_CONFIG_HOME"] = str(folder / "configuration")  # without the user's contexts
     return kept | {"PYTHONPYCACHEPREFIX": str(folder / "bytecode"), "XDG_CACHE_HOME": str(folder / "cache")}

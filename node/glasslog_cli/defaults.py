@@ -1,0 +1,249 @@
+"""Which parameters of which commands default to the environment and the selected context (specs/contexts.md).
+
+The values become Typer's defaults for one call. A command therefore declares its options as if there were no contexts,
+and a required option that nothing supplies is reported as missing.
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, replace
+from pathlib import Path
+from typing import Any, TypeAlias
+
+import typer
+
+from glasslog.errors import ProtocolError
+from glasslog_cli.output import print_error
+from glasslog_cli.plain_values import PlainCommand
+from glasslog_host import contexts
+from glasslog_host.contexts import ADDRESS_PREFIXES, ENVIRONMENT, Setting
+from glasslog_host.errors import OperatingError
+from glasslog_host.node_address import ConfiguredNode
+
+Typed: TypeAlias = Mapping[str, Any]
+"""The parameters that were given on the command line, by name and not yet converted."""
+
+
+@dataclass(frozen=True, slots=True)
+class Default:
+    """How a parameter gets its default: only if one of ``only_with`` is given, and none of ``unless``."""
+
+    kind: str
+    find: Callable[[Typed], Setting | None]
+    only_with: tuple[str, ...] = ()
+    unless: tuple[str, ...] = ()
+
+    def when(self, *, only_with: tuple[str, ...] = (), unless: tuple[str, ...] = ()) -> Default:
+        """Return this default with conditions."""
+        return replace(self, only_with=only_with, unless=unless)
+
+    def resolve(self, typed: Typed) -> Setting | None:
+        """Return the value for a call with these parameters."""
+        if typed.keys() & self.unless or (self.only_with and not typed.keys() & self.only_with):
+            return None
+        return self.find(typed)
+
+
+def _find_node(typed: Typed) -> Setting | None:
+    """Return the default node. It is an address if a token file applies, because ``--config`` would ignore that."""
+    node = contexts.resolve_node()
+    if node is None or _is_address(node) or contexts.resolve_token_file(typed.get("token_file"), node) is None:
+        return node
+    return Setting(ConfiguredNode.read(node.path).url, node.source)
+
+
+def _is_address(node: Setting) -> bool:
+    return node.value.startswith(ADDRESS_PREFIXES)
+
+
+def _as_config(node: Setting | None) -> Setting | None:
+    return None if node is None or _is_address(node) else node
+
+
+def _as_url(node: Setting | None) -> Setting | None:
+    return node if node is not None and _is_address(node) else None
+
+
+def _find_config_unless_here(_: Typed) -> Setting | None:
+    return None if Path("config.toml").exists() else _as_config(contexts.resolve_node())
+
+
+def _find_submit_token(typed: Typed) -> Setting | None:
+    return contexts.resolve_token_file(None, contexts.resolve_node(typed.get("url")))
+
+
+def _find_named_node_token(typed: Typed) -> Setting | None:
+    node = contexts.resolve_explicit("node", typed.get("node"))
+    return None if node is None else contexts.resolve_token_file(None, node)
+
+
+def _find_prover(_: Typed) -> Setting | None:
+    """Return the node that ``prove`` asks, unless GLASSLOG_LOG takes precedence over it."""
+    if (node := contexts.resolve_explicit("node", None)) is not None:
+        return node
+    return None if contexts.resolve_explicit("log", None) else contexts.resolve_node()
+
+
+def _find_policy_of_node(node: str | None) -> Setting | None:
+    """Return the default policy, unless another node's configuration is named: the policy beside its genesis wins."""
+    policy = contexts.resolve_policy()
+    if policy is None or not node or node.startswith(ADDRESS_PREFIXES) or policy.source == ENVIRONMENT:
+        return policy
+    selected = contexts.find_selected()
+    return policy if selected is not None and contexts.is_same_node(node, selected[1].node) else None
+
+
+LOG = Default("log", lambda _: contexts.resolve_log())
+POLICY = Default("policy", lambda _: contexts.resolve_policy())
+CONFIG = Default("node", lambda _: _as_config(contexts.resolve_node()))
+URL = Default("node", lambda _: _as_url(contexts.resolve_node()))
+CONFIG_UNLESS_HERE = Default("node", _find_config_unless_here)
+
+# A text in the place of a Default is the reason why the parameter has none.
+_SUBMITS = "naming a node submits to the permanent log, which a context never causes"
+_CHANGES = "the target of a change that is hard to undo is always named"
+_RESOLVED_BY_COMMAND = "the command resolves it, depending on what it is given"
+_NOT_FOR_REPORT = ("new_keys", "verify", "replay")
+_NOT_FOR_SUBMIT = ("config", "url", "show_public")
+_NOT_FOR_PROVE = ("config", "url", "log")
+
+Decisions: TypeAlias = Mapping[str, Default | str]
+
+_READING: Decisions = {"log": LOG, "policy": POLICY}
+_DESTINATION: Decisions = {
+    "node": _SUBMITS,
+    "token_file": Default("token_file", _find_named_node_token, unless=("show_public",)),
+}
+
+DEFAULTS: Mapping[str, Decisions] = {
+    "context add": dict.fromkeys(("node", "log", "policy", "token_file"), "a new context inherits nothing"),
+    "network change": {"config": _CHANGES},
+    "network change check": {"config": CONFIG_UNLESS_HERE},
+    "network change status": {"config": CONFIG_UNLESS_HERE},
+    "node check": {"config": CONFIG},
+    "node run": {"config": CONFIG},
+    "node serve-public": {"config": CONFIG},
+    "node recover": {"config": CONFIG},
+    "node move-governance-key": {"config": _CHANGES},
+    "node receipt-key": {"config": _CHANGES},
+    "node restore": {"copy": _CHANGES, "config": _CHANGES, "policy": "the default is the node's own genesis"},
+    "node archive": {"config": _CHANGES},
+    "node withdraw-rules": {"config": _CHANGES},
+    "submit": {
+        "config": Default("node", lambda typed: _as_config(_find_node(typed)), unless=_NOT_FOR_SUBMIT),
+        "url": Default("node", lambda typed: _as_url(_find_node(typed)), unless=_NOT_FOR_SUBMIT),
+        "token_file": Default("token_file", _find_submit_token, unless=("config", "show_public")),
+    },
+    "prove": {
+        "config": Default("node", lambda typed: _as_config(_find_prover(typed)), unless=_NOT_FOR_PROVE),
+        "url": Default("node", lambda typed: _as_url(_find_prover(typed)), unless=_NOT_FOR_PROVE),
+        "log": Default("log", lambda typed: None if _find_prover(typed) else LOG.find(typed), unless=_NOT_FOR_PROVE),
+        "token_file": "reading needs no token",
+    },
+    "publish": dict.fromkeys(("node", "policy", "token_file"), _RESOLVED_BY_COMMAND),
+    "verify": dict.fromkeys(("log", "policy"), _RESOLVED_BY_COMMAND),
+    "receipt": {"validators": "it asks several validators, not one's own node", "policy": POLICY},
+    "audit": {"target": LOG, "policy": POLICY},
+    "compare": {"sides": "the copies to compare are always named", "policy": POLICY},
+    "list": {
+        "log": LOG.when(unless=("config",)),
+        "config": "it also restricts the list to the node's own entries",
+        "policy": Default("policy", lambda typed: _find_policy_of_node(typed.get("config"))),
+    },
+    "find": _READING,
+    "assess": _READING,
+    "lineage": _READING,
+    "report": {"target": LOG.when(unless=_NOT_FOR_REPORT), "policy": POLICY.when(unless=_NOT_FOR_REPORT)},
+    "status": {"config": CONFIG.when(unless=("url",)), "url": URL.when(unless=("config",))},
+    "backup": {"config": CONFIG},
+    "mirror export": {"replica": LOG, "policy": POLICY},
+    "mirror sync": {"source": "the first of two arguments; `mirror export` has the default", "policy": POLICY},
+    "mirror check": {"copy": LOG, "policy": POLICY},
+    "witness feed": dict.fromkeys(("config", "source"), "what is sent to outside witnesses is always named"),
+    "witness check": {"target": LOG, "trusted": POLICY},
+    "witness policy": {"validators": POLICY, "config": "leaving it out means no witnesses"},
+    "trust show": {"policy": POLICY},
+    "trust policy": {"given": POLICY, "log": "a validator's name, not a log"},
+    "trust update": {"policy": _CHANGES, "log": LOG},
+    "trust receipt-keys": _READING,
+    "attest": {
+        **_DESTINATION,
+        "log": "references use the default log only as a last resort, so that attesting works offline",
+        "policy": POLICY.when(only_with=("log", "case")),
+        "member_policy": "a field of the attestation",
+    },
+    "coins new": {
+        **_DESTINATION,
+        "policy": Default("policy", lambda typed: _find_policy_of_node(typed.get("node", os.getenv("GLASSLOG_NODE")))),
+    },
+    "coins measure": {**_DESTINATION, "log": "a flag, not a log"},
+    "coins open": _READING,
+    "coins test": {**_DESTINATION, **_READING},
+    "coins draws": {**_DESTINATION, "policy": POLICY.when(only_with=("day",))},
+    "trace": {**_DESTINATION, **_READING},
+    "overlap": {**_DESTINATION, "policy": POLICY},
+    "replay": _DESTINATION,
+    "import": _DESTINATION,
+    "export": {"log": "it turns the inputs from files into log entries", "policy": POLICY},
+    "open": {"policy": POLICY},
+    "sealed-bar": _DESTINATION,
+}
+"""By command, or by group for all its commands: a decision for each parameter that names a node, log or policy."""
+
+
+def find_decisions(command: str) -> Decisions:
+    """Return the decisions for a command, given as its words."""
+    return DEFAULTS.get(command) or DEFAULTS.get(command.rpartition(" ")[0], {})
+
+
+class CommandWithDefaults(PlainCommand):
+    """A command whose node, log and trust policy default to the environment and the selected context."""
+
+    _filled: Mapping[str, tuple[str, Setting]]  # by parameter: the kind of setting, and its value
+
+    def parse_args(self, ctx: Any, args: list[str]) -> list[str]:  # noqa: ANN401 - the type is Typer's private one
+        """Find the defaults that apply to these arguments, then parse them."""
+        self._filled = {}
+        if defaults := self._list_defaults(ctx):
+            parsed, _, _ = self.make_parser(ctx).parse_args(args=list(args))
+            typed = {name: value for name, value in parsed.items() if value is not None}
+            self._filled = {
+                name: (default.kind, setting)
+                for name, default in defaults.items()
+                if not typed.keys() & {name, "help"} and (setting := default.resolve(typed)) is not None
+            }
+            ctx.default_map = {name: setting.value for name, (_, setting) in self._filled.items()}
+        return super().parse_args(ctx, args)
+
+    def invoke(self, ctx: Any) -> Any:  # noqa: ANN401 - as above
+        """Run the command. If it fails, say which settings it used that are not on the command line."""
+        filled = dict(self._filled.values())
+        try:
+            with contexts.using_default_policy(filled.get("policy")):
+                return super().invoke(ctx)
+        except (OperatingError, ProtocolError, OSError):
+            for kind, setting in filled.items():
+                source = contexts.VARIABLES[kind] if setting.source == ENVIRONMENT else setting.source
+                print_error(f"Using {kind.replace('_', ' ')} {setting.value} from {source}")
+            raise
+
+    def format_epilog(self, ctx: Any, formatter: Any) -> None:  # noqa: ANN401 - as above
+        """End the help with the parameters that a context can supply."""
+        defaults = self._list_defaults(ctx)
+        names = [
+            parameter.opts[0] if parameter.opts[0].startswith("-") else parameter.metavar or parameter.opts[0].upper()
+            for parameter in self.params
+            if parameter.name in defaults and defaults[parameter.name].kind != "token_file"
+        ]
+        if names:
+            formatter.write_paragraph()
+            formatter.write_text(f"Defaults from the environment or `glasslog context`: {', '.join(names)}.")
+
+    def _list_defaults(self, ctx: typer.Context) -> dict[str, Default]:
+        words = ctx.command_path.removeprefix(ctx.find_root().command_path).strip()
+        names = {parameter.name for parameter in self.params}
+        return {
+            name: rule for name, rule in find_decisions(words).items() if name in names and isinstance(rule, Default)
+        }
