@@ -143,7 +143,7 @@ def test_a_sealed_imprint_is_compared_once_it_is_opened(ledger: Ledger, tmp_path
     twice = ("--opened", tmp_path / "i.bundle") * 2
     assert len(json.loads(ledger.run("trace", copy, *log, *twice, "--json")[1])["trace"]) == 1
     stranger = save(tmp_path / "stranger.safetensors", make_model(2))
-    assert "sealed" not in ledger.run("trace", stranger, *log, *twice)[2]
+    assert "sealed" not in ledger.run("trace", stranger, *log, *twice)[2].partition("Trust policy: ")[0]
 
 
 def test_an_examiner_without_a_name_is_refused_before_all_is_read(ledger: Ledger, tmp_path: Path) -> None:

@@ -20,6 +20,7 @@ from glasslog_cli.lab.emit import (
 )
 from glasslog_cli.output import print_json, print_line
 from glasslog_host.commands import spell_command
+from glasslog_host.contexts import describe_policy
 from glasslog_host.errors import as_operating, refuse
 from glasslog_host.files import read_small, write_whole
 from glasslog_host.texts import quote
@@ -140,7 +141,7 @@ def draws(  # noqa: PLR0913 - a command's options
     judged = judge(measured.group, measured.others, miss_day() if check is None else check(texts), tries)
     tested = _Tested(judged, measured.suspect, len(measured.others.fits))
     finding = None if examiner is None else _make_finding(measured, judged, serving, examiner)
-    emit_tested(tested, finding, to)
+    emit_tested(tested, finding, to, describe_policy(None if day is None else policy))
     raise typer.Exit({"unable": EXIT_UNTESTED, "linked": EXIT_LEAD}.get(judged.outcome, EXIT_NOTHING))
 
 

@@ -1,7 +1,8 @@
 """Where what a command states goes: onto the screen, into a file, into a spool, to a node; the same options everywhere.
 
 A command that states something has a parameter ``to``, in whose place ``with_destination`` puts the options below, and
-ends with ``emit``. Nothing leaves the machine unless a node is named, and with ``--show-public`` not even then.
+ends with ``emit``. Nothing leaves the machine unless a node is named, and with ``--show-public`` not even then. A node
+is named by ``--node`` or GLASSLOG_NODE, never by a context.
 """
 
 from __future__ import annotations
@@ -10,7 +11,7 @@ import json
 import sys
 from collections.abc import Callable, Generator, Mapping, Sequence
 from contextlib import contextmanager
-from dataclasses import dataclass, fields
+from dataclasses import dataclass, field, fields
 from functools import wraps
 from hashlib import sha256
 from inspect import Parameter, Signature, signature
@@ -19,6 +20,9 @@ from typing import TYPE_CHECKING, Annotated, Any, Protocol, get_type_hints
 
 import typer
 
+from glasslog_cli.output import print_error, print_json, print_line
+from glasslog_host.commands import spell_command
+from glasslog_host.contexts import PolicyUsed, resolve_node
 from glasslog_host.errors import OperatingError
 from glasslog_host.files import write_whole
 from glasslog_lab.node_address import NodeAddress as Address
@@ -80,6 +84,8 @@ class Destination:
     token_file: TokenFile = None
     author: AuthorName = None
     as_is: AsIs = False
+    from_environment: set[str] = field(default_factory=set[str], compare=False)
+    """Not an option: the fields that an environment variable set, until the user has been told."""
 
     @property
     def is_named(self) -> bool:
@@ -99,11 +105,15 @@ def with_options(command: Callable[..., None], parameter: str, group: type[Any])
     """
     taken = signature(command).parameters
     hints = get_type_hints(group, include_extras=True)
+    tracks_sources = hints.pop("from_environment", None) is not None
     options = {name: hint for name, hint in hints.items() if name not in taken}
 
     @wraps(command)
     def run(**given: Any) -> None:  # noqa: ANN401 - the signature below says what
         made = group(**{name: given.pop(name) for name in options})
+        if tracks_sources:
+            find_source = given.pop("invocation").get_parameter_source
+            made.from_environment.update(name for name in options if find_source(name).name == "ENVIRONMENT")
         command(**given, **{parameter: made})
 
     own = [one for name, one in signature(command, eval_str=True).parameters.items() if name != parameter]
@@ -112,6 +122,8 @@ def with_options(command: Callable[..., None], parameter: str, group: type[Any])
         for one in fields(group)
         if one.name in options
     ]
+    if tracks_sources:
+        more.append(Parameter("invocation", Parameter.KEYWORD_ONLY, annotation=typer.Context))
     parameters = [one.replace(kind=Parameter.KEYWORD_ONLY) for one in own] + more
     run.__signature__ = Signature(parameters)  # type: ignore[attr-defined]  # read by inspect.signature
     run.__annotations__ = {one.name: one.annotation for one in parameters}
@@ -155,9 +167,11 @@ def emit(
     if to.show_public:
         _show(items, to, beside or {})
         return
+    _warn_of_contradictions(statements, to, apart=apart)
     if to.output is not None:
         write_whole(to.output, _format(to.output.suffix.lower(), statements, items))
     receipts = _send(items, to, apart=apart)
+    _report_implicit_destination(receipts, to)
     if to.as_json:
         described = [describe_item(one) for one in items]
         typer.echo(json.dumps({"statements": described, **_describe_sending(receipts, to), **(beside or {})}))
@@ -168,6 +182,27 @@ def emit(
         typer.echo(json.dumps(json.loads(text), indent=2, ensure_ascii=False) if len(items) == 1 else text.rstrip("\n"))
     for line in _lines(items, receipts, to):
         typer.echo(line, err=here)
+
+
+def _warn_of_contradictions(statements: Sequence[Statement], to: Destination, *, apart: bool) -> None:
+    """Warn on standard error. The further segments of a run that is followed are not checked: they come too often."""
+    from glasslog_api.warning import list_warnings
+
+    if not apart or any(":training-segment:" not in str(statement["predicateType"]) for statement in statements):
+        for line in list_warnings(statements, to.node):
+            print_error(line)
+
+
+def _report_implicit_destination(receipts: Sequence[Receipt], to: Destination) -> None:
+    """Say once that attestations were submitted or spooled only because an environment variable is set."""
+    if "node" in to.from_environment and any(receipt.taken for receipt in receipts):
+        variable, done = "GLASSLOG_NODE", f"submitted to the permanent log through {to.node}"
+    elif "spool" in to.from_environment and to.node is None:
+        variable, done = "GLASSLOG_SPOOL", f"queued for submission in {to.spool}"
+    else:
+        return
+    to.from_environment.clear()
+    print_error(f"note: {done}, because {variable} is set. To only write a file, unset it and use -o FILE")
 
 
 def find_rules(to: Destination) -> Rules:
@@ -218,23 +253,23 @@ class Tested(Protocol):
         ...
 
 
-def emit_tested(tested: Tested, finding: Statement | None, to: Destination) -> None:
+def emit_tested(tested: Tested, finding: Statement | None, to: Destination, policy: PolicyUsed) -> None:
     """Print what a test came to, and state its finding where the options say so; None where nobody says who examined.
 
     Raises:
         OperatingError: as ``emit``.
     """
     from glasslog.statement import to_json
-    from glasslog_cli.output import print_json, print_line
 
+    value = {**tested.to_value(), "trust_policy": policy.to_value()}
     if to.as_json and not to.is_named:
         said = None if finding is None else json.loads(to_json(finding))
-        print_json({**tested.to_value(), "finding": said})
+        print_json({**value, "finding": said})
         return
-    for line in () if to.as_json else tested.lines():
+    for line in () if to.as_json else [*tested.lines(), policy.line]:
         print_line(line)
     if to.is_named and finding is not None:
-        emit([finding], to, beside=tested.to_value())
+        emit([finding], to, beside=value)
         return
     named = "" if finding is not None else "--examiner NAME and "
     print_line(f"Next: state it, whatever came out, with {named}--node ADDRESS; or keep it with {named}-o finding.json")
@@ -339,7 +374,15 @@ def _lines(items: Sequence[bytes], receipts: Sequence[Receipt], to: Destination)
     if to.output is None:
         return [*lines, "Next: send it with --node ADDRESS, or keep it with --spool FOLDER"]
     meant = ["--as-is"] if to.as_is else []
-    return [*lines, f"Next: {spell_for_node('submit', to.output, '--wait', *meant)}"]
+    spell = spell_command if _has_default_node() else spell_for_node
+    return [*lines, f"Next: {spell('submit', to.output, '--wait', *meant)}"]
+
+
+def _has_default_node() -> bool:
+    try:
+        return resolve_node() is not None
+    except OperatingError:
+        return False  # the file is written; damaged contexts are reported by the commands that need them
 
 
 def _describe_sending(receipts: Sequence[Receipt], to: Destination) -> dict[str, Any]:

@@ -9,11 +9,15 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
+from glasslog_api.identifying import read_model
 from glasslog_cli.lab.emit import Destination, check_destination, emit, with_destination
-from glasslog_cli.lab.weights import FollowLinks, Main, show_reading
-from glasslog_cli.reading.find import LOG_HELP, POLICY_HELP, read_model
+from glasslog_cli.lab.weights import FollowLinks, Main
+from glasslog_cli.reading.find import LOG_HELP, POLICY_HELP
+from glasslog_host.contexts import describe_policy
 from glasslog_host.errors import OperatingError, as_operating, refuse
 from glasslog_host.files import read_small
+from glasslog_host.installation import advise_extra
+from glasslog_lab.progress import show_reading
 
 if TYPE_CHECKING:
     from glasslog.statement import Statement
@@ -141,10 +145,12 @@ def trace(  # noqa: PLR0913  Typer's manner: an option is an argument
     )  # fmt: skip
     whom = Suspect(measured.name, require_tensors(suspect, measured), examiner)
     told = [(one, [tell_outcome(one), *tell_reasons(one, searched, whom)]) for one in traced if one.matching]
+    used = describe_policy(policy)
     if not to.as_json:
         outcomes = ["\n  ".join(lines) for _, lines in told] or [tell_none(traced, searched)]
-        typer.echo("\n".join([*outcomes, *tell_limits(traced)]), err=True)
-    emit(state_findings(traced, searched, whom), to, beside={"trace": [_describe(one, lines) for one, lines in told]})
+        typer.echo("\n".join([*outcomes, *tell_limits(traced), used.line]), err=True)
+    beside = {"trace": [_describe(one, lines) for one, lines in told], "trust_policy": used.to_value()}
+    emit(state_findings(traced, searched, whom), to, beside=beside)
     is_linked = any(one.outcome == "linked" for one in traced)
     raise typer.Exit(status if is_linked or status not in (0, 3) else EXIT_NOT_LINKED)
 
@@ -233,6 +239,4 @@ def require_numpy() -> None:
         OperatingError: EXTRA-01.
     """
     if find_spec("numpy") is None:
-        raise OperatingError(
-            "EXTRA-01", "imprints need NumPy, which is not installed", "pip install 'glasslog[detect]'"
-        )
+        raise OperatingError("EXTRA-01", "imprints need NumPy, which is not installed", advise_extra("detect"))

@@ -29,6 +29,7 @@ from glasslog_cli.lab.data_options import DataOptions, Secret, with_data_options
 from glasslog_cli.lab.emit import Destination, check_destination, emit, with_destination
 from glasslog_cli.output import print_error
 from glasslog_host.commands import spell_command
+from glasslog_host.contexts import describe_policy
 from glasslog_host.errors import as_operating, refuse
 from glasslog_host.files import read_small, write_private, write_whole
 from glasslog_lab.datasets.measure import open_blinding
@@ -161,9 +162,11 @@ def verify(
     typer.echo(f"{finding.says}\n{finding.does_not_show}\n{finding.grade}: {finding.outcome}", err=True)
     for rule in finding.rules:
         typer.echo(f"  {rule.rule} {rule.state}: {rule.note}", err=True)
+    used = describe_policy(policy)
+    typer.echo(used.line, err=True)
     if pairs is None:
         typer.echo("Next: say how many pairs of versions were asked about, with --pairs 1 or more", err=True)
-    emit([statement], to)
+    emit([statement], to, beside={"trust_policy": used.to_value()})
 
 
 @with_data_options

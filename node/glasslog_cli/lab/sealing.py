@@ -24,6 +24,7 @@ from glasslog.sealing.sealed import SEALED_ITEM, FieldOpening, StatementOpening,
 from glasslog.statement import JSON_BYTES_MAX, Statement, decode_statement, encode_statement, from_json, to_json
 from glasslog_cli.lab.emit import AsIs, Destination, emit, with_destination
 from glasslog_host.commands import spell_command
+from glasslog_host.contexts import describe_policy
 from glasslog_host.errors import OperatingError, as_operating
 from glasslog_host.files import make_private_folder, read_small, write_private
 from glasslog_host.showing import show_entry
@@ -221,10 +222,12 @@ def open_file(
             "entry": verified.number, "index": verified.index, "count": opened.count,
             "fields": {name: item.hex() if isinstance(item, bytes) else item for name, item in opened.fields.items()},
             "statement": None if statement is None else json_text.loads(statement),
+            "trust_policy": describe_policy(policy).to_value(),
         }  # fmt: skip
         typer.echo(json_text.dumps(value))
         return
     typer.echo(f"VERIFIED sealed entry {verified.number} of {verified.author}, log index {verified.index}")
+    typer.echo(describe_policy(policy).line)
     typer.echo(opened.render())
     if statement is not None:
         typer.echo(statement)

@@ -14,6 +14,7 @@ from glasslog_cli.node.gathering import Gathering
 from glasslog_cli.output import print_error, print_json, print_line
 from glasslog_cli.reading.transparent import Trust, describe
 from glasslog_host.commands import spell_command
+from glasslog_host.contexts import describe_policy
 from glasslog_host.errors import RequestError
 from glasslog_host.files import read_small, write_whole
 
@@ -58,10 +59,11 @@ def command(
             raise RequestError("RECEIPT-10", fact, f"get its bundle, which proves more: {step}", status=0)
         write_whole(output, TransparentStatement(candidate.leaf, receipts).encode())
     value, lines = describe(candidate.leaf, signers, trust.bft)
+    used = describe_policy(policy)
     if json:
-        print_json({**value, "output": None if output is None else str(output)})
+        print_json({**value, "output": None if output is None else str(output), "trust_policy": used.to_value()})
         return
-    for line in lines:
+    for line in [*lines, used.line]:
         print_line(line)
     _report_silent(gathering)
     if output is not None:

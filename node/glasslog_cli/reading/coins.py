@@ -32,11 +32,13 @@ from glasslog.predicates.examining import GradedFinding, TestedRule
 from glasslog.predicates.values import Organisation, is_date
 from glasslog.sealing.openings import OPENINGS_BYTES_MAX, decode_openings, select_opening
 from glasslog.sentences import say
+from glasslog_api.identifying import Digests
 from glasslog_cli.lab.emit import Destination, check_destination, emit_tested, with_destination
 from glasslog_cli.output import print_json, print_line
 from glasslog_cli.reading.audit import run_audit
-from glasslog_cli.reading.find import LOG_HELP, POLICY_HELP, Digests
+from glasslog_cli.reading.find import LOG_HELP, POLICY_HELP
 from glasslog_host.commands import spell_command
+from glasslog_host.contexts import describe_policy
 from glasslog_host.errors import as_operating, refuse
 from glasslog_host.files import read_small, write_private
 from glasslog_host.texts import quote
@@ -210,7 +212,7 @@ def judge_table(  # noqa: PLR0913 - a command's options
         given = replace(given, named=_check_list(suspects, case))
     judged = judge(given, case, None if log is None else _count(log, policy, at, case, *known))
     tested = _Tested(given, case, judged, None if judged.lean is None else throw(given.table, judged.lean.z))
-    _tell(tested, examiner, to)
+    _tell(tested, examiner, to, policy)
     found = {"evidence": 0, "lead": EXIT_LEAD, "nothing": EXIT_NOTHING}[judged.grade]
     raise typer.Exit(EXIT_UNTESTED if judged.outcome == "unable" else found)
 
@@ -314,7 +316,7 @@ def _mark(one: TestedRule) -> str:
     return "not met" if (one.rule, one.state) == ("COINS-08", "broken") else _MARKS[one.state]
 
 
-def _tell(tested: _Tested, examiner: str | None, to: Destination) -> None:
+def _tell(tested: _Tested, examiner: str | None, to: Destination, policy: Path) -> None:
     """Print what came out, and state the finding where it is to go."""
     logged = None if tested.judged.logged is None else tested.judged.logged.said
     by = Organisation(name=examiner) if examiner else logged.examiner if isinstance(logged, GradedFinding) else None
@@ -322,4 +324,4 @@ def _tell(tested: _Tested, examiner: str | None, to: Destination) -> None:
         refuse("COINS-18", "nothing says who examined", "name yourself with --examiner")
     with as_operating():
         finding = None if by is None else make_finding(tested.given, tested.case, tested.judged, by)
-    emit_tested(tested, finding, to)
+    emit_tested(tested, finding, to, describe_policy(policy))

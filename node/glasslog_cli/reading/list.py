@@ -28,6 +28,7 @@ from glasslog.predicates.vocabulary import BY_TYPE
 from glasslog_cli.output import EXIT_UNCONFIRMED, print_document, print_error, print_json, print_line
 from glasslog_cli.reading.find import LOG_HELP, POLICY_HELP
 from glasslog_host.commands import spell_command
+from glasslog_host.contexts import PolicyUsed, Setting, describe_policy
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_reader.files import load_policy
 from glasslog_reader.listing import CheckedLog, Listed, Wanted, list_entries
@@ -116,6 +117,7 @@ class _Place:
     log: str
     policy: Path | None
     authors: Sequence[str]
+    used: PolicyUsed
 
 
 def _find_place(log: str | None, config: Path | None, policy: Path | None, authors: Sequence[str]) -> _Place:
@@ -128,12 +130,14 @@ def _find_place(log: str | None, config: Path | None, policy: Path | None, autho
         fact = "name one log" if log is None else "--in and --config name two logs"
         refuse("LIST-03", fact, "pass --in PATH|URL, or --config FILE for what your own node published")
     if config is None:
-        return _Place(log or "", policy, authors)
+        return _Place(log or "", policy, authors, describe_policy(policy))
     from glasslog_cli.node.connection import find_policy
     from glasslog_node.config import load_config
 
     settings = load_config(config)
-    return _Place(str(settings.data), policy or find_policy(config), authors or (settings.name,))
+    beside = None if policy else find_policy(config)
+    used = describe_policy(policy if beside is None else Setting(str(beside), "the node's configuration"))
+    return _Place(str(settings.data), policy or beside, authors or (settings.name,), used)
 
 
 def _read_kinds(text: str) -> Sequence[str]:
@@ -219,7 +223,7 @@ class _Listing:
             log = {"origin": self.published.origin, "size": self.published.size}
             asked = {"origin_confirmed": self.evaluation is not None, "authors": list(self.place.authors)}
             found = {"count": counts.total, "more": is_more, "counts" if summary else "entries": shown}
-            print_json({**log, **asked, **found})
+            print_json({**log, **asked, **found, "trust_policy": self.place.used.to_value()})
             return
         table = describe_counts(shown) if summary else describe_entries(shown)
         for line in [*table, *self._describe(counts, is_more=is_more)]:
@@ -241,6 +245,7 @@ class _Listing:
         if self.published.by_tables:
             found = "by this replica's own tables, which nobody signed: what they leave out is not here"
             lines.append(f"  found    {found}")
+        lines.append(self.place.used.line)
         if self.evaluation is None:
             lines.append("Next: name the policy whose signatures you trust, with --policy FILE")
         return lines

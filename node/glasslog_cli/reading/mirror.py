@@ -12,6 +12,7 @@ from glasslog_cli.reading.audit import show_progress
 from glasslog_cli.reading.site import describe_site
 from glasslog_explorer.page import read_copies
 from glasslog_host.commands import spell_command
+from glasslog_host.contexts import describe_policy
 from glasslog_host.errors import ForkedError, refuse
 from glasslog_reader.files import load_policy
 from glasslog_reader.mirror.site import SiteWish
@@ -60,7 +61,7 @@ def _run(source: str, folder: Path, policy: Path | None, copies: Path | None, *,
         except ForkedError as fork:
             raise ForkedError(fork.code, fork.fact, fork.sides, proven=fork.proven, policy=policy) from fork
     if json:
-        print_json({**mirrored.to_value(), "mirror": str(folder)})
+        print_json({**mirrored.to_value(), "mirror": str(folder), "trust_policy": describe_policy(policy).to_value()})
     else:
         for line in _describe(mirrored, folder, policy):
             print_line(line)
@@ -75,6 +76,8 @@ def _describe(mirrored: Mirrored, folder: Path, policy: Path | None) -> list[str
     lines.append(f"  written      {mirrored.files} files, {mirrored.bytes} bytes")
     if not mirrored.confirmed:
         lines.append("  not checked  whose log it is: no policy was given")
+    else:
+        lines.append(describe_policy(policy).line)
     if mirrored.site is not None:
         return [*lines, *describe_site(mirrored.site, folder, policy)]
     return [*lines, f"Next: {spell_command('audit', folder, policy=policy)}, or serve the folder as it is"]

@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass, replace
 from enum import StrEnum
+from hashlib import sha256
 from pathlib import Path
 from typing import Annotated
 
@@ -20,13 +21,15 @@ from glasslog.report import Order, ReportDocument, make_statement
 from glasslog.report.document import Software
 from glasslog.sentences import say
 from glasslog.statement import to_json
+from glasslog_api.comparing import require_distinct
+from glasslog_api.identifying import read_model
 from glasslog_cli.output import print_error, print_json, print_line
 from glasslog_cli.reading.audit import Against, describe_answers
-from glasslog_cli.reading.compare import require_distinct
-from glasslog_cli.reading.find import read_model
 from glasslog_cli.reading.verify import print_shown, verify_report
+from glasslog_host.contexts import PolicyUsed, describe_policy
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.files import cannot_write, read_small, write_whole
+from glasslog_host.installation import advise_extra
 from glasslog_reader.auditing.auditor import measure_software
 from glasslog_reader.files import about_file, read_policy_file
 from glasslog_reader.reporting.bundle import (
@@ -104,16 +107,17 @@ def command(  # noqa: PLR0913, PLR0917 - Typer passes by name; a report states w
     keys = None if sign_key is None else open_examiner_keys(sign_key)
     out = _Output(output, _choose_format(form, output), keys, font or ())
     if replay is not None:
-        document, before = _replay(replay)
+        document, before, used = _replay(replay)
     elif target is None or policy is None or policy_source is None or question is None:
         refuse("REPORT-01", "a report needs a replica, --policy, --policy-source and --question", _HELP)
     else:
         order = _take_order(policy, policy_source, question, scope, model, examiner or (), reply, keys)
         document, before = _make(target, order, bundle, against or ()), None
+        used = describe_policy(policy)
     out.write(document)
     if statement is not None:
         write_whole(statement, _make_statement(document))
-    _tell(document, output, before, json=json)
+    _tell(document, output, before, used, json=json)
     raise typer.Exit(EXIT_DIFFERS if before is not None and before.differing else document.ledger_status)
 
 
@@ -204,11 +208,12 @@ class _Before:
     differing: tuple[str, ...] | None
 
 
-def _replay(path: Path) -> tuple[ReportDocument, _Before]:
+def _replay(path: Path) -> tuple[ReportDocument, _Before, PolicyUsed]:
     with open_bundle(path) as opened:
         document = examine(opened.log, replace(opened.order, software=measure_software()), opened.others)
         differing = None if opened.report is None else document.differing(opened.report)
-        return document, _Before(opened.order.software, differing)
+        used = PolicyUsed(str(path), "the report bundle", sha256(opened.order.policy).hexdigest())
+        return document, _Before(opened.order.software, differing), used
 
 
 # --- writing ----------------------------------------------------------------------------------------
@@ -239,7 +244,7 @@ class _Output:
             write_whole(self.path, self._render(document, signature))
         except ModuleNotFoundError as error:
             fact = f"--format {self.form.value} needs {error.name}, which is not installed"
-            raise OperatingError("EXTRA-01", fact, "pip install 'glasslog[report]', or --format json") from error
+            raise OperatingError("EXTRA-01", fact, f"use --format json, or: {advise_extra('report')}") from error
         if signature is not None:
             write_whole(self.path.with_name(self.path.name + ".sig"), signature)
 
@@ -272,14 +277,17 @@ def _make_statement(document: ReportDocument) -> bytes:
 # --- telling ----------------------------------------------------------------------------------------
 
 
-def _tell(document: ReportDocument, output: Path | None, before: _Before | None, *, json: bool) -> None:
+def _tell(
+    document: ReportDocument, output: Path | None, before: _Before | None, policy: PolicyUsed, *, json: bool
+) -> None:
     """Print what came out, and for a report made again how it compares."""
     digest, verdicts = document.digest.hex(), document.to_value()["verdicts"]
     differing = None if before is None else before.differing
     if json:
         file = None if output is None else str(output)
         again = None if differing is None else not differing
-        print_json({"report_sha256": digest, "verdicts": verdicts, "file": file, "identical": again})
+        value = {"report_sha256": digest, "verdicts": verdicts, "file": file, "identical": again}
+        print_json({**value, "trust_policy": policy.to_value()})
         return
     for sentence in document.summary.warning:
         print_line(sentence)
@@ -289,6 +297,7 @@ def _tell(document: ReportDocument, output: Path | None, before: _Before | None,
         print_line(f"{say(f'verdict.{answer.of}')}: {name_verdict(answer.word)}. {answer.sentence}")
         for point in answer.points:
             print_line(f"  {point}")
+    print_line(policy.line)
     print_line(f"report       {digest} (SHA-256 of its JSON)")
     if output is not None:
         print_line(f"written      {output}")

@@ -17,6 +17,7 @@ from glasslog_cli.reading.audit import show_progress
 from glasslog_explorer.page import Copy, read_copies
 from glasslog_explorer.site import PAGE, POLICY
 from glasslog_host.commands import spell_command, spell_serving
+from glasslog_host.contexts import PolicyUsed, describe_policy
 from glasslog_reader.files import load_policy
 from glasslog_reader.mirror.checking import CheckedSite, check_site
 from glasslog_reader.mirror.site import Site
@@ -41,15 +42,16 @@ def check(
     listed = None if copies is None else read_copies(copies)
     with show_progress("checking", "checked") as progress:
         checked = check_site(copy, trusted, listed, progress)
+    used = describe_policy(policy)
     if json:
-        print_json(checked.to_value())
+        print_json({**checked.to_value(), "trust_policy": used.to_value()})
     else:
-        for line in _describe_checked(checked, copy):
+        for line in _describe_checked(checked, copy, used):
             print_line(line)
     sys.exit(_STATUSES[checked.verdict])
 
 
-def _describe_checked(checked: CheckedSite, copy: str) -> Iterator[str]:
+def _describe_checked(checked: CheckedSite, copy: str, policy: PolicyUsed) -> Iterator[str]:
     yield f"{checked.verdict.upper()}: the explorer of {checked.origin} at {copy}, size {checked.size}"
     for code, fact in checked.faults[:_FAULTS_SHOWN]:
         yield f"  {code}      {fact}"
@@ -71,6 +73,7 @@ def _describe_checked(checked: CheckedSite, copy: str) -> Iterator[str]:
         yield "  index        none was compared"
     if not checked.is_confirmed:
         yield "  not checked  whose log it is: no policy was given"
+    yield policy.line
     if checked.faults:
         yield f"Next: {find_next_step(checked.faults[0].code)}"
 

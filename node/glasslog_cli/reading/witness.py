@@ -17,6 +17,7 @@ from glasslog.policy import Evaluation, Policy, select_validators
 from glasslog.witnessing import demand_witnesses
 from glasslog_cli.output import EXIT_UNCONFIRMED, print_json, print_line
 from glasslog_host.commands import spell_command
+from glasslog_host.contexts import describe_policy
 from glasslog_host.errors import ForkedError, refuse
 from glasslog_host.files import read_small
 from glasslog_reader.files import read_checkpoint, read_policy_file
@@ -135,16 +136,17 @@ def check(
         checkpoint, names = check_note(data, target, rules)
         if log is not None:
             _require_same_log(log, checkpoint)
+    used = describe_policy(trusted)
     if json:
-        print_json(
-            {"origin": checkpoint.origin, "size": checkpoint.size, "root": checkpoint.root.hex(), "cosigned": names}
-        )
+        value = {"origin": checkpoint.origin, "size": checkpoint.size, "root": checkpoint.root.hex(), "cosigned": names}
+        print_json({**value, "trust_policy": used.to_value()})
         return
     print_line(f"WITNESSED  {checkpoint.origin} at size {checkpoint.size}")
     print_line(f"  satisfied    {', '.join(names)}")
     print_line(
         "  compared     " + ("with the log that is served there: it goes on from this" if log else "with no log")
     )
+    print_line(used.line)
 
 
 def check_note(data: bytes, where: str, rules: Policy) -> tuple[Checkpoint, list[str]]:

@@ -1,0 +1,90 @@
+"""With a running network: a context is all that commands need, and ``attest`` warns before it contradicts the log."""
+
+from __future__ import annotations
+
+import json
+import shlex
+from collections.abc import Callable, Iterator
+from pathlib import Path
+from typing import TypeAlias
+
+import pytest
+
+from glasslog_cli.__main__ import run
+from glasslog_lab.recorder import Memory, Recorder
+from glasslog_lab.recorder.digests import content_root
+from running_testnet import run_testnet
+
+Cli: TypeAlias = Callable[[str], tuple[str, list[str]]]
+WRONG_PARENT = "ab" * 32
+
+
+@pytest.fixture(scope="module")
+def config(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Path]:
+    with run_testnet(tmp_path_factory.mktemp("contexts") / "net") as made:
+        yield made.folder / "lab-1.example" / "config.toml"
+
+
+@pytest.fixture
+def cli(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> Cli:
+    """Run a command that has to succeed; return its standard output and its warnings."""
+    monkeypatch.setenv("XDG_CONFIG_HOME", str(tmp_path / "config"))
+    monkeypatch.chdir(tmp_path)
+
+    def call(words: str) -> tuple[str, list[str]]:
+        status = run(shlex.split(words))
+        out, err = capsys.readouterr()
+        assert status == 0, err
+        return out, [line for line in err.splitlines() if line.startswith("warning: ")]
+
+    return call
+
+
+def record(name: str) -> str:
+    """Record one step in the folder ``name``, and return the content root of the initial weights."""
+    weights = bytearray(name.encode().ljust(64))
+    state = [Memory("w", "F32", (16,), memoryview(weights))]
+    initial = content_root(state).hex()
+    with Recorder(Path(name), strict=True).begin(state) as recorder:
+        weights[0] += 1
+        recorder.step(state, tokens=3)
+    return initial
+
+
+def test_one_context_serves_writing_reading_and_operating(cli: Cli, config: Path) -> None:
+    cli(f"context add lab --node {config} --policy {config.parents[1]}/policy")
+    cli(f"attest run first --parent {record('first')} -o run.jsonl")
+    index = json.loads(cli("submit run.jsonl --wait --json")[0])["runs"][0]["index"]
+    assert json.loads(cli("status --json")[0])["name"] == "lab-1.example"
+    assert json.loads(cli("list --author lab-1.example --json")[0])["origin_confirmed"] is True
+    assert cli("audit")[0].startswith("INTACT")
+    assert "lab-1.example takes part" in cli("network change status")[0]
+    for words in (f"prove {index} -o bundle", "backup copy", "trust show"):
+        cli(words)
+
+
+def test_a_wrong_parent_is_submitted_with_a_warning_whose_next_step_works(cli: Cli, config: Path) -> None:
+    assert cli(f"attest run right --parent {record('right')} --node {config} --wait")[1] == []
+    record("wrong")
+    out, (warning,) = cli(f"attest run wrong --parent {WRONG_PARENT} --node {config} --wait --json")
+    assert warning.startswith("warning: parent-mismatch (critical): ")
+    assert ("abababab" in warning, "as of log size" in warning, json.loads(out)["sent"]) == (True, True, True)
+    audit = f"audit {config.parent}/data --policy {config.parents[1]}/policy"
+    assert "fail   parent-mismatch" in cli(audit)[0]
+    assert cli(warning.partition("to withdraw it: glasslog ")[2] + " --wait")[1] == []
+    assert "fail   parent-mismatch" not in cli(audit)[0]
+
+
+def test_a_file_is_checked_against_the_contexts_log_or_else_by_itself(cli: Cli, config: Path) -> None:
+    cli(f"attest run logged --parent {record('logged')} --node {config} --wait")
+    record("written")
+    words = f"attest run written --parent {WRONG_PARENT}"
+    out, (alone,) = cli(words)
+    assert "unless an attestation that was not seen resolves this" in alone
+    cli(f"context add lab --node {config}")
+    same, (certain,) = cli(words)
+    assert (same, "as of log size" in certain, "withdraw" in certain) == (out, True, False)
+    cli(f"context add lab --node unix:{Path.cwd()}/stopped.sock --replace")
+    same, (failure, warning) = cli(words)
+    assert (same, warning) == (out, alone)
+    assert failure.startswith("warning: not checked against the log for contradictions: SOURCE-02")
