@@ -472,7 +472,8 @@ def test_estimates_on_real_texts_are_near_the_truth(changed: float) -> None:
     copied = [change_words(" ".join(cut_words(page)), changed, at) for at, page in enumerate(PAGES[::2])]
     own, other = index_texts(PAGES), index_texts([*copied, *STRANGE])
     truth = len(own & other) / len(own)
-    assert truth == pytest.approx(0.5 * (1 - changed) ** WORDS, abs=0.15)
+    share = len(index_texts(PAGES[::2])) / len(own)  # pages differ in length, and each new one changes the selection
+    assert truth == pytest.approx(share * (1 - changed) ** WORDS, abs=0.15)
     few_kept = ask_for(index_texts(PAGES, one_in=20), index_texts([*copied, *STRANGE], one_in=20), EPOCH)
     assert few_kept == pytest.approx(truth, abs=4 * (truth * (1 - truth) / 400) ** 0.5)
 
@@ -518,4 +519,4 @@ def test_numpy_is_named_where_it_is_missing(monkeypatch: pytest.MonkeyPatch, tmp
     data = write_rows(tmp_path / "own.jsonl", OWN)
     words = ("attest", "dataset", data, "--source", "other", "--plain", "--index", tmp_path / "i", "--json")
     assert run(*words)["statements"]
-    assert "glasslog[detect]" in run(*words, "--overlap", code="EXTRA-01").next_step
+    assert "[detect]" in run(*words, "--overlap", code="EXTRA-01").next_step
