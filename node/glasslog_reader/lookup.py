@@ -134,15 +134,16 @@ class Lookup:
         words = frozenset(list_words(name.translate(_LOWER_CASE)))
         return self.search(Query(words=words, types=_list_uris(types), author=author))
 
-    def lineage(self, root: bytes, author: str | None = None) -> list[Entry]:
+    def lineage(self, root: bytes, author: str | None = None, *, segments: bool = True) -> list[Entry]:
         """Return the attestations that the lineage of a content root rests on, in log order (J16).
 
         The part by ``author``, by default the first to attest the root, is complete. Other members' attestations are
-        included up to a limit; ``omitted`` says if it was reached. Errors as ``find``.
+        included up to a limit; ``omitted`` says if it was reached. Without ``segments``, a run comes with only
+        those segments that attest a model of the lineage, so that its length costs nothing. Errors as ``find``.
         """
         from glasslog_reader.searching.related import find_lineage  # imports the custody rules
 
-        found = find_lineage(self, root, author)
+        found = find_lineage(self, root, author, segments=segments)
         self.omitted += [sentence for sentence in found.omitted if sentence not in self.omitted]
         return found.entries
 
@@ -161,10 +162,12 @@ class Lookup:
         if count > UNINDEXED_MAX and self._opened.connections is not None:
             label, causes = self.source.label, "; ".join(list(dict.fromkeys(self._index.problems))[:3])
             fact = f"{count:,} of the {self.size:,} entries at {label} have no usable search index"
-            step = "use another node or mirror, or the node's data folder"
-            if not label.startswith(UNIX_PREFIX):
+            step = "use a node or mirror that serves an index (a node needs explorer.index = true), or "
+            if label.startswith(UNIX_PREFIX):
+                step += "give the node's data folder as the log"
+            else:
                 copy = spell_command("mirror", "sync", label, "log-copy", policy=self._policy)
-                step = f"use another node or mirror, or download the log with `{copy}` and use log-copy as the log"
+                step += f"download the log with `{copy}` and give log-copy as the log"
             refuse("LOOKUP-01", f"{fact} ({causes or 'the index is behind the log'})", step)
         return named, unindexed
 

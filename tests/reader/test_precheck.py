@@ -159,6 +159,8 @@ def test_the_bundles_of_a_lineage_give_the_same_trace_as_the_whole_log(
     with open_lookup(*mirror(story.world, tmp_path)) as lookup:
         entries = lookup.lineage(root("tuned"))
         assert lookup.omitted == []
+        shorter = lookup.lineage(root("tuned"), LAB, segments=False)
+        assert [entry.index for entry in entries if entry not in shorter] == [story.indices["tune-1"]]
         verified = [verify_bundle(lookup.bundle(entry.index), story.world.policy) for entry in entries]
         claims = make_claims(verified, {entry.index: lookup.time_of(entry.index) for entry in entries})
     found = {name for name, index in story.indices.items() if index in {entry.index for entry in entries}}

@@ -64,7 +64,7 @@ class Related:
     omitted: list[str]
 
 
-def find_lineage(log: Searcher, root: bytes, author: str | None) -> Related:
+def find_lineage(log: Searcher, root: bytes, author: str | None, *, segments: bool) -> Related:
     """Return what a content root's lineage rests on; ``author`` defaults to the first who attested the root."""
     for types in (_MODEL, _ORIGINS | _RESULTS) if author is None else ():
         query = Query(frozenset([root]), _SUBJECT, types=types)
@@ -75,14 +75,14 @@ def find_lineage(log: Searcher, root: bytes, author: str | None) -> Related:
             break
     if author is None:
         return Related([], [])
-    walk = _Walk(log, author)
+    walk = _Walk(log, author, segments=segments)
     walk.start([root])
     return walk.finish()
 
 
 def find_related(log: Searcher, pending: Sequence[Entry], author: str) -> Related:
     """Return the logged attestations that the custody rules need to judge pending ones, and their logged copies."""
-    walk = _Walk(log, author)
+    walk = _Walk(log, author, segments=True)
     ids, types = frozenset(entry.id for entry in pending), frozenset(entry.type for entry in pending)
     walk.add(log.search(Query(ids, _ID, types=types, author=author)))
     whole = [entry for entry in pending if entry.type not in _SEGMENT]
@@ -117,8 +117,9 @@ class _Wanted:
 class _Walk:
     """Collects one author's attestations completely, and other members' within limits that they cannot exceed."""
 
-    def __init__(self, log: Searcher, author: str) -> None:
+    def __init__(self, log: Searcher, author: str, *, segments: bool) -> None:
         self._log = log
+        self._wants_segments = segments
         self._author = author
         self._entries: dict[int, Entry] = {}
         self._waiting: dict[str, _Wanted] = defaultdict(_Wanted)
@@ -151,14 +152,11 @@ class _Walk:
         if isinstance(predicate, TrainingRun):
             wanted.runs.update(_list_subjects(entry, (HEAD,)))
         for mention in list_mentions(predicate):
-            if mention.algorithm == STATEMENT:
-                wanted.ids.add(mention.digest)
-            elif mention.algorithm == HEAD:
+            is_inside_run = isinstance(predicate, TrainingSegment) and mention.member != "run"
+            if mention.algorithm == HEAD and (is_pending or not is_inside_run):
                 wanted.heads.add(mention.digest)
-            if isinstance(predicate, TrainingSegment) and mention.member != "run":
-                continue  # intermediate states, and heads that come with the run's segments
-            if mention.algorithm != STATEMENT:
-                wanted.subjects.add(mention.digest)
+            if not is_inside_run:  # a run's states and heads come with its segments
+                (wanted.ids if mention.algorithm == STATEMENT else wanted.subjects).add(mention.digest)
             if mention.algorithm in (TENSORS, RECORDS) and (mention.names or mention.member in _BASES):
                 wanted.shared.add(mention.digest)
 
@@ -173,7 +171,10 @@ class _Walk:
             by_author[entry.author].append(entry)
         found: dict[int, Entry] = {}
         for author, entries in by_author.items():
-            digests = {digest for entry in entries for digest in (entry.id, *_list_subjects(entry))}
+            digests = {entry.id for entry in entries}
+            digests.update(
+                digest for entry in entries if entry.type not in _SEGMENT for digest in _list_subjects(entry)
+            )
             withdrawals = self._search_within_limits(Query(frozenset(digests), types=_WITHDRAWAL, author=author))
             if withdrawals is not None:  # an attestation is never returned without its withdrawal
                 found |= {entry.index: entry for entry in (*entries, *withdrawals)}
@@ -186,7 +187,7 @@ class _Walk:
         self.add(self._by_author(author, shared, _SUBJECT, _ORIGINS - _WORKS))
         self.add(self._by_author(author, wanted.subjects, DIGEST_ROLES, _RIGHTS))
         runs = wanted.runs | self._waiting[author].runs  # now, so that their segments' heads are known below
-        self.add(self._by_author(author, runs, DIGEST_ROLES, _SEGMENT))
+        self.add(self._by_author(author, runs if self._wants_segments else (), DIGEST_ROLES, _SEGMENT))
         ids = [digest for digest in wanted.ids if (STATEMENT, digest) not in self._known]
         self.add(self._by_author(author, ids, _ID, _ORIGINS | _RESULTS | _RIGHTS))
         searches = (

@@ -179,7 +179,11 @@ class _Maker:
         """Return a block's own tree. It starts at the block's first entry, so its inner nodes are not the log's."""
         if first not in self._blocks:
             hashes = [self._hashes.leaf_hash(index) for index in range(first, first + count)]
-            self._blocks[first] = cache(lambda start, end: merkle.root(b"".join(hashes[start:end])))
+
+            def subtree_hash(start: int, end: int) -> bytes:
+                return merkle.root(b"".join(hashes[start:end]))
+
+            self._blocks[first] = cache(subtree_hash)
         return self._blocks[first]
 
 
