@@ -12,8 +12,11 @@ import pytest
 from typer.testing import CliRunner, Result
 
 from glasslog.predicates.examining import Replay
+from glasslog.predicates.model import Model
+from glasslog.predicates.pinning import pin_base
 from glasslog.predicates.training_run import TrainingRun
 from glasslog.predicates.training_segment import TrainingSegment
+from glasslog.predicates.values import Resource
 from glasslog.predicates.vocabulary import read_statement
 from glasslog.statement import Statement, decode_statement, from_json
 from glasslog_cli.app import build_app
@@ -21,6 +24,7 @@ from glasslog_lab.recorder import Memory, Recorder
 from glasslog_lab.recorder.digests import content_root
 from glasslog_lab.recorder.journal import read_journal
 from glasslog_lab.recorder.replay import Replayed
+from weights_files import make_raw_safetensors
 
 REPLAY = "lab_replay_here:function"
 
@@ -109,7 +113,7 @@ def test_what_is_published_is_what_was_chosen_and_is_shown_before(tmp_path: Path
         "attest", "run", str(journal), "--publish", "hyperparameters", "--parent", "aa" * 32, "--dataset", "bb" * 32,
         "--json",
     )  # fmt: skip
-    run = read_statement(from_json(json.dumps(json.loads(shown.output)["statements"][0]["statement"]).encode()))
+    run = read_statement(from_json(json.dumps(json.loads(shown.stdout)["statements"][0]["statement"]).encode()))
     assert isinstance(run, TrainingRun)
     assert run.build_definition.external_parameters == {"lr": "0.1"}
     assert run.parent is not None
@@ -189,3 +193,52 @@ def test_a_replay_is_stated_with_its_probability(tmp_path: Path, monkeypatch: py
     for beacon in ("zz", "00"):
         refused = glasslog("replay", str(journal), REPLAY, "--beacon", beacon)
         assert str(refused.exception).startswith("REPLAY-03 ")
+
+
+def record_tied(folder: Path) -> bytes:
+    """Record a run whose output layer is tied to the embedding, save its base without it, return the base's root."""
+    header = {"embed.weight": {"dtype": "F32", "shape": [4, 4], "data_offsets": [0, 64]}}
+    for name, value in (("base", 1), ("other", 9)):
+        (folder / f"{name}.safetensors").write_bytes(make_raw_safetensors(header, bytes([value]) * 64))
+
+    def state(value: int) -> list[Memory]:
+        return [Memory(name, "F32", (4, 4), bytes([value]) * 64) for name in ("embed.weight", "lm_head.weight")]
+
+    tied = {"tied-tensors": "embed.weight=lm_head.weight"}
+    with Recorder(folder / "records", strict=True, environment=tied).begin(state(1)) as recorder:
+        recorder.step(state(2))
+    return content_root(state(1)[:1])
+
+
+@pytest.mark.parametrize("given", ["weights", "attestation", "root", "snapshot", "followed"])
+def test_a_parent_also_attests_the_initial_weights_as_derived_from_it(tmp_path: Path, given: str) -> None:
+    root, base, commit = record_tied(tmp_path), tmp_path / "base.safetensors", "ab" * 20
+    snapshot = tmp_path / "models--org--base" / "snapshots" / commit
+    snapshot.mkdir(parents=True)
+    (snapshot / "model.safetensors").write_bytes(base.read_bytes())
+    assert glasslog("attest", "model", str(base), "--license", "MIT", "-o", str(tmp_path / "base.json")).exit_code == 0
+    parent = {"attestation": tmp_path / "base.json", "root": root.hex(), "snapshot": snapshot}.get(given, base)
+    words = ["--parent", str(parent), "--spool", str(tmp_path / "spool"), *["--follow"] * (given == "followed")]
+    done = glasslog("attest", "run", str(tmp_path / "records"), *words)
+    assert done.exit_code == 0, done.output
+    statements = spooled(tmp_path / "spool")
+    assert str(tmp_path) not in repr(statements)
+    (model,) = [said for said in map(read_statement, statements) if isinstance(said, Model)]
+    (run,) = [said for said in map(read_statement, statements) if isinstance(said, TrainingRun)]
+    assert model.content_root == run.initial_weights
+    assert model.derivation is not None
+    assert [source.digest for source in model.derivation.sources] == [{"glasslogTensorsV1": root}]
+    pinned = pin_base("org/base", commit, root)
+    assert run.parent == (pinned if given == "snapshot" else Resource(digest={"glasslogTensorsV1": root}))
+
+
+@pytest.mark.parametrize(("parent", "code"), [("other.safetensors", "MODEL-11"), ("cd" * 32, "MODEL-12")])
+def test_a_parent_that_does_not_explain_the_run_is_a_warning_and_no_derivation(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, parent: str, code: str
+) -> None:
+    record_tied(tmp_path)
+    monkeypatch.chdir(tmp_path)
+    done = glasslog("attest", "run", "records", "--parent", parent, "--spool", "spool")
+    assert done.exit_code == 0, done.output
+    assert f"not linked to --parent: {code}" in done.stderr
+    assert not any(isinstance(read_statement(statement), Model) for statement in spooled(tmp_path / "spool"))

@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 import json as json_text
+import os
 import time
 from collections.abc import Sequence
 from pathlib import Path
-from typing import Annotated, Any
+from typing import TYPE_CHECKING, Annotated, Any, cast
 
 import typer
 
@@ -18,7 +19,9 @@ from glasslog_api.references import References
 from glasslog_cli.lab.emit import Destination, emit, with_destination
 from glasslog_cli.lab.lookup import LookedUpIn, Places, TrustedIn
 from glasslog_cli.lab.publishing import publish_option
+from glasslog_cli.location_parameters import location_option
 from glasslog_host.errors import OperatingError
+from glasslog_lab.progress import show_stages
 from glasslog_lab.recorder import Recorder
 from glasslog_lab.recorder.environment import (
     DATASETS,
@@ -45,6 +48,10 @@ from glasslog_lab.recorder.statements import (
     run_statement,
     segment_statement,
 )
+from glasslog_lab.recorder.states import read_states
+
+if TYPE_CHECKING:
+    from glasslog_lab.derivation.weights import Weights
 
 EXIT_DIVERGED = 1
 FOLLOW_SECONDS = 2.0
@@ -81,20 +88,10 @@ def record(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an argument
         typer.Option(envvar="GLASSLOG_RUN_HYPERPARAMETERS", help="One more that is committed, NAME=VALUE."),
     ] = None,
     base: Annotated[
-        str | None,
-        typer.Option(
-            metavar="MODEL",
-            help="The base model: a path, hf://ORG/NAME[@REVISION] or an object-store URL. Default: the one that a"
-            " transformers model reports.",
-        ),
+        str | None, location_option("The base model; by default the one that a transformers model reports.")
     ] = None,
     data: Annotated[
-        list[str] | None,
-        typer.Option(
-            metavar="DATASET",
-            help="A training dataset, hashed before the command starts: a path, hf://datasets/ORG/NAME[@REVISION] or"
-            " an object-store URL. Repeatable.",
-        ),
+        list[str] | None, location_option("A training dataset, hashed first; repeatable.", dataset=True)
     ] = None,
 ) -> None:
     """Run a PyTorch training and record its every optimizer step, with no code changed.
@@ -110,22 +107,24 @@ def record(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an argument
     options: dict[str, Any] = {
         "level": level, "every": every, "seconds": seconds, "seed": seed, "hyperparameters": _pairs(hyperparameter),
     }  # fmt: skip
-    digests = [digest for resource in _find("datasets", dataset or ()) for digest in (resource.digest or {}).values()]
-    roots = [digest for digest in digests if isinstance(digest, bytes)]
-    _check_start(folder, name, options | _data(roots, data_order))
+    _check_start(folder, name, options | _data(dataset, data_order))
     check_command(command)
     inputs = RunInputs()
     if base is not None or data:
-        from glasslog_cli.lab.run_inputs import measure_inputs
+        from glasslog_api.run_inputs import measure_inputs
 
-        inputs = measure_inputs(base, data or (), folder.absolute())
-        roots += [measured.root for measured in inputs.datasets if measured.root not in roots]
-    options |= _data(roots, data_order)
+        with show_stages() as on_progress:
+            inputs = measure_inputs(base, data or (), folder, on_progress, lambda line: _note(f"glasslog: {line}"))
+    options |= _data(dataset, data_order, [measured.root for measured in inputs.datasets])
     _check_start(folder, name, options)
     launch(command, {
         **options, "folder": str(folder.absolute()), "shared_name": name, "gradients": gradients,
         "optimizer_state": optimizer_state, "gather": gather, "inputs": inputs.to_value(folder.absolute()),
     })  # fmt: skip
+
+
+def _note(line: str) -> None:
+    typer.echo(line, err=True)
 
 
 def _pairs(texts: list[str] | None) -> dict[str, str]:
@@ -136,9 +135,11 @@ def _pairs(texts: list[str] | None) -> dict[str, str]:
     return {key: value for key, _, value in pairs}
 
 
-def _data(datasets: Sequence[bytes], order: str | None) -> dict[str, Any]:
+def _data(datasets: list[str] | None, order: str | None, measured: Sequence[bytes] = ()) -> dict[str, Any]:
     """Return what a run says of its data, as options of the recorder that JSON can carry."""
-    roots = [root.hex() for root in datasets]
+    digests = [digest for resource in _find("datasets", datasets or ()) for digest in (resource.digest or {}).values()]
+    roots = [digest.hex() for digest in digests if isinstance(digest, bytes)]
+    roots += [root.hex() for root in measured if root.hex() not in roots]
     found: dict[str, Any] = {"environment": {DATASETS: " ".join(roots)}} if len(roots) > 1 else {}
     if len(roots) == 1:
         found["dataset"] = roots[0]
@@ -207,7 +208,8 @@ def attest_run(
         typer.Option(help="A data set it was trained on, by its statement or records root; again for more."),
     ] = None,
     parent: Annotated[
-        str | None, typer.Option(help="The model it began from, by its statement, its weights or their content root.")
+        str | None,
+        location_option("The base model: its attestation, its content root, or its weights.", metavar="MODEL"),
     ] = None,
     publish: Annotated[list[str] | None, publish_option()] = None,
     follow: Annotated[
@@ -219,44 +221,87 @@ def attest_run(
 ) -> None:
     """State a training run and its segments, from its journal: the same statements whenever this is called.
 
-    Of a folder, every run is stated: not ranks that rank 0 speaks for, nor models without a step.
+    Of a folder, every run is stated: not ranks that rank 0 speaks for, nor models without a step. With --parent,
+    initial weights that are a cast, tied or adapted copy of the base are also attested as derived from it.
     """
     if unknown := [one for one in publish or [] if one not in PUBLISHABLE]:
         raise OperatingError("RECORD-08", f"{unknown[0]!r} cannot be published")
     places = Places(log, policy, to.node, to.token_file, to.spool)
-    facts = RunDetails(
-        publish=publish or (),
-        datasets=tuple(_find("datasets", dataset or (), places)),
-        parent=None if parent is None else _find("parent", [parent], places)[0],
-    )
+    datasets = tuple(_find("datasets", dataset or (), places))
+    cited, base = (None, None) if parent is None else _read_parent(parent, places)
+    facts = RunDetails(publish=publish or (), datasets=datasets, parent=cited)
     if not follow:
-        journals = {one.name: read_journal(one) for one in list_journals(path)}
+        journals = {file: read_journal(file) for file in list_journals(path)}
         if not to.as_json:
             _tell(path, journals)
-        stated = [one for one in journals.values() if not path.is_dir() or _is_stated(one)]
-        if not stated:
+        statements = list[Statement]()
+        for file, journal in journals.items():
+            if not path.is_dir() or _is_stated(journal):
+                statements += [*_link_start(file, base), *journal_statements(journal, facts)]
+        if not statements:
             raise OperatingError("RECORD-12", f"no run in {path} has a step")
-        emit([said for one in stated for said in journal_statements(one, facts)], to, apart=True)
+        emit(statements, to, apart=True)
         return
     if to.spool is None or to.show_public or to.output is not None:
         raise OperatingError("RECORD-09", "--follow sends through a spool alone")
-    _follow(path, facts, to)
+    _follow(path, facts, base, to)
 
 
-def _tell(path: Path, journals: dict[str, Journal]) -> None:
+def _read_parent(word: str, places: Places) -> tuple[Resource, Weights | bytes]:
+    """Return how a run cites its base model, and the base's weights or else its content root."""
+    from glasslog.predicates.pinning import pin_base
+    from glasslog_api.run_inputs import measure_base
+    from glasslog_api.statement_lookup import find_statements
+    from glasslog_lab.derivation.weights import Weights
+    from glasslog_lab.locations import is_url, resolve
+    from glasslog_lab.weights.containers import is_weights
+
+    path = Path(word)
+    is_local = bool(word) and (os.path.isdir(path) or (os.path.isfile(path) and is_weights(path.name)))  # noqa: PTH112, PTH113  raise nothing
+    if not (is_local or is_url(word)) or find_statements(word, places) is not None:
+        (cited,) = _find("parent", [word], places)
+        return cited, cast("bytes", (cited.digest or {})[TENSORS])
+    location = resolve(word, weights_only=True)
+    with show_stages() as on_progress:
+        root, measured = measure_base(location, on_progress)
+    pin = location.pin
+    is_pinned = pin is not None and pin.kind == "model"
+    cited = pin_base(pin.repository, pin.commit, root) if pin and is_pinned else Resource(digest={TENSORS: root})
+    return cited, Weights(location, measured)
+
+
+def _link_start(journal: Path, base: Weights | bytes | None) -> list[Statement]:
+    """Return the attestation that derives a run's initial weights from its base, if it needs one and that verifies."""
+    if base is None:
+        return []
+    from glasslog_lab.derivation.linking import link_start
+
+    try:
+        start = link_start(journal, base)
+    except OperatingError as error:
+        if error.code not in ("MODEL-11", "MODEL-12"):
+            raise
+        _note(f"Warning: the initial weights are not linked to --parent: {error}")
+        return []
+    for line in start.lines:
+        _note(line)
+    return [] if start.statement is None else [start.statement]
+
+
+def _tell(path: Path, journals: dict[Path, Journal]) -> None:
     """Say which weights the statements speak of, and which were not watched."""
     if path.is_dir():
         typer.echo(describe_runs([one.chain.start for one in journals.values()]), err=True)
-    for name, one in journals.items():
+    for file, one in journals.items():
         left_out = "" if not path.is_dir() or _is_stated(one) else " (not stated)"
-        typer.echo(f"{name}: {describe_claim(one.chain.start, one.end)}{left_out}", err=True)
+        typer.echo(f"{file.name}: {describe_claim(one.chain.start, one.end)}{left_out}", err=True)
 
 
 def _is_stated(journal: Journal) -> bool:
     return SAME_RUN not in journal.chain.start.environment and journal.end.last_step > 0
 
 
-def _follow(path: Path, facts: RunDetails, to: Destination) -> None:
+def _follow(path: Path, facts: RunDetails, base: Weights | bytes | None, to: Destination) -> None:
     """Emit what growing journals come to have. Begun again it states the same, which the spool and the node know."""
     tails, begun = dict[Path, JournalTail](), set[Path]()
     while True:
@@ -268,7 +313,10 @@ def _follow(path: Path, facts: RunDetails, to: Destination) -> None:
             if tail.journal is None or (path.is_dir() and SAME_RUN in tail.journal.chain.start.environment):
                 continue
             start = tail.journal.chain.start
-            made += [] if one in begun else [run_statement(start, facts)]
+            if one not in begun:
+                if base is not None and not ended and not read_states(one):
+                    continue  # the first tensor list is written just after the start
+                made += [*_link_start(one, base), run_statement(start, facts)]
             begun.add(one)
             made += [segment_statement(start, segment, records) for segment, records in ended]
         if made:

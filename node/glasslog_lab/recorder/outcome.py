@@ -97,7 +97,7 @@ def watch(notes: Path, command: Sequence[str]) -> None:
 
 def _prepare_wait(pid: int) -> tuple[int, Callable[[], object]]:
     """Return a descriptor to keep open, and a function that blocks until the process has ended."""
-    if sys.platform == "linux":
+    if not hasattr(select, "kqueue"):
         descriptor = os.pidfd_open(pid)
         return descriptor, lambda: select.select([descriptor], [], [])
     bsd: Any = select

@@ -1,0 +1,106 @@
+"""The base model and datasets of a training run, hashed before it starts (specs/custody.md, C12)."""
+
+from __future__ import annotations
+
+import os
+import shutil
+from collections.abc import Sequence
+from hashlib import sha256
+from pathlib import Path
+
+from glasslog_api.attesting_datasets import index_dataset
+from glasslog_api.calling import OnNote, OnProgress
+from glasslog_api.identifying import report_reading
+from glasslog_host.errors import OperatingError
+from glasslog_host.files import cannot_write, hold_lock, make_private_folder
+from glasslog_lab.cache import Cache, find_cache_folder
+from glasslog_lab.locations import Location, Where, resolve
+from glasslog_lab.recorder.inputs import BaseInput, DatasetInput, RunInputs
+from glasslog_lab.weights.measuring import ModelMeasured, measure
+
+
+def measure_inputs(
+    base: str | None, data: Sequence[str], records: Path, on_progress: OnProgress, on_note: OnNote
+) -> RunInputs:
+    """Resolve all inputs, then hash them. The datasets' indexes and secrets are kept in the folder ``records``.
+
+    Raises:
+        OperatingError: RECORD-06 an input is empty; as ``measure_base`` and ``index_input``.
+    """
+    if any(where is not None and not where.strip() for where in (base, *data)):
+        raise OperatingError("RECORD-06", "--base or --data is empty", "give a path or a URL")
+    model = None if base is None else resolve(base, weights_only=True)
+    locations = [_resolve_dataset(where, records) for where in data]
+    base_input = None
+    if model is not None:
+        root, _ = measure_base(model, on_progress)
+        base_input = BaseInput(_name_again(model), root)
+        on_note(f"base model {model.pin.url if model.pin else model.text}: content root {root.hex()[:16]}")
+    datasets = [index_input(location, records, on_progress, on_note) for location in locations]
+    return RunInputs(base_input, tuple({dataset.root: dataset for dataset in datasets}.values()))
+
+
+def measure_base(location: Location, on_progress: OnProgress) -> tuple[bytes, ModelMeasured]:
+    """Return a base model's content root and tensors.
+
+    Raises:
+        OperatingError: WEIGHTS-07 it has no tensors; as ``measure``.
+    """
+    on_read = report_reading(location, on_progress)
+    measured = measure(location, digests=("tensors",), cache=Cache(find_cache_folder()), on_read=on_read)
+    if measured.content_root is None:
+        fact = f"{location.text} holds no weights in a format that glasslog reads"
+        raise OperatingError("WEIGHTS-07", fact, "name the base model's folder, its weights file or hf://ORG/NAME")
+    return measured.content_root, measured
+
+
+def index_input(where: Where, records: Path, on_progress: OnProgress, on_note: OnNote) -> DatasetInput:
+    """Index a dataset in the folder ``records``, under one secret per location: unchanged data keeps its root.
+
+    Raises:
+        OperatingError: RECORD-06 ``records`` is inside the dataset; FILE-08; as ``resolve`` and ``index_dataset``.
+    """
+    location = _resolve_dataset(where, records)
+    name = _name_again(location)
+    folder = records.absolute() / "datasets" / sha256(os.fsencode(name)).hexdigest()[:16]
+    make_private_folder(folder)
+    secret = folder / "secret"
+    try:
+        with hold_lock(folder / "lock", wait=True):  # several machines may share the folder
+            indexed = index_dataset(
+                location, index=folder / "latest.records", secret=secret, on_progress=on_progress, on_note=on_note
+            )
+            index = folder / f"{indexed.records_root.hex()[:16]}.records"  # stays when the data changes for a later run
+            if not index.exists():
+                _link_or_copy(indexed.index, index)
+    except OSError as error:
+        raise cannot_write(folder, error) from error
+    for line in indexed.measured.notes:
+        on_note(line)
+    shown, count = location.pin.url if location.pin else location.text, indexed.measured.records
+    on_note(f"dataset {shown}: {count:,} record{'s' * (count != 1)}, records root {indexed.records_root.hex()[:16]}")
+    return DatasetInput(name, indexed.records_root, index, secret)
+
+
+def _resolve_dataset(where: Where, records: Path) -> Location:
+    location = resolve(where, "dataset")
+    if location.path is not None and records.resolve().is_relative_to(location.path.resolve()):
+        fact = f"the records folder {records} is inside the dataset {location.text}, and would change it"
+        raise OperatingError("RECORD-06", fact, "keep the records folder outside it, or name the data files")
+    return location
+
+
+def _link_or_copy(source: Path, target: Path) -> None:
+    try:
+        target.hardlink_to(source)
+    except OSError:
+        partial = target.with_suffix(".partial")
+        shutil.copyfile(source, partial)
+        partial.replace(target)
+
+
+def _name_again(location: Location) -> str:
+    """Return what resolves to the same files later and from any directory: a Hub repository is named by its commit."""
+    if location.pin is not None and location.text.lower().startswith("hf://"):
+        return location.pin.url
+    return location.text if location.path is None else os.path.abspath(location.path)  # noqa: PTH100  keeps the links of a cache snapshot

@@ -1,0 +1,130 @@
+"""``glasslog record`` around real processes: its inputs, its warning, and the command's exit status (C12, C13)."""
+
+from __future__ import annotations
+
+import json
+import os
+import shlex
+import signal
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+from glasslog_api.attesting_datasets import attest_dataset
+from glasslog_lab.recorder.inputs import RunInputs
+from glasslog_lab.weights.measuring import measure
+from weights_files import make_raw_safetensors
+
+pytestmark = pytest.mark.processes
+
+RECORD = [sys.executable, "-m", "glasslog_lab", "record"]
+PYTHON = shlex.quote(sys.executable)
+TRAIN = """
+from glasslog_lab.recorder import Recorder
+with Recorder("own records", level=0).begin() as recorder:
+    recorder.step()
+"""
+SHOW_OPTIONS = [sys.executable, "-c", "import os; print(os.environ['GLASSLOG_RECORD'])"]
+
+
+def record(folder: Path, *words: str) -> subprocess.CompletedProcess[str]:
+    environment = {**os.environ, "XDG_CACHE_HOME": str(folder / "cache")}
+    return subprocess.run(
+        [*RECORD, *words], cwd=folder, env=environment, capture_output=True, text=True, timeout=120, check=False
+    )
+
+
+@pytest.mark.parametrize(
+    ("command", "status", "cause"),
+    [
+        (f"{PYTHON} -c 'raise SystemExit(3)'", 3, "no Python process that loaded the recorder imported torch"),
+        (f"{PYTHON} -W ignore -uI -c pass", 0, "python -I does not load the recorder"),
+        (f"{PYTHON} -S -c pass", 0, "python -S does not load the recorder"),
+        ("sh -c 'exit 5'", 5, "'sh' ended before any Python process had loaded the recorder"),
+        (f"{PYTHON} -c 1/0", 1, "Python ended with ZeroDivisionError"),
+        (f"{PYTHON} -c 'import os; os.kill(os.getpid(), 9)'", -signal.SIGKILL, "the command was killed"),
+    ],
+    ids=["no torch", "-I", "-S", "no Python", "exception", "killed"],
+)
+def test_a_command_that_records_nothing_gets_one_warning_and_keeps_its_status(
+    tmp_path: Path, command: str, status: int, cause: str
+) -> None:
+    done = record(tmp_path, "--", *shlex.split(command))
+    assert (done.returncode, done.stdout) == (status, "")
+    assert done.stderr.count("RECORD-13") == 1
+    assert f"glasslog recorded nothing: {cause}" in done.stderr
+    assert "\nNext: " in done.stderr
+    assert "glasslog publish" not in done.stderr
+    assert not any((tmp_path / "glasslog-records").iterdir())
+
+
+@pytest.mark.parametrize("launcher", ["sh", "python"])
+def test_a_child_that_trains_is_enough_and_its_idle_siblings_raise_no_alarm(tmp_path: Path, launcher: str) -> None:
+    (tmp_path / "train.py").write_text(TRAIN)
+    script = f"{PYTHON} -c pass; {PYTHON} train.py; {PYTHON} -c pass; exit 0"
+    command = ["sh", "-c", script] if launcher == "sh" else [sys.executable, "-c", f"import os; os.system({script!r})"]
+    done = record(tmp_path, "--", *command)
+    (line,) = done.stderr.splitlines()
+    assert line.endswith(" publish FOLDER --name NAME@VERSION --run 'own records'")
+
+
+def test_the_command_is_the_process_that_was_started_and_has_no_extra_child(tmp_path: Path) -> None:
+    program = (
+        "import os, time\ntry: os.wait()\nexcept ChildProcessError: print(os.getpid(), flush=True); time.sleep(99)"
+    )
+    with subprocess.Popen(
+        [*RECORD, "--", sys.executable, "-c", program], cwd=tmp_path, text=True, start_new_session=True,
+        stdout=subprocess.PIPE, stderr=subprocess.PIPE,
+    ) as process:  # fmt: skip
+        assert process.stdout is not None
+        assert int(process.stdout.readline()) == process.pid
+        os.killpg(process.pid, signal.SIGTERM)
+        _, errors = process.communicate(timeout=60)
+    assert process.returncode == -signal.SIGTERM
+    assert "the command was killed" in errors
+
+
+def test_inputs_are_hashed_first_and_a_dataset_can_be_attested_after_it_changed(tmp_path: Path) -> None:
+    header = {"w": {"dtype": "F32", "shape": [1], "data_offsets": [0, 4]}}
+    (tmp_path / "base.safetensors").write_bytes(make_raw_safetensors(header, bytes(4)))
+    (tmp_path / "a.jsonl").write_text('{"text": "a"}\n')
+    (tmp_path / "b.jsonl").write_text('{"text": "b"}\n')
+    folder = tmp_path / "glasslog-records"
+    words = ["--base", "base.safetensors", "--data", "a.jsonl", "--data", "b.jsonl", "--data", "./a.jsonl"]
+    options = json.loads(record(tmp_path, *words, "--", *SHOW_OPTIONS).stdout)
+    inputs = RunInputs.from_value(options["inputs"], folder)
+    assert inputs.base is not None
+    assert inputs.base.location == str(tmp_path / "base.safetensors")
+    assert inputs.base.root == measure(tmp_path / "base.safetensors").content_root
+    first, second = inputs.datasets
+    assert options["environment"] == {"datasets": f"{first.root.hex()} {second.root.hex()}"}
+
+    (tmp_path / "a.jsonl").write_text('{"text": "changed"}\n')
+    again = RunInputs.from_value(json.loads(record(tmp_path, *words, "--", *SHOW_OPTIONS).stdout)["inputs"], folder)
+    assert again.datasets[0].root != first.root
+    assert again.datasets[1] == second, "a restarted run commits to the same root"
+    attested = attest_dataset(from_index=first.index, secret=first.secret, source="synthetic")
+    assert attested.records_root == first.root.hex()
+    assert str(tmp_path) not in json.dumps(attested.statement)
+
+
+@pytest.mark.parametrize(
+    ("words", "message"),
+    [
+        ("--base missing", "FILE-01 cannot read missing"),
+        ("--base data", "WEIGHTS-07 data holds no weights"),
+        ("--data missing.jsonl", "FILE-01 cannot read missing.jsonl"),
+        ("--data .", "is inside the dataset"),
+        ("--data ''", "RECORD-06 --base or --data is empty"),
+    ],
+)
+def test_a_bad_input_is_refused_before_the_command_starts(tmp_path: Path, words: str, message: str) -> None:
+    (tmp_path / "data").mkdir()
+    (tmp_path / "data" / "rows.txt").write_text("a\n")
+    done = record(tmp_path, *shlex.split(words), "--", "touch", "started")
+    assert done.returncode == 2
+    assert message in done.stderr
+    assert "RECORD-13" not in done.stderr
+    assert not (tmp_path / "started").exists()
