@@ -29,7 +29,7 @@ class Attestation:
     """
 
     raw_statement: Statement = field(repr=False)
-    receipt: Receipt | None = None
+    receipt: Receipt | None = field(default=None, repr=False)
     notes: tuple[str, ...] = field(default=(), repr=False)
 
     @property
@@ -101,8 +101,11 @@ class Submitter:
         places = self.places
         if self.dry_run or (places.node is None and places.spool is None):
             return None
+        from glasslog_api.warning import list_warnings
         from glasslog_lab.client import Client
 
+        for warning in list_warnings([statement], places.node):
+            places.on_note(warning)
         with Client(places.node, token_file=places.token_file, spool=places.spool) as client:
             (receipt,) = client.submit([statement], wait=self.wait, as_is=self.as_is)
         return receipt

@@ -21,6 +21,7 @@ from glasslog_api.calling import (
     ignore_progress,
     list_values,
     optional_path,
+    require_positive,
     translate_errors,
 )
 from glasslog_api.cases import list_files, read_case
@@ -156,6 +157,7 @@ def attest_dataset(  # noqa: PLR0913  keyword arguments, one for each option of 
         >>> data.records, data.state
         (2, 'unsent')
     """
+    require_positive(jobs=jobs, one_in=one_in)
     notes = NoteCollector(on_note)
     places = make_places(log, policy, node, token_file, spool, notes)
     submitter = Submitter(places, wait=wait, as_is=as_is, dry_run=dry_run)

@@ -26,6 +26,7 @@ from glasslog_api.calling import (
     ignore_progress,
     list_values,
     optional_path,
+    require_positive,
     translate_errors,
 )
 from glasslog_api.comparing import require_distinct, write_evidence
@@ -122,8 +123,7 @@ def audit(  # noqa: PLR0913  keyword arguments, one for each option of the comma
     """
     if since is not None and state is not None:
         refuse("VERIFY-05", "--since and --state are both given")
-    if processes is not None and processes < 1:
-        refuse("ARGUMENT-01", f"processes is {processes}", "pass at least 1, or None for one per processor")
+    require_positive(processes=processes)
     with translate_errors():
         target, trusted, used = resolve_settings(log, policy)
         with open_auditor(Means(processes, scheduler, optional_path(state)), log=target) as auditor:

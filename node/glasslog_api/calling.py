@@ -50,6 +50,17 @@ def optional_path(value: StrPath | None) -> Path | None:
     return None if value is None else Path(value)
 
 
+def require_positive(**numbers: int | None) -> None:
+    """Refuse an argument below 1; None is the default.
+
+    Raises:
+        OperatingError: ARGUMENT-01.
+    """
+    for name, number in numbers.items():
+        if number is not None and number < 1:
+            raise OperatingError("ARGUMENT-01", f"{name} is {number}", "pass at least 1, or leave it out")
+
+
 def list_values(values: OneOrMany | None) -> list[str]:
     """Return a repeatable argument as a list of strings."""
     if values is None:

@@ -81,7 +81,7 @@ def read_digests(location: Location, on_progress: OnProgress | None = None) -> D
     """
     from glasslog_lab.weights.sides import list_digests
 
-    return list_digests(location)
+    return list_digests(location, report_reading(location, on_progress))
 
 
 def report_reading(location: Location, on_progress: OnProgress | None) -> Callable[[int], None]:

@@ -25,6 +25,7 @@ from glasslog_host.commands import spell_command
 from glasslog_host.errors import OperatingError
 from glasslog_lab.evidence import digest_file
 from glasslog_lab.formats.reading import DIGEST_HEX
+from glasslog_lab.locations import as_location, mask_credentials
 from glasslog_lab.unfetched import POINTER_BYTES_MAX, recognise_pointer
 
 if TYPE_CHECKING:
@@ -193,7 +194,6 @@ def _cite_model(word: str, field: str, places: Places) -> Resource:
     """Read the model at a location and cite it by its digests; a base model from the Hub is pinned (Q13)."""
     from glasslog.predicates.pinning import pin_base
     from glasslog_api.identifying import read_digests
-    from glasslog_lab.locations import as_location
 
     location = as_location(word, weights_only=True)
     digests, pin = read_digests(location, places.on_progress), location.pin
@@ -206,8 +206,6 @@ def _cite_model(word: str, field: str, places: Places) -> Resource:
 
 def _cite_stored_model(word: str, field: str, places: Places) -> Resource:
     """Cite a model in an object store by its URL, which needs no access, and by its digests if it can be read."""
-    from glasslog_lab.locations import mask_credentials
-
     shown = mask_credentials(word)
     uri = word if shown == word and _URI.fullmatch(word) else None
     try:
@@ -322,7 +320,8 @@ def say_resource(word: str) -> Resource:
     """Return a file or what else is known by itself: ``NAME=ALGORITHM:HEX``, ``ALGORITHM:HEX``, a URI, a name.
 
     Raises:
-        OperatingError: ATTEST-02 a folder, or nothing; FILE-01 it cannot be read; FILE-06 it was never fetched.
+        OperatingError: ATTEST-02 a folder, or nothing; FILE-01 it cannot be read; FILE-06 it was never fetched;
+            LOCATION-01 a URL with credentials.
     """
     if not word.strip():
         raise OperatingError("ATTEST-02", "a word that names a resource is empty")
@@ -337,6 +336,9 @@ def say_resource(word: str) -> Resource:
     if _DIGITS.fullmatch(word):
         fact = f"{word} is a digest, and nothing says of which algorithm"
         raise OperatingError("ATTEST-07", fact, f"say which one, such as sha256:{word.lower()}")
+    if word.lower().startswith(_OBJECT_STORES) and "***@" in (shown := mask_credentials(word)):
+        step = "remove them from the URL, and give them to the store's client in its environment variables"
+        raise OperatingError("LOCATION-01", f"{shown} contains credentials, which would become public", step)
     if _URI.fullmatch(word):
         return Resource(uri=word)
     if path.is_dir():

@@ -36,7 +36,7 @@ from glasslog.statement import decode_statement
 from glasslog_host.errors import OperatingError, StoreError
 from glasslog_host.processors import open_cluster
 from glasslog_reader.auditing.auditor import Means, open_auditor
-from glasslog_reader.auditing.scouting import Scouts
+from glasslog_reader.auditing.scouting import Scouts, open_processes
 from glasslog_reader.auditing.shelf import SqliteShelf
 from glasslog_reader.sources import open_source
 from glasslog_trials.bench.replica import make_replica
@@ -192,6 +192,13 @@ print(result.verdict, max(workers))
     command = [sys.executable, str(script) if how == "script" else "-"]
     done = subprocess.run(command, input=program, capture_output=True, text=True, timeout=120, check=False)
     assert (done.stdout, done.stderr) == ("started\nintact 2\n", "")
+
+
+@pytest.mark.processes
+def test_daemonic_process_gets_no_workers(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(multiprocessing.current_process(), "daemon", True)
+    with open_processes(2) as workers:
+        assert workers is None
 
 
 REFUSED = {

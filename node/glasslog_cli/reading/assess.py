@@ -125,7 +125,8 @@ def _describe_documented(assessment: Assessment) -> list[str]:
 
 def _title(node: Node, date: DateOf) -> str:
     """Return what a node is called: kind, name, the beginning of its digest, who stated it, and when."""
-    name = f" {node.name}" if node.name else ""
+    is_named_by_pin = node.pin is not None and node.name == node.pin.base.repository
+    name = f" {node.name}" if node.name and not is_named_by_pin else ""
     facts = [] if node.leaf is None else [f"stated by {node.author} on {date(node.leaf, node.time)}"]
     facts += [] if node.pin is None else [str(node.pin)]
     return f"{node.kind.value}{name} {node.digest.hex()[:16]}, {', '.join(facts) or 'no statement'}"

@@ -12,15 +12,13 @@ from glasslog.audit import Report, Verdict
 from glasslog.claims import Hit, Search, standing_sentence
 from glasslog.dating import show_time
 from glasslog_api.auditing import run_audit
-from glasslog_api.identifying import Digests, read_model, read_sought
+from glasslog_api.identifying import Digests, read_sought
 from glasslog_api.proving import Proof, describe_proofs, require_policy, write_proofs
 from glasslog_cli.location_parameters import location_argument
 from glasslog_cli.output import print_json, print_line
 from glasslog_cli.reading.audit import show_audit_progress
 from glasslog_host.commands import spell_command
 from glasslog_host.contexts import PolicyUsed, describe_policy
-
-__all__ = ["LOG_HELP", "POLICY_HELP", "Digests", "command", "read_model"]
 
 _SHOWN = 200  # on a terminal; JSON has up to ten thousand
 POLICY_HELP = "The policy: whose signatures you trust."

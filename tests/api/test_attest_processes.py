@@ -1,0 +1,71 @@
+"""The attest functions with a running testnet, and with an S3-compatible server (specs/python.md)."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from glasslog.predicates.values import TENSORS
+from glasslog_api.assessing import assess
+from glasslog_api.attesting_datasets import attest_dataset
+from glasslog_api.attesting_models import attest_model
+from glasslog_api.auditing import audit
+from glasslog_host.errors import OperatingError
+from running_testnet import run_testnet
+from s3_server import S3Server, serve_s3
+from surface.outputs import run_command
+from weights_files import make_given, make_safetensors
+
+
+@pytest.fixture(autouse=True)
+def project(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
+    Path("model").mkdir()
+    Path("model/model.safetensors").write_bytes(make_safetensors({"a": make_given("F32", (2,))}))
+    Path("model/config.json").write_text("{}")
+    Path("train.jsonl").write_text('{"text": "1 + 1 = 2"}\n')
+
+
+@pytest.fixture
+def s3(tmp_path_factory: pytest.TempPathFactory) -> Iterator[S3Server]:
+    yield from serve_s3(tmp_path_factory.mktemp("s3"))
+
+
+def test_only_the_node_argument_submits(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    with run_testnet(tmp_path / "net") as network:
+        node, policy = network.labs[0].config_path, network.folder / "policy"
+        monkeypatch.setenv("XDG_CONFIG_HOME", str(tmp_path / "config"))
+        assert run_command(f"context add lab --node {node} --policy {policy}")[0] == 0
+        monkeypatch.setenv("GLASSLOG_NODE", str(node))
+        assert attest_model("model", name="unsent").state == "unsent"
+        with pytest.raises(OperatingError, match="GATE-"):
+            attest_dataset("train.jsonl", source="synthetic", license="Apache 2", node=node)
+
+        data = attest_dataset("train.jsonl", source="synthetic", license="CC0-1.0", node=node, wait=True)
+        model = attest_model("model", license="MIT", cache=False, node=node, wait=True)
+        assert (data.state, model.state) == ("published", "published")
+        assert attest_model("model", license="MIT", cache=False, node=node, wait=True).log_index == model.log_index
+
+        found = json.loads(run_command("find model --json")[1])["found"]
+        assert {(entry["index"], entry["statement"]) for entry in found} == {(model.log_index, model.id)}
+        assert assess("model").known
+        assert audit().verdict == "intact"
+
+
+def test_models_and_datasets_are_read_from_an_object_store(s3: S3Server) -> None:
+    url, local = s3.upload(Path("model"), "model"), attest_model("model", cache=False)
+    assert attest_model(url).id == local.id
+    assert run_command(f"diff {url} model")[0] == 0
+    cited = attest_model("model", base_model=url).statement["predicate"]["baseModel"]
+    assert cited == [{"name": "model", "uri": url, "digest": {TENSORS: local.content_root}}]
+
+    unread = attest_model("model", base_model=f"{url}-absent")
+    assert unread.statement["predicate"]["baseModel"] == [{"uri": f"{url}-absent"}]
+    assert "is cited by its URL only" in unread.notes[0]
+
+    data = attest_dataset(s3.upload(Path("train.jsonl"), "train.jsonl"), source="other")
+    assert data.id == attest_dataset("train.jsonl", source="other").id
