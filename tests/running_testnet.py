@@ -21,10 +21,10 @@ COMMAND = [sys.executable, "-m", "glasslog_node"]
 
 @contextmanager
 def run_testnet(
-    folder: Path, configure: Callable[[testnets.Testnet], None] | None = None
+    folder: Path, configure: Callable[[testnets.Testnet], None] | None = None, labs: int = 1
 ) -> Generator[testnets.Testnet]:
-    """Four validators and a lab, configured before they start, and settled; they have ended when this ends."""
-    made = testnets.new_testnet(folder, validators=4, labs=1, time_ms=1_000)
+    """Four validators and the labs, configured before they start, and settled; they have ended when this ends."""
+    made = testnets.new_testnet(folder, validators=4, labs=labs, time_ms=1_000)
     if configure is not None:
         configure(made)
         made = testnets.load_testnet(folder)

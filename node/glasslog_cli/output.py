@@ -11,6 +11,7 @@ from typing import cast
 from glasslog.errors import MissingError, ProtocolError, UnconfirmedError
 from glasslog_host.errors import ForkedError, OperatingError
 from glasslog_host.files import give_reason
+from glasslog_host.installation import advise_import
 
 EXIT_BROKEN = 1  # somebody's bytes broke a rule
 EXIT_UNABLE = 2  # something is missing, or has to be mended first
@@ -20,6 +21,7 @@ EXIT_AGAIN = 75  # EX_TEMPFAIL: `glasslog node` only, where starting it again ma
 EXIT_INTERRUPTED = 130
 EXIT_UNREAD = 141  # whoever read our output has closed it, as ``| head`` does: what a shell makes of SIGPIPE
 
+_COLUMNS = 100
 _UNIX_MODULES = ("fcntl", "grp", "pwd", "resource", "termios")
 
 
@@ -31,6 +33,16 @@ def print_json(value: Mapping[str, object]) -> None:
 def print_line(text: str = "") -> None:
     """Print a line for people."""
     print_text(printable(text) + "\n")
+
+
+def wrap(text: str, first: str, rest: str | None = None) -> list[str]:
+    """Wrap text to 100 columns. ``first`` begins the first line; ``rest``, or as many spaces, the others."""
+    import textwrap  # lazy, for start-up
+
+    indent = " " * len(first) if rest is None else rest
+    return textwrap.wrap(
+        text, _COLUMNS, initial_indent=first, subsequent_indent=indent, break_long_words=False, break_on_hyphens=False
+    )
 
 
 def print_text(text: str) -> None:
@@ -90,7 +102,7 @@ def explain(error: BaseException) -> tuple[list[str], int] | None:
         fact = f"this command needs Linux or another Unix: there is no {missing} here"
         return [str(OperatingError("UNIX-01", fact))], EXIT_UNABLE
     if isinstance(error, ModuleNotFoundError) and not (error.name or "").startswith("glasslog"):
-        return [str(OperatingError("EXTRA-01", f"this command needs {error.name}"))], EXIT_UNABLE
+        return [str(OperatingError("EXTRA-01", f"this command needs {error.name}", advise_import(error)))], EXIT_UNABLE
     return None
 
 

@@ -5,9 +5,10 @@ A bundle needs the base package only, and little of that. What judges a proof is
 
 from __future__ import annotations
 
+import os
 import re
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from json import loads
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, NamedTuple, NoReturn, ParamSpec, TypeAlias
@@ -15,8 +16,10 @@ from typing import TYPE_CHECKING, Annotated, NamedTuple, NoReturn, ParamSpec, Ty
 import typer
 
 from glasslog.errors import ProtocolError
+from glasslog_cli.location_parameters import location_argument, location_option
 from glasslog_cli.output import EXIT_BROKEN, EXIT_UNABLE, print_error, print_json, print_line
 from glasslog_host.commands import spell_command
+from glasslog_host.contexts import PolicyUsed, describe_policy, resolve_policy
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.files import read_small
 
@@ -36,15 +39,33 @@ _STRANGER = (
 )
 
 
-def command(
-    file: Annotated[Path, typer.Argument(metavar="FILE", help="Any proof: how it begins says what it is.")],
-    policy: Annotated[Path | None, typer.Option(help="The policy: whose signatures you trust.")] = None,
+def command(  # noqa: PLR0913  one parameter for each option
+    file: Annotated[str, location_argument("A model, or any proof file.", metavar="MODEL|FILE")],
+    policy: Annotated[Path | None, typer.Option(help="Your trust policy. Default: the context's.")] = None,
+    *,
+    publisher: Annotated[str | None, typer.Option(help="Model: the member who must have released it.")] = None,
+    log: Annotated[
+        str | None, typer.Option(metavar="PATH|URL", help="Model: search this log, also for withdrawals.")
+    ] = None,
+    name: Annotated[str | None, typer.Option(metavar="NAME[@VERSION]", help="Model: the name it must have.")] = None,
+    license: Annotated[  # noqa: A002  the option's name
+        list[str] | None, typer.Option(metavar="SPDX", help="Model: a licence that you accept. Repeatable.")
+    ] = None,
+    require: Annotated[
+        list[str] | None, typer.Option(metavar="run,evaluation,replay", help="Model: what its lineage must have.")
+    ] = None,
+    weights_only: Annotated[
+        bool, typer.Option("--weights-only", help="Model: compare only the tensors, however they are stored.")
+    ] = False,
+    proof: Annotated[Path | None, typer.Option(help="Model: its proof file. Default: MODEL/glasslog.proof.")] = None,
+    made_from: Annotated[
+        list[str] | None, location_option("Model: its base or adapter, to redo its derivation. Repeatable.")
+    ] = None,
     keys: Annotated[
-        Path | None,
-        typer.Option(help="Of receipts: whose are whose. By default receipt-keys beside the policy."),
+        Path | None, typer.Option(help="Receipts: the validators' keys. Default: receipt-keys beside the policy.")
     ] = None,
     statement: Annotated[
-        Path | None, typer.Option(help="Of a tensor, record or step: the model's, data set's or run's statement.")
+        Path | None, typer.Option(help="Tensor, record or step proof: the model's, dataset's or run's attestation.")
     ] = None,
     root: Annotated[str | None, typer.Option(metavar="HEX", help="Instead of --statement: the root in it.")] = None,
     content: Annotated[
@@ -56,27 +77,52 @@ def command(
     ] = None,
     json: Annotated[bool, typer.Option("--json", help="Print one JSON object.")] = False,
 ) -> None:
-    """Verify a proof offline, whatever it is of. Status: 0 verified, 1 it is not, 2 a file is missing or not named.
+    """Verify a downloaded model, or any proof file, offline. Exit status: 0 verified, 1 refused, 2 undetermined.
 
-    A bundle, a Transparent Statement (SCITT) or a signed note is verified against a policy. What else a proof needs is
-    said when it is given alone. An answer about a text that holds, and decides nothing, ends with 3.
+    Example: glasslog verify downloaded/ --publisher lab-1.example --policy policy
+
+    A model is compared, file for file, with its publisher's release. Any other file is recognised by its content, and
+    the command says what else it needs. A valid answer about a text that decides nothing ends with 3.
     """
+    demands: dict[str, object] = {
+        "publisher": publisher,
+        "log": log,
+        "name": name,
+        "license": license or None,
+        "require": require or None,
+    }
+    demands |= {"proof": proof, "made_from": made_from or None}
+    is_model = weights_only or any(value is not None for value in demands.values())
+    if is_model or ((os.path.isdir(file) or "://" in file) and not os.path.isfile(file)):  # noqa: PTH112, PTH113  these raise nothing
+        from glasslog_cli.reading.verify_model import verify_model
+
+        beside = {"keys": keys, "statement": statement, "root": root, "content": content, "key": key}
+        if unused := [option for option, value in beside.items() if value]:
+            refuse("VERIFY-06", f"a model is not compared with --{unused[0]}", f"leave --{unused[0]} out")
+        verify_model(file, json=json, policy=policy, weights_only=weights_only, **demands)
 
     def judge() -> Shown | None:
-        data = read_small(file, _BYTES_MAX)
+        data = read_small(Path(file), _BYTES_MAX)
         kind = next(kind for kind in _KINDS if kind.beginning.match(data))
-        given = _Given(file, data, kind.what, policy, keys, statement, root, content, key or (), json)
-        for name in ("policy", "statement", "root", "content", "key"):
-            if kind.takes and getattr(given, name) and name not in kind.takes:
-                fact = f"{file} is {kind.what}, and would not be compared with --{name}"
-                refuse("VERIFY-06", fact, f"leave --{name} out")
+        given = _Given(Path(file), data, kind.what, policy, keys, statement, root, content, key or (), json)
+        for option in ("policy", "statement", "root", "content", "key"):
+            if kind.takes and getattr(given, option) and option not in kind.takes:
+                fact = f"{file} is {kind.what}, and would not be compared with --{option}"
+                refuse("VERIFY-06", fact, f"leave --{option} out")
+        if "policy" in kind.takes and (setting := resolve_policy(policy)) is not None:
+            used.append(describe_policy(setting))
+            given = replace(given, policy=setting.path)
         return kind.judge(given)
 
-    print_shown(judge, json=json)
+    used: list[PolicyUsed] = []
+    print_shown(judge, json=json, used=used)
 
 
-def print_shown(judge: Callable[[], Shown | None], *, json: bool) -> NoReturn:
-    """Print what a proof shows, if that is not printed yet, or why it shows nothing; and end with the status."""
+def print_shown(judge: Callable[[], Shown | None], *, json: bool, used: Sequence[PolicyUsed] = ()) -> NoReturn:
+    """Print what a proof shows, if that is not printed yet, or why it shows nothing; and end with the status.
+
+    ``used`` has the trust policy once ``judge`` has chosen one.
+    """
     status = 0
     try:
         shown = judge()
@@ -85,11 +131,15 @@ def print_shown(judge: Callable[[], Shown | None], *, json: bool) -> NoReturn:
         step = _STRANGER if error.code == "NOTE-04" else error.next_step
         value = {"verified": False, "status": status, "code": error.code, "fact": error.fact, "next": step}
         shown = value, [f"{error.code} {error.fact}. Next: {step}"]
+    if shown is not None and used:
+        shown = {**shown[0], "trust_policy": used[0].to_value()}, shown[1]
     if shown is not None and json:
         print_json(shown[0])
     elif shown is not None:
         for line in shown[1]:
             (print_error if status else print_line)(line)
+        for policy in used:
+            print_line(policy.line)
     raise typer.Exit(status)
 
 
@@ -210,6 +260,11 @@ def _refuse_report_bundle(given: _Given) -> None:
     given.need(None, f"make the report in it again: {spell_command('report', replay=given.file)}")
 
 
+def _refuse_model_proof(given: _Given) -> None:
+    step = spell_command("verify", given.file.parent, publisher="PUBLISHER", policy=given.policy)
+    given.need(None, f"verify the model's folder, where PUBLISHER is who must have released it: {step}")
+
+
 def _refuse_page(given: _Given) -> None:
     given.need(None, "name the report as JSON, which is what its examiners signed")
 
@@ -306,6 +361,7 @@ _KINDS = (
     _Kind(_labelled(b"tensor-proof"), "a proof of a tensor", "statement root content", _verify_tensor),
     _Kind(_labelled(b"step-proof"), "a proof of a step", "statement root content", _verify_step),
     _Kind(_labelled(b"record-proof"), "a proof of a record", "statement root content", _verify_record),
+    _Kind(_labelled(b"model-proof"), "the proof file of a model", "", _refuse_model_proof),
     _Kind(_labelled(b"envelope"), "an envelope to one reader", "policy key", _open_disclosure),
     _Kind(_labelled(b"openings"), "what opens a sealed entry", "", _refuse_opening),
     _Kind(_labelled(b"case"), "a case with an opened secret", "", _refuse_case),

@@ -1,5 +1,9 @@
 """Audits: a replica, whatever it is kept in, derived again from its leaves and signatures (specs/auditing.md)."""
 
+import sys
+from types import ModuleType
+
+import glasslog
 from glasslog.audit.comparison import Comparison, Relation, Side
 from glasslog.audit.conflict import Fork, check_fork, convict
 from glasslog.audit.engine import audit, audit_against
@@ -13,3 +17,13 @@ __all__ = [
     "RULES", "Ahead", "Archive", "Comparison", "Errand", "Finding", "Fork", "LeafRun", "Listener", "Relation", "Report",
     "Shows", "Side", "Source", "Stretch", "Verdict", "audit", "audit_against", "check_fork", "convict", "walk_stretch",
 ]  # fmt: skip
+
+
+class _CallablePackage(ModuleType):
+    """Keeps ``glasslog.audit(...)`` working after Python has bound that name to this package."""
+
+    def __call__(self, *arguments: object, **options: object) -> object:
+        return vars(glasslog)["__getattr__"]("audit")(*arguments, **options)
+
+
+sys.modules[__name__].__class__ = _CallablePackage

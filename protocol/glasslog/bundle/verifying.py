@@ -138,9 +138,17 @@ def verify_bundle(data: bytes, policy: Policy) -> Verified:
         ProtocolError: NOTE-nn, CHECKPOINT-nn or POLICY-nn about the checkpoint; BUNDLE-01 to BUNDLE-08 about the
             rest, each with what is wrong.
     """
-    bundle = Bundle.decode(data)
+    return verify_bundles([Bundle.decode(data)], policy)[0]
+
+
+def verify_bundles(bundles: Sequence[Bundle], policy: Policy) -> list[Verified]:
+    """Verify bundles as ``verify_bundle`` does, checking the signatures of each distinct checkpoint once."""
     bft = policy.bft()
-    checkpoint, finalizers = _check_checkpoint(bundle.checkpoint, policy, bft)
+    notes = {note: _check_checkpoint(note, policy, bft) for note in {bundle.checkpoint for bundle in bundles}}
+    return [_check_bundle(bundle, bft, *notes[bundle.checkpoint]) for bundle in bundles]
+
+
+def _check_bundle(bundle: Bundle, bft: Bft, checkpoint: Checkpoint, finalizers: tuple[Finalizer, ...]) -> Verified:
     genesis = _check_genesis(bundle, checkpoint)
     genesis_hash = sha256(bundle.genesis).digest()
     admitted = _check_member(bundle, checkpoint)

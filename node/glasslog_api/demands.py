@@ -1,0 +1,127 @@
+"""What a verifier demands of a release besides its files: publisher, name, licence, and parts of the lineage."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+
+from glasslog.predicates.examining import Replay
+from glasslog.predicates.values import HEAD
+from glasslog_api.releases import Released, find_withdrawals, list_subject_digests, read_digest, select
+from glasslog_api.verdict import Reason
+from glasslog_host.errors import refuse
+from glasslog_host.texts import quote
+from glasslog_reader.searching.query import Entry
+
+REQUIREMENTS = ("run", "evaluation", "replay")
+
+
+def split_name(text: str) -> tuple[str, str | None]:
+    """Return the two parts of ``NAME[@VERSION]``."""
+    name, _, version = text.rpartition("@")
+    return (name, version) if name else (text, None)
+
+
+@dataclass(frozen=True, slots=True)
+class Demands:
+    """The options of ``verify`` that a release must satisfy."""
+
+    publisher: str
+    name: str | None
+    version: str | None
+    licenses: tuple[str, ...]
+    required: frozenset[str]
+
+    @classmethod
+    def parse(cls, publisher: str, name: str | None, licenses: Sequence[str], require: Sequence[str]) -> Demands:
+        """Check the options. An empty value is an error, so that an unset shell variable demands no less.
+
+        Raises:
+            OperatingError: VERIFY-06.
+        """
+        if not publisher:
+            step = "add --publisher with the member's name, such as lab-1.example"
+            refuse("VERIFY-06", "no publisher is given, and it is never taken from the model's folder", step)
+        required = frozenset(word.strip() for words in require for word in words.split(","))
+        if unknown := sorted(required.difference(REQUIREMENTS)):
+            refuse("VERIFY-06", f"{quote(unknown[0])} cannot be required", f"use any of {','.join(REQUIREMENTS)}")
+        parts = (None, None) if name is None else split_name(name)
+        if "" in parts:
+            refuse("VERIFY-06", f"{quote(name)} is not NAME or NAME@VERSION", "correct --name")
+        return cls(publisher, *parts, tuple(map(_check_license, licenses)), required)
+
+    @property
+    def needs_run(self) -> bool:
+        """Whether the run's segments have to be checked."""
+        return not self.required.isdisjoint({"run", "replay"})
+
+    def check(self, released: Released, entries: Sequence[Entry], is_offline: bool) -> Iterator[Reason]:
+        """Yield a reason for each demand that a release does not meet."""
+        release, step = released.release, "do not load it; it is not the release that you asked for"
+        if self.name not in (None, released.model.name) or self.version not in (None, release.version):
+            wanted = "@".join(filter(None, (self.name, self.version)))
+            yield Reason("wrong-name", f"it was released as {quote(released.title)}, not {quote(wanted)}", step)
+        if self.licenses and not _list_offers(release.license).intersection(self.licenses):
+            yield Reason("wrong-license", f"its licence is {release.license}, not {' or '.join(self.licenses)}", step)
+        step = "do not load it; ask the publisher for it"
+        step += ", or search the log for newer attestations with --log ADDRESS" if is_offline else ""
+        if self.needs_run and (fact := _check_run(released, entries)) is not None:
+            yield Reason("no-run", fact, step)
+        if "evaluation" in self.required and not released.list_evaluations(entries):
+            yield Reason("no-evaluation", "the release cites no evaluation of these weights that still stands", step)
+        if "replay" in self.required and (fact := _check_replay(released, entries)) is not None:
+            yield Reason("no-replay", fact, step)
+
+
+def _check_license(text: str) -> str:
+    from glasslog.predicates.licences import judge_licence
+
+    if (objection := judge_licence(text)) is not None:
+        refuse("VERIFY-06", f"{quote(text)} is not an SPDX licence expression: {objection}", "correct --license")
+    return text
+
+
+def _list_offers(expression: str) -> set[str]:
+    """Return the expression and, if it is a plain choice, each alternative."""
+    return {expression} if "(" in expression else {expression, *expression.split(" OR ")}
+
+
+def _check_run(released: Released, entries: Sequence[Entry]) -> str | None:
+    """Return why the weights are not shown to come from a recorded run of the publisher; None if they are."""
+    runs = released.list_runs(entries)
+    if not runs or released.root is None:
+        return "the release comes from no recorded training run of its publisher"
+    from glasslog.claims.derivations import derives
+    from glasslog.claims.lineage import find_runs, list_outputs
+    from glasslog_reader.precheck import find_problems, make_claims
+
+    author, claims = released.entry.author, make_claims(entries, {})
+    heads = [head for entry, _ in runs for head in list_subject_digests(entry, HEAD)]
+    own = [run for head in heads for run in find_runs(claims.effective(), head) if run.author == author]
+    outputs = {root for run in own for root in list_outputs(claims.effective(), run)}
+    path = derives(claims, outputs, released.root, authors={author})
+    if path is None or path.doubts or path.new_parameters:
+        return "the release cites a run, but no checked derivation leads from that run to these weights"
+    for problem in find_problems(claims):
+        is_about_run = any(entry.index in problem.indices for entry, _ in runs)
+        if problem.is_failure and problem.rule in ("parent-mismatch", "step-gap") and is_about_run:
+            return f"its run fails the custody rule {problem.rule}: {problem.fact}"
+    return None
+
+
+def _check_replay(released: Released, entries: Sequence[Entry]) -> str | None:
+    """Return why no other member is shown to have replayed each run successfully; None if one did."""
+    runs = released.list_runs(entries)
+    for run_entry, run in runs:
+        heads = list_subject_digests(run_entry, HEAD)
+        replays = [
+            (entry.author, {replay.outcome, *(segment.outcome for segment in replay.sampled)})
+            for entry, replay in select(entries, Replay)
+            if read_digest(replay.run, HEAD) in heads and replay.sampled and not find_withdrawals(entry, entries)
+        ]
+        if diverged := [author for author, outcomes in replays if "diverged" in outcomes]:
+            return f"{diverged[0]} replayed run {quote(run.name)} and got a different result"
+        matching = {author for author, outcomes in replays if outcomes <= {"exact", "within-tolerance"}}
+        if not matching - {released.entry.author}:
+            return f"no member other than the publisher attests a matching replay of run {quote(run.name)}"
+    return None if runs else "there is no run that could have been replayed"

@@ -1,0 +1,115 @@
+"""``glasslog.toml``: what a project declares about its model and datasets. It never holds a trust policy or a node."""
+
+from __future__ import annotations
+
+import json
+import os
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import cast
+
+from glasslog_host.errors import OperatingError, refuse
+from glasslog_host.files import read_small, write_whole
+from glasslog_host.texts import TextError, decode_text, parse_table, quote
+from glasslog_lab.locations import is_url
+
+PROJECT_NAME = "glasslog.toml"
+_BYTES_MAX = 1 << 20
+_MODEL_KEYS = ("name", "license", "description")
+_DATASET_KEYS = ("source", "license", "name", "version", "facts")
+_CONTEXT_KEYS = ("policy", "node", "log", "publisher")
+
+
+@dataclass(slots=True)
+class Project:
+    """A project file; ``path`` is where it is, or where it would be created."""
+
+    path: Path
+    model: Mapping[str, str] = field(default_factory=dict[str, str])
+    datasets: dict[str, Mapping[str, str]] = field(default_factory=dict[str, Mapping[str, str]])
+
+    @classmethod
+    def find(cls) -> Project:
+        """Read the file in the current folder or the nearest parent, up to the top of a Git repository.
+
+        Raises:
+            OperatingError: PUBLISH-02 it has a key or value that is not allowed; FILE-nn.
+        """
+        here = Path.cwd()
+        for folder in (here, *here.parents):
+            if (folder / PROJECT_NAME).exists():
+                return cls._parse(folder / PROJECT_NAME, read_small(folder / PROJECT_NAME, _BYTES_MAX))
+            if (folder / ".git").exists():
+                break
+        return cls(here / PROJECT_NAME)
+
+    @classmethod
+    def _parse(cls, path: Path, data: bytes) -> Project:
+        try:
+            table = parse_table(data)
+        except TextError as error:
+            raise OperatingError("PUBLISH-02", f"{path} {error.fact}", error.next_step) from error
+        _check_keys(path, "", table, ("model", "datasets"))
+        datasets = _read_table(path, "datasets", table.get("datasets", {}))
+        return cls(
+            path,
+            _read_texts(path, "model", table.get("model", {}), _MODEL_KEYS),
+            {key: _read_texts(path, f"datasets.{quote(key)}", value, _DATASET_KEYS) for key, value in datasets.items()},
+        )
+
+    def describe_dataset(self, location: str) -> dict[str, str]:
+        """Return what the file declares about a dataset, given as an absolute path or a URL."""
+        wanted = {self._normalize(location)}
+        if location.startswith("hf://"):  # a run pins the commit, and the file need not
+            wanted.add(location.partition("@")[0])
+        found = dict(next((facts for key, facts in self.datasets.items() if self._normalize(key) in wanted), {}))
+        return found | ({"facts": str(self.path.parent / found["facts"])} if "facts" in found else {})
+
+    def remember_dataset(self, location: str, facts: Mapping[str, str]) -> bool:
+        """Append a dataset's table unless the file has one for it; return whether it was written."""
+        if self.describe_dataset(location):
+            return False
+        path = Path(location)
+        is_inside = not is_url(location) and path.is_relative_to(self.path.parent)
+        key = path.relative_to(self.path.parent).as_posix() if is_inside else location
+        before = decode_text(read_small(self.path, _BYTES_MAX)).rstrip() + "\n\n" if self.path.exists() else ""
+        lines = [f"[datasets.{_to_toml(key)}]", *(f"{name} = {_to_toml(value)}" for name, value in facts.items())]
+        data = (before + "\n".join(lines) + "\n").encode()
+        try:
+            self.datasets = self._parse(self.path, data).datasets
+        except OperatingError:  # the file spells its datasets as an inline table, which cannot be extended
+            return False
+        write_whole(self.path, data)
+        return True
+
+    def _normalize(self, location: str) -> str:
+        return location.rstrip("/") if is_url(location) else os.path.realpath(self.path.parent / location)
+
+
+def _to_toml(text: str) -> str:
+    return json.dumps(text, ensure_ascii=False)
+
+
+def _read_table(path: Path, name: str, value: object) -> Mapping[str, object]:
+    if not isinstance(value, dict):
+        refuse("PUBLISH-02", f"{path}: {name} is not a table", f"write it as [{name}]")
+    return cast("Mapping[str, object]", value)
+
+
+def _read_texts(path: Path, name: str, value: object, keys: tuple[str, ...]) -> Mapping[str, str]:
+    table = _read_table(path, name, value)
+    _check_keys(path, f"{name}.", table, keys)
+    for key, text in table.items():
+        if not isinstance(text, str):
+            refuse("PUBLISH-02", f"{path}: {name}.{key} is not a string", "put its value in quotes")
+    return cast("Mapping[str, str]", table)
+
+
+def _check_keys(path: Path, prefix: str, table: Mapping[str, object], keys: tuple[str, ...]) -> None:
+    for key in table:
+        if key in _CONTEXT_KEYS:
+            fact = f"{path} sets {prefix}{key}, but a project file cannot choose whom you trust or where you submit"
+            refuse("PUBLISH-02", fact, "remove it, and use an option or a context (`glasslog context add`)")
+        if key not in keys:
+            refuse("PUBLISH-02", f"{path} has the unknown key {quote(prefix + key)}", f"use only {', '.join(keys)}")

@@ -1,0 +1,413 @@
+"""``glasslog.publish``: attest a model with its whole lineage, and write its proof file (specs/publishing.md)."""
+
+from __future__ import annotations
+
+import json
+import os
+from collections.abc import Sequence
+from contextlib import ExitStack, suppress
+from dataclasses import asdict, dataclass, field, replace
+from pathlib import Path
+from typing import Any
+
+from glasslog.bundle.model_proof import ModelProof
+from glasslog.errors import ProtocolError
+from glasslog.gate.holding import GATE
+from glasslog.predicates.base import list_subjects
+from glasslog.predicates.evaluation import Evaluation
+from glasslog.predicates.licences import judge_licence
+from glasslog.predicates.release import Release
+from glasslog.predicates.values import STATEMENT
+from glasslog.predicates.vocabulary import read_statement
+from glasslog.rules import NEWEST
+from glasslog.statement import Statement, encode_statement, to_json
+from glasslog_api.calling import (
+    NoteCollector,
+    OneOrMany,
+    OnNote,
+    OnProgress,
+    StrPath,
+    ignore_note,
+    ignore_progress,
+    list_values,
+    translate_errors,
+)
+from glasslog_api.demands import split_name
+from glasslog_api.model_files import cite_main
+from glasslog_api.project import PROJECT_NAME, Project
+from glasslog_api.provenance import RECORDS_FOLDER, Provenance, ProvenanceFinder
+from glasslog_api.release_datasets import Ask, ReleaseDatasets
+from glasslog_api.release_plan import OwnEntries, ReleasePlan, Result
+from glasslog_api.release_sending import Planned, compare_with_log, make_proof, read_author, send
+from glasslog_api.releases import describe_evaluation, read_digest, select
+from glasslog_api.run_inputs import index_input
+from glasslog_api.verifying import proof_name, read_proof
+from glasslog_host.contexts import Setting, resolve_node, resolve_policy, resolve_token_file
+from glasslog_host.errors import OperatingError, as_operating, refuse
+from glasslog_host.files import write_whole
+from glasslog_host.texts import quote
+from glasslog_lab.client import Client
+from glasslog_lab.locations import Location, is_metadata, resolve
+from glasslog_lab.progress import READING_BYTES, count_steps
+from glasslog_lab.weights.files import Progress, list_entries
+from glasslog_lab.weights.measuring import ModelMeasured, measure
+from glasslog_lab.weights.statement import check_facts
+from glasslog_reader.lookup import open_lookup
+from glasslog_reader.precheck import precheck
+
+TIMEOUT_SECONDS = 600.0
+_KINDS = {"imprint": "fingerprint", "training-run": "run", "training-segment": "segment"}
+
+
+@dataclass(frozen=True, slots=True)
+class PublishedAttestation:
+    """One attestation of a publication.
+
+    Attributes:
+        kind: ``dataset``, ``model``, ``run``, ``segment``, ``fingerprint``, ``evaluation`` or ``release``.
+        title: What it is about.
+        id: Its id, in hexadecimal.
+        log_index: Where it is in the log; None if a dry run would send it.
+        is_new: False if it was in the log before this call.
+        statement: The in-toto statement as JSON values: exactly what is public.
+    """
+
+    kind: str
+    title: str
+    id: str
+    log_index: int | None
+    is_new: bool
+    statement: dict[str, Any] = field(repr=False)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Publication:
+    """A published model, or what a dry run would publish.
+
+    Attributes:
+        name: The model's name.
+        version: Its version.
+        publisher: The member who signs; None in a dry run without a node.
+        content_root: The root over its tensors, in hexadecimal; None if it has no readable tensors.
+        files: The names of its files.
+        proof: Where the proof file is, or would be.
+        dry_run: Whether nothing was sent.
+        attestations: The attestations, in log order.
+        gaps: The custody rules that cannot be decided for this release, each with the reason.
+        notes: What was found and decided along the way.
+    """
+
+    name: str
+    version: str
+    publisher: str | None
+    content_root: str | None
+    files: tuple[str, ...] = field(repr=False)
+    proof: str
+    dry_run: bool
+    attestations: tuple[PublishedAttestation, ...] = field(repr=False)
+    gaps: tuple[str, ...] = field(repr=False)
+    notes: tuple[str, ...] = field(repr=False)
+
+    def to_dict(self) -> dict[str, Any]:
+        """Return the result as JSON values, as ``glasslog publish --json`` prints it."""
+        return asdict(self)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class _Request:
+    """The checked arguments of ``publish`` that decide what is attested."""
+
+    location: Location
+    name: str
+    version: str
+    license: str
+    description: str | None
+    results: Sequence[Result]
+    harness: str | None
+    run: Path | bool | None
+    base: str | None
+    adapters: Sequence[Path]
+    data: Sequence[str]
+    fingerprint: bool
+    main: str | None
+    on_progress: OnProgress
+    on_note: OnNote
+
+    @property
+    def names_lineage(self) -> bool:
+        return self.run is not None or any((self.base, self.adapters, self.data))
+
+    def count_bytes(self, location: Location) -> Progress:
+        total = sum(entry.size or 0 for entry in list_entries(location, skip=is_metadata))
+        return count_steps(self.on_progress, READING_BYTES, total)
+
+
+def publish(  # noqa: PLR0913  keyword arguments, one for each option of the command
+    model: StrPath, *, name: str | None = None,
+    license: str | None = None,  # noqa: A002  the field's name
+    description: str | None = None, evaluations: OneOrMany | None = None, harness: str | None = None,
+    run: StrPath | bool | None = None, base: StrPath | None = None, adapter: OneOrMany | None = None,
+    data: OneOrMany | None = None, data_source: str | None = None, data_license: str | None = None,
+    fingerprint: bool = True, main: str | None = None, proof: StrPath | None = None,
+    node: StrPath | None = None, token_file: StrPath | None = None, policy: StrPath | None = None,
+    dry_run: bool = False, as_is: bool = False, timeout: float = TIMEOUT_SECONDS,
+    ask: Ask | None = None, on_progress: OnProgress | None = None, on_note: OnNote | None = None,
+) -> Publication:  # fmt: skip
+    """Publish a model: attest its datasets, run, weights, fingerprint, evaluations and release, and write its proof.
+
+    Nothing is sent if the attestations would contradict each other or the log. Calling it again enters nothing twice.
+
+    Args:
+        model: A folder, a file, a Hugging Face cache snapshot, ``hf://ORG/NAME[@REVISION]`` or an object-store URL.
+        name: ``NAME@VERSION``. This, ``license`` and ``description`` default to ``[model]`` in ``glasslog.toml``.
+        license: The model's licence, an SPDX expression.
+        description: One paragraph about it.
+        evaluations: Results, each as ``METRIC=VALUE@DATASET``.
+        harness: The program that measured them.
+        run: Its journal or records folder; False to publish no run. Default: search for ``glasslog-records``.
+        base: Its base model. Default: the one that the run or the adapter's configuration names.
+        adapter: The adapter or checkpoint that it was made from. Default: search the run's outputs.
+        data: Training datasets of a run that was recorded without ``--data``.
+        data_source: Where the datasets come from, such as ``synthetic``. Default: ``glasslog.toml``, then ``ask``.
+        data_license: Their licence: an SPDX expression, or ``unknown``. Same default.
+        fingerprint: Whether to publish the weight fingerprint, by which modified copies are recognised.
+        main: The file that holds the model, in a folder with several.
+        proof: Where to write the proof. Default: ``glasslog.proof`` in the model's folder.
+        node: Your node: its address or configuration file. Default: ``GLASSLOG_NODE``, then the context's.
+        token_file: The node's token, if ``node`` is an address.
+        policy: A trust policy that the proof must satisfy. Default: ``GLASSLOG_POLICY``, then the context's.
+        dry_run: Send nothing and write no proof; return what would become public.
+        as_is: Send even what the pre-submission check takes for a secret or a typo.
+        timeout: How many seconds to wait for the validators.
+        ask: Asks the user for a dataset's source or licence. Without it, a missing one is an error.
+        on_progress: Called with a stage, the units done and the total.
+        on_note: Called with each of the result's ``notes`` as it arises.
+
+    Returns:
+        The attestations with their log indices, and where the proof is.
+
+    Raises:
+        OperatingError: PUBLISH-nn; MODEL-nn the model does not derive from its run or base; GATE-nn; CLIENT-nn.
+
+    Example:
+        >>> glasslog.publish("out/merged", name="smol-sums@1", license="Apache-2.0").proof
+        'out/merged/glasslog.proof'
+    """
+    notes = NoteCollector(on_note)
+    with translate_errors(), as_operating(), ExitStack() as stack:
+        project, target = Project.find(), resolve_node(node)
+        facts = _check_facts(project, name, license, description)
+        results = [Result.parse(text) for text in list_values(evaluations)]
+        if target is None and not dry_run:
+            refuse("CLIENT-03", "no node is named", "add --node with your node's config.toml, or add a context")
+        token = resolve_token_file(token_file, target)
+        client = None if target is None else stack.enter_context(Client(target.value, token_file=token and token.path))
+        author = "publisher" if client is None else read_author(client)
+        request = _Request(
+            location=resolve(model), **facts, results=results, harness=harness,
+            run=None if run is True else run if run is None or run is False else Path(run),
+            base=None if base is None else os.fspath(base), adapters=list(map(Path, list_values(adapter))),
+            data=list_values(data), fingerprint=fingerprint, main=main, on_progress=on_progress or ignore_progress,
+            on_note=notes,
+        )  # fmt: skip
+        proof_path = _place_proof(request, proof)
+        location = request.location
+        _check_no_records(location)
+        measured = measure(location, skip=is_metadata, main=main, on_read=request.count_bytes(location))
+        trusted = _choose_policy(policy, target)
+        lookup = None if target is None else stack.enter_context(open_lookup(target.value, trusted, at_least=1))
+        own = OwnEntries(author, lookup)
+        given = {key: text for key, text in (("source", data_source), ("license", data_license)) if text is not None}
+        plan = _plan(request, measured, own, ReleaseDatasets(project, given, own.find, ask, notes))
+        planned = compare_with_log(plan.statements, own)
+        gaps, new = _check(planned, own, as_is=as_is), {each.id for each in planned if each.logged is None}
+        if client is not None and target is not None and not dry_run:
+            size = send(client, [each for each in planned if each.id in new], timeout, as_is=as_is)
+            own = OwnEntries(author, stack.enter_context(open_lookup(target.value, trusted, at_least=size)))
+            planned = _write_proof(plan, own, request, proof_path)
+    return Publication(
+        name=request.name, version=request.version, publisher=None if client is None else author,
+        content_root=None if measured.content_root is None else measured.content_root.hex(),
+        files=tuple(file.name for file in measured.files), dry_run=dry_run, gaps=gaps, notes=tuple(notes.lines),
+        proof=_name_proof(location) if proof_path is None else str(proof_path),
+        attestations=tuple(_describe(each, is_new=each.id in new) for each in planned),
+    )  # fmt: skip
+
+
+def _check_facts(project: Project, name: str | None, licence: str | None, description: str | None) -> dict[str, Any]:
+    """Return name, version, licence and description from the arguments or the project file, before files are read."""
+    name, licence = name or project.model.get("name"), licence or project.model.get("license")
+    if not name:
+        refuse("PUBLISH-01", "the model has no name", f"add --name NAME@VERSION, or set model.name in {PROJECT_NAME}")
+    short, version = split_name(name)
+    if not version:
+        refuse("PUBLISH-01", f"the name {quote(name)} has no version", f"add one, as in --name {short}@1")
+    if not licence:
+        step = f"add --license with an SPDX expression such as Apache-2.0, or set model.license in {PROJECT_NAME}"
+        refuse("PUBLISH-01", "the model has no licence", step)
+    if (objection := judge_licence(licence)) is not None:
+        refuse("PUBLISH-01", f"{quote(licence)} is not an SPDX licence expression: {objection}", "correct --license")
+    description = description or project.model.get("description")
+    facts = {"name": short, "version": version, "license": licence, "description": description}
+    check_facts(facts)
+    return facts
+
+
+def _check_no_records(location: Location) -> None:
+    """Refuse a model folder that contains recorder files: whoever uploads the folder would leak their secrets."""
+    for entry in list_entries(location, skip=is_metadata):
+        if RECORDS_FOLDER in entry.name.split("/") or entry.name.endswith((".records.secret", ".inputs")):
+            fact = f"{location} contains {quote(entry.name)}, a private file of the recorder or of a dataset"
+            refuse("PUBLISH-01", fact, "save the model into a folder of its own, and publish that")
+
+
+def _choose_policy(given: StrPath | None, node: Setting | None) -> Path | None:
+    """Return the policy for the node's log. A context's policy says nothing about another node's network."""
+    policy = resolve_policy(given)
+    if policy is None or node is None or (policy.source.startswith("context") and policy.source != node.source):
+        return None
+    return policy.path
+
+
+def _place_proof(request: _Request, given: StrPath | None) -> Path | None:
+    """Return the proof's local path, or None to write it into the model's location; checked before anything is sent."""
+    location = request.location
+    if given is None and not location.is_read_only:
+        return None
+    path = Path(f"{location.name}.glasslog.proof" if given is None else given)
+    if not path.absolute().parent.is_dir() or path.is_dir():
+        refuse("FILE-08", f"cannot write the proof to {path}", "give --proof a file in an existing folder")
+    folder = location.path.resolve() if location.path is not None and location.is_folder else None
+    if folder is not None and path.resolve().is_relative_to(folder) and path.resolve() != folder / proof_name(location):
+        refuse("PUBLISH-01", f"{path} would add a file to the model", "give --proof a place outside its folder")
+    if given is None:
+        request.on_note(f"{location} is read-only: upload {path} to it as {proof_name(location)}.")
+    return path
+
+
+def _name_proof(location: Location) -> str:
+    return f"{location.text.rstrip('/')}/{proof_name(location)}" if location.is_folder else f"{location.text}.proof"
+
+
+def _plan(request: _Request, measured: ModelMeasured, own: OwnEntries, datasets: ReleaseDatasets) -> ReleasePlan:
+    """Return all attestations of the release."""
+    plan = ReleasePlan(request.name, request.version, request.license, measured, own, request.on_note)
+    plan.check_not_withdrawn()
+    plan.check_version()
+    provenance = _find_provenance(request, measured, is_optional=plan.earlier is not None)
+    if request.data and provenance.journal is None:
+        fact = "datasets are attested as inputs of a run, and this model has no recorded run"
+        refuse("PUBLISH-01", fact, "leave out --data, or name the run with --run")
+    if request.data and provenance.declares_data:
+        refuse("PUBLISH-01", "the run already committed to its datasets when it was recorded", "leave out --data")
+    records = provenance.records or datasets.project.path.parent / RECORDS_FOLDER
+    folder = request.location.path
+    if (request.data or request.results) and folder is not None and records.resolve().is_relative_to(folder.resolve()):
+        fact = f"the datasets' secrets would be stored in {records}, inside the model's folder"
+        refuse("PUBLISH-01", fact, "run the command from outside the model's folder")
+    indexed = {
+        where: index_input(where, records, request.on_progress, ignore_note)
+        for where in dict.fromkeys([*request.data, *(result.dataset for result in request.results)])
+    }
+    trained_on = [
+        datasets.cite(each) for each in (*provenance.inputs.datasets, *map(indexed.__getitem__, request.data))
+    ]
+    parent = plan.add_run(provenance, trained_on if request.data else ())
+    facts: dict[str, Any] = {"description": request.description}
+    facts |= {} if request.main is None else {"evidence": (cite_main(measured, request.main),)}
+    plan.add_model(provenance, parent, facts, is_named=request.names_lineage)
+    if request.fingerprint and measured.tensors and (statement := _take_fingerprint(request, measured)) is not None:
+        plan.statements.append(statement)
+    for result in request.results:
+        plan.add_evaluation(result, datasets.cite(indexed[result.dataset]), request.harness)
+    plan.add_release()
+    plan.statements[:0] = datasets.statements
+    return plan
+
+
+def _find_provenance(request: _Request, measured: ModelMeasured, *, is_optional: bool) -> Provenance:
+    """Find run and base. For a release that is already logged, their files may be gone."""
+
+    def read(location: Location) -> ModelMeasured:
+        return measure(location, digests=("tensors",), skip=is_metadata, on_read=request.count_bytes(location))
+
+    try:
+        finder = ProvenanceFinder(request.location, measured, read, request.on_note)
+        return finder.find(request.run, request.base, request.adapters)
+    except OperatingError:
+        if request.names_lineage or not is_optional:
+            raise
+        return Provenance()
+
+
+def _take_fingerprint(request: _Request, measured: ModelMeasured) -> Statement | None:
+    from glasslog_lab.imprints.statements import state_imprint
+    from glasslog_lab.imprints.taking import take_imprint
+
+    location = request.location
+    try:
+        taken = take_imprint(location, main=request.main, on_read=request.count_bytes(location))
+    except OperatingError as error:
+        if error.code != "IMPRINT-01":
+            raise
+        request.on_note("No fingerprint is published: the model has too few large floating-point matrices.")
+        return None
+    if taken.root != measured.content_root:
+        refuse("FILE-05", f"{location} changed while it was read")
+    return state_imprint(taken, request.name)
+
+
+def _check(planned: Sequence[Planned], own: OwnEntries, *, as_is: bool) -> tuple[str, ...]:
+    """Run the pre-submission check and the custody rules, and return the gaps that remain."""
+    pending = [each for each in planned if each.logged is None]
+    if pending and all(each.retracted for each in pending) and planned[-1].retracted:
+        fact = f"you withdrew exactly this release as an error (log index {planned[-1].retracted[-1]})"
+        refuse("PUBLISH-05", fact, "correct what was wrong, or publish it under a new version")
+    statements = [each.statement for each in pending]
+    if not as_is:
+        GATE.hold([encode_statement(statement, NEWEST) for statement in statements])
+    problems = precheck(statements, own.author, own.lookup)
+    if contradictions := [problem for problem in problems if problem.is_contradiction]:
+        found = "; ".join(f"{problem.rule}: {problem.fact}" for problem in contradictions[:5])
+        refuse("PUBLISH-04", f"nothing was sent, because a custody rule would fail. {found}")
+    return tuple(dict.fromkeys(f"{problem.rule}: {problem.fact}" for problem in problems))
+
+
+def _write_proof(plan: ReleasePlan, own: OwnEntries, request: _Request, path: Path | None) -> list[Planned]:
+    """Write the proof file, and return the attestations with their entries."""
+    assert own.lookup is not None, "only a dry run has no log"
+    location, root = request.location, plan.measured.content_root
+    release = Release.read(plan.statements[-1])
+    cited = own.find([read_digest(release.model, STATEMENT) or b""], [Release])
+    same = [entry for entry, logged in select(cited, Release) if replace(logged, placed=release.placed) == release]
+    planned = compare_with_log([*plan.statements[:-1], *(entry.statement for entry in same[-1:])], own)
+    entries = [each.logged for each in planned if each.logged is not None]
+    if not same or len(entries) < len(planned):
+        refuse("PUBLISH-08", "the node reports the attestations as published, but its log does not have them all")
+    lineage = [] if root is None else own.lookup.lineage(root, author=own.author)
+    earlier: ModelProof | None = None
+    with suppress(ProtocolError, OperatingError):  # it may have recipes whose source files are gone
+        earlier = read_proof(location, path)
+    attachments = [*plan.attachments, *(() if earlier is None else earlier.attachments)]
+    data = make_proof(own.lookup, [*entries, *lineage], entries[-1], plan.measured, attachments).encode()
+    try:
+        if path is None:
+            location.write_file(proof_name(location), data)
+        else:
+            write_whole(path, data)
+    except OperatingError as error:
+        step = "run the same command again, with --proof FILE if need be; it enters nothing twice"
+        raise OperatingError("PUBLISH-08", f"the release is in the log, but: {error.fact}", step) from error
+    return planned
+
+
+def _describe(planned: Planned, *, is_new: bool) -> PublishedAttestation:
+    said, title = read_statement(planned.statement), list_subjects(planned.statement)[0].called
+    assert said is not None, "publish makes only attestations of its own types"
+    if isinstance(said, Evaluation):
+        title = describe_evaluation(said)
+    elif isinstance(said, Release):
+        title = f"{said.purl}, {said.license}"
+    index = None if planned.logged is None else planned.logged.index
+    value = json.loads(to_json(planned.statement))
+    return PublishedAttestation(_KINDS.get(said.NAME, said.NAME), title, planned.id.hex(), index, is_new, value)

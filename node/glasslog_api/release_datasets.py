@@ -1,0 +1,128 @@
+"""The datasets of a publication: each is attested once, with a source and a licence that are asked for once."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import TypeAlias, get_args
+
+from glasslog.predicates.dataset import Dataset, SourceCategory
+from glasslog.predicates.licences import judge_licence
+from glasslog.predicates.values import RECORDS, Resource
+from glasslog.predicates.withdrawal import Withdrawal
+from glasslog.statement import Statement
+from glasslog_api.attesting_datasets import attest_dataset
+from glasslog_api.calling import OnNote
+from glasslog_api.project import PROJECT_NAME, Project
+from glasslog_api.releases import is_retracted, list_subject_digests, select
+from glasslog_host.errors import refuse
+from glasslog_host.texts import quote
+from glasslog_lab.datasets.facts import read_facts
+from glasslog_lab.recorder.inputs import DatasetInput
+from glasslog_reader.searching.query import Entry
+
+SOURCES: tuple[str, ...] = get_args(SourceCategory)
+UNKNOWN_LICENSE = "unknown"
+
+Ask: TypeAlias = Callable[[str, Callable[[str], str | None]], str]
+"""Is given a question and a check that returns what is wrong with an answer, or None. Returns an accepted answer."""
+
+
+def check_source(text: str) -> str | None:
+    """Return what is wrong with a dataset's source category."""
+    return None if text in SOURCES else f"{quote(text)} is not one of {', '.join(SOURCES)}"
+
+
+def check_license(text: str) -> str | None:
+    """Return what is wrong with a dataset's licence."""
+    objection = None if text == UNKNOWN_LICENSE else judge_licence(text)
+    return objection and f"{quote(text)} is neither an SPDX expression nor {UNKNOWN_LICENSE!r}: {objection}"
+
+
+_QUESTIONS = {
+    "source": (f"Where does {{}} come from ({', '.join(SOURCES)})", check_source),
+    "license": (f"Under which licence is {{}} (an SPDX expression, or {UNKNOWN_LICENSE})", check_license),
+}
+
+
+@dataclass(slots=True)
+class ReleaseDatasets:
+    """Collects the dataset attestations that a publication needs.
+
+    Attributes:
+        project: The project file, which also keeps the answers.
+        given: ``source`` and ``license`` from the options; they override the project file.
+        find_own: Returns the author's logged attestations of these types that mention a digest.
+        statements: The attestations to send.
+    """
+
+    project: Project
+    given: dict[str, str]
+    find_own: Callable[[Sequence[bytes], Sequence[type[Dataset | Withdrawal]]], list[Entry]]
+    ask: Ask | None
+    on_note: OnNote
+    statements: list[Statement] = field(default_factory=list[Statement])
+    _cited: dict[bytes, Resource] = field(default_factory=dict[bytes, Resource])
+
+    def cite(self, dataset: DatasetInput) -> Resource:
+        """Return the reference to a dataset, and add its attestation unless the author has logged one.
+
+        Raises:
+            OperatingError: PUBLISH-03 its source or licence is unknown; PUBLISH-07 its index is of other data; DATA-nn.
+        """
+        if dataset.root not in self._cited:
+            name = self._find_logged(dataset) or self._attest(dataset)
+            self._cited[dataset.root] = Resource(name=name, digest={RECORDS: dataset.root})
+        return self._cited[dataset.root]
+
+    def _find_logged(self, dataset: DatasetInput) -> str | None:
+        entries = self.find_own([dataset.root], [Dataset])
+        entries += self.find_own([dataset.root, *(entry.id for entry in entries)], [Withdrawal])
+        for entry, logged in select(entries, Dataset):
+            if dataset.root in list_subject_digests(entry, RECORDS) and not is_retracted(entry, entries):
+                facts = self._list_declared(dataset)
+                attested = {"source": logged.source_category, "license": (logged.license or UNKNOWN_LICENSE,)}
+                for key, values in attested.items():
+                    if facts.get(key, values[0]) not in values:
+                        fact = f"{logged.name} is in the log with the {key} {', '.join(values)}, not {facts[key]}"
+                        step = f"keep that {key}, or first withdraw attestation {entry.id.hex()} as an error"
+                        refuse("PUBLISH-04", fact, step)
+                return logged.name
+        return None
+
+    def _list_declared(self, dataset: DatasetInput) -> dict[str, str]:
+        return self.project.describe_dataset(dataset.location) | self.given
+
+    def _attest(self, dataset: DatasetInput) -> str:
+        facts = self._complete(dataset, self._list_declared(dataset))
+        license_ = facts.get("license")
+        made = attest_dataset(
+            from_index=dataset.index, secret=dataset.secret, source=facts.get("source"),
+            license=None if license_ == UNKNOWN_LICENSE else license_, name=facts.get("name"),
+            version=facts.get("version"), facts=facts.get("facts"),
+        )  # fmt: skip
+        if made.records_root != dataset.root.hex():
+            refuse("PUBLISH-07", f"the index {dataset.index} is not that of {dataset.location} during the run")
+        self.statements.append(made.raw_statement)
+        return Dataset.read(made.raw_statement).name
+
+    def _complete(self, dataset: DatasetInput, facts: dict[str, str]) -> dict[str, str]:
+        """Return the facts with a valid source and licence, asking for what is missing."""
+        in_file = read_facts(Path(facts["facts"])) if "facts" in facts else {}
+        known = {*facts, *("source" if key == "sourceCategory" else key for key in in_file)}
+        missing = [key for key in _QUESTIONS if key not in known]
+        label = dataset.location if "://" in dataset.location else Path(dataset.location).name
+        for key, (_, check) in _QUESTIONS.items():
+            if key in facts and (objection := check(facts[key])) is not None:
+                refuse("PUBLISH-01", f"the {key} of {label}: {objection}", f"correct --data-{key} or {PROJECT_NAME}")
+        if not missing:
+            return facts
+        if self.ask is None:
+            options = {"source": f"--data-source (one of {', '.join(SOURCES)})", "license": "--data-license (SPDX)"}
+            step = f"add {' and '.join(options[key] for key in missing)}, or set them in {PROJECT_NAME}"
+            refuse("PUBLISH-03", f"the {' and the '.join(missing)} of the dataset {label} must be declared", step)
+        facts = facts | {key: self.ask(_QUESTIONS[key][0].format(label), _QUESTIONS[key][1]) for key in missing}
+        if self.project.remember_dataset(dataset.location, facts):
+            self.on_note(f"The answers are saved in {self.project.path}.")
+        return facts

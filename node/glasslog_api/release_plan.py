@@ -1,0 +1,237 @@
+"""Builds the attestations of a publication, reusing those that the author has already logged."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+from dataclasses import dataclass, field, replace
+from datetime import UTC, datetime
+from decimal import Decimal
+from hashlib import sha256
+from typing import TYPE_CHECKING, Any, NamedTuple
+from urllib.parse import quote as quote_url
+
+from glasslog.predicates.base import Predicate, Subject, list_subjects, statement_id
+from glasslog.predicates.evaluation import Evaluation
+from glasslog.predicates.model import Model
+from glasslog.predicates.release import Release
+from glasslog.predicates.training_run import TrainingRun
+from glasslog.predicates.values import HEAD, STATEMENT, TENSORS, Resource
+from glasslog.predicates.withdrawal import Withdrawal
+from glasslog.statement import Statement
+from glasslog_api.calling import OnNote
+from glasslog_api.provenance import Provenance
+from glasslog_api.releases import (
+    ATTESTATION_ONLY,
+    Released,
+    find_withdrawals,
+    is_retracted,
+    list_releases,
+    list_subject_digests,
+    read_digest,
+    select,
+)
+from glasslog_host.errors import refuse
+from glasslog_host.texts import quote
+from glasslog_lab.recorder.statements import RunDetails, journal_statements
+from glasslog_lab.weights.measuring import ModelMeasured
+from glasslog_lab.weights.statement import make_model, state_model
+from glasslog_reader.searching.query import Entry
+
+if TYPE_CHECKING:
+    from glasslog_reader.lookup import Lookup
+
+_RESULT = re.compile(
+    r"(?P<metric>[^=]+)=(?P<value>[-+]?(?:\d+\.?\d*|\.\d+)(?:[eE][-+]?\d{1,2})?)@(?P<data>.+)", re.ASCII
+)
+_NEW_VERSION = "publish it under a new version"
+
+
+def today() -> str:
+    """Return the day in UTC, as a release gives it."""
+    return datetime.now(UTC).date().isoformat()
+
+
+class Result(NamedTuple):
+    """An evaluation result, as ``METRIC=VALUE@DATASET`` gives it."""
+
+    metric: str
+    value: str
+    dataset: str
+
+    @classmethod
+    def parse(cls, text: str) -> Result:
+        """Parse a result.
+
+        Raises:
+            OperatingError: PUBLISH-01.
+        """
+        found = _RESULT.fullmatch(text)
+        if found is None:
+            step = "write it as in --eval loss=2.5@test.jsonl, with a decimal point and no unit"
+            refuse("PUBLISH-01", f"the evaluation {quote(text.partition('://')[0])} is not METRIC=NUMBER@DATASET", step)
+        return cls(found["metric"].strip(), format(Decimal(found["value"]), "f"), found["data"])
+
+
+@dataclass(frozen=True, slots=True)
+class OwnEntries:
+    """The author's attestations in the log; none if there is no node to ask."""
+
+    author: str
+    lookup: Lookup | None
+
+    def find(self, digests: Sequence[bytes], types: Sequence[type[Predicate]] | None = None) -> list[Entry]:
+        """Return those that have one of these digests as id, subject or reference."""
+        return [] if self.lookup is None else self.lookup.find(digests, types=types, author=self.author)
+
+    def with_withdrawals(self, entries: Sequence[Entry]) -> list[Entry]:
+        """Return the entries with the withdrawals that may apply to them."""
+        keys = [key for entry in entries for name in (TENSORS, HEAD) for key in list_subject_digests(entry, name)]
+        return [*entries, *self.find([*keys, *(entry.id for entry in entries)], [Withdrawal])]
+
+    def find_release(self, name: str, version: str) -> Released | None:
+        """Return the latest release of this name and version that was not withdrawn as an error.
+
+        Raises:
+            OperatingError: PUBLISH-05 it was withdrawn for another reason.
+        """
+        named = [] if self.lookup is None else self.lookup.find_named(name, types=[Release], author=self.author)
+        releases = [(entry, release) for entry, release in select(named, Release) if release.version == version]
+        ids = [digest for _, release in releases if (digest := read_digest(release.model, STATEMENT)) is not None]
+        entries = self.with_withdrawals([*(entry for entry, _ in releases), *self.find(ids, [Model])])
+        for released in reversed(list_releases(entries)):
+            reasons = {withdrawal.reason for _, withdrawal in released.list_withdrawals(entries)}
+            if released.model.name == name and reasons - {"error"}:
+                refuse("PUBLISH-05", f"{released.title} was withdrawn ({min(reasons - {'error'})})", _NEW_VERSION)
+            if released.model.name == name and not reasons:
+                return released
+        return None
+
+
+@dataclass(slots=True)
+class ReleasePlan:
+    """The attestations of one release, in the order in which they enter the log.
+
+    Attributes:
+        earlier: The logged release of the same name and version, if there is one.
+        attachments: The file manifest and the recipes, for the proof file.
+    """
+
+    name: str
+    version: str
+    license: str
+    measured: ModelMeasured
+    own: OwnEntries
+    on_note: OnNote
+    earlier: Released | None = None
+    statements: list[Statement] = field(default_factory=list[Statement])
+    attachments: list[bytes] = field(default_factory=list[bytes])
+    _subjects: Sequence[Subject] = ()
+    _model_id: bytes = b""
+    _runs: tuple[Resource, ...] = ()
+    _evaluations: list[Resource] = field(default_factory=list[Resource])
+
+    def check_version(self) -> None:
+        """Find the earlier release of this version, and refuse to give its name to other files.
+
+        Raises:
+            OperatingError: PUBLISH-05.
+        """
+        self.earlier = earlier = self.own.find_release(self.name, self.version)
+        if earlier is None:
+            return
+        files = make_model(self.measured).files
+        manifest = state_model(make_model(self.measured), manifest=True)[1]
+        is_same = {(file.name, file.digest["sha256"]) for file in files} == {
+            (file.name, file.digest.get("sha256")) for file in earlier.model.files
+        } or read_digest(earlier.model.manifest, "sha256") == sha256(manifest or b"").digest()
+        if not is_same:
+            self._refuse_change("other files")
+        if earlier.release.license != self.license:
+            self._refuse_change(f"the licence {earlier.release.license}")
+
+    def add_run(self, provenance: Provenance, datasets: Sequence[Resource]) -> Resource | None:
+        """Add the run, its first state and its segments; return the parent that the run's attestation names."""
+        if provenance.journal is None:
+            return None
+        head = provenance.journal.chain.start.run
+        roots = tuple(Resource(digest=dataset.digest) for dataset in datasets)
+        run, *segments = journal_statements(
+            provenance.journal, RunDetails(datasets=roots, parent=provenance.base_reference)
+        )
+        entries = self.own.with_withdrawals(self.own.find([head], [TrainingRun]))
+        for entry, logged in select(entries, TrainingRun):  # such as by `attest run --follow`, or for a checkpoint
+            if head in list_subject_digests(entry, HEAD) and not is_retracted(entry, entries):
+                if any(root.digest not in [known.digest for known in logged.datasets] for root in roots):
+                    fact = f"run {quote(logged.name)} is in the log without these datasets"
+                    refuse("PUBLISH-04", fact, f"first withdraw attestation {entry.id.hex()} as an error")
+                run = entry.statement
+        parent = TrainingRun.read(run).parent
+        is_linked = read_digest(parent, TENSORS) == read_digest(provenance.base_reference, TENSORS)
+        self.statements += [*filter(None, [provenance.start if is_linked else None]), run, *segments]
+        self._runs = (Resource(name=provenance.journal.chain.start.name, digest={HEAD: head}),)
+        return parent
+
+    def add_model(
+        self, provenance: Provenance, parent: Resource | None, facts: dict[str, Any], *, is_named: bool
+    ) -> None:
+        """Add the model. ``is_named`` says that the caller named its lineage, so an earlier one cannot stand in."""
+        base, fields = provenance.base_reference, {**provenance.fields, **facts}
+        if base is not None and read_digest(parent, TENSORS) != read_digest(base, TENSORS):
+            fields["base_model"] = (base,)
+        model = make_model(self.measured, name=self.name, version=self.version, license=self.license, **fields)
+        statement, manifest = state_model(model, manifest=True)
+        if self.earlier is not None and statement_id(statement) != self.earlier.model_entry.id:
+            if is_named:
+                self._refuse_change("another lineage or description")
+            self.on_note(f"{self.earlier.title} is already released with these files; its lineage stays as logged.")
+            statement, self.statements, self._runs = self.earlier.model_entry.statement, [], self.earlier.release.runs
+        self.statements.append(statement)
+        self.attachments += [*filter(None, [manifest]), *provenance.recipes]
+        self._subjects, self._model_id = list_subjects(statement), statement_id(statement)
+
+    def add_evaluation(self, result: Result, dataset: Resource, harness: str | None) -> None:
+        """Add a self-reported result."""
+        statement = Evaluation(
+            metric=result.metric, value=result.value, dataset=dataset, harness=Resource(name=harness or "unspecified"),
+            assurance_level="self-reported",
+        ).statement(self._subjects[0])  # fmt: skip
+        self.statements.append(statement)
+        self._evaluations.append(Resource(digest={STATEMENT: statement_id(statement)}))
+
+    def add_release(self) -> None:
+        """Add the release: the earlier one again, unless there are new evaluations to cite."""
+        release = Release(
+            purl=f"pkg:generic/{quote_url(self.name)}@{quote_url(self.version, safe='')}", version=self.version,
+            model=Resource(name=self.name, digest={STATEMENT: self._model_id}), runs=self._runs, license=self.license,
+            placed=today(), access="weights",
+        )  # fmt: skip
+        if self.earlier is not None:
+            release = self.earlier.release
+        cited = {read_digest(each, STATEMENT): each for each in (*release.evaluations, *self._evaluations)}
+        if self.earlier is not None and len(cited) == len(release.evaluations):
+            self.statements.append(self.earlier.entry.statement)
+        else:
+            self.statements.append(replace(release, evaluations=tuple(cited.values())).statement(*self._subjects))
+
+    def check_not_withdrawn(self) -> None:
+        """Refuse weights that their author withdrew: ``verify --log`` would refuse the new release too.
+
+        Raises:
+            OperatingError: PUBLISH-05.
+        """
+        root = self.measured.content_root
+        entries = self.own.with_withdrawals(self.own.find([] if root is None else [root], [Model]))
+        for entry, _ in select(entries, Model):
+            for logged, withdrawal in find_withdrawals(entry, entries):
+                is_by_root = read_digest(withdrawal.target, STATEMENT) is None
+                harmless = ("error",) if is_by_root else ATTESTATION_ONLY
+                if root in list_subject_digests(entry, TENSORS) and withdrawal.reason not in harmless:
+                    fact = f"you withdrew these weights at log index {logged.index} ({withdrawal.reason})"
+                    refuse("PUBLISH-05", fact, "publish other weights: a withdrawal is final")
+
+    def _refuse_change(self, what: str) -> None:
+        assert self.earlier is not None, "only an earlier release can differ"
+        fact = f"{self.earlier.title} is already released with {what} (log index {self.earlier.entry.index})"
+        step = f"{_NEW_VERSION}, or first withdraw attestation {self.earlier.entry.id.hex()} as an error"
+        refuse("PUBLISH-05", fact, step)

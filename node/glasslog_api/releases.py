@@ -1,0 +1,147 @@
+"""A release among verified log entries: its model attestation, its withdrawals, and a summary of its lineage."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass
+from typing import TypeVar
+
+from glasslog.predicates.base import Predicate, read_subjects
+from glasslog.predicates.dataset import Dataset
+from glasslog.predicates.evaluation import Evaluation
+from glasslog.predicates.model import Model
+from glasslog.predicates.pinning import read_pin
+from glasslog.predicates.release import Release
+from glasslog.predicates.training_run import TrainingRun
+from glasslog.predicates.values import HEAD, RECORDS, STATEMENT, TENSORS, Commitment, Resource
+from glasslog.predicates.withdrawal import Withdrawal
+from glasslog.predicates.withdrawing import withdrawal_applies
+from glasslog_api.verdict import ReleaseFacts
+from glasslog_reader.searching.query import Entry
+
+ATTESTATION_ONLY = ("error", "superseded")  # reasons that say nothing against the same weights under another name
+_P = TypeVar("_P", bound=Predicate)
+
+
+def read_digest(reference: Resource | Commitment | None, algorithm: str) -> bytes | None:
+    """Return a reference's digest under one algorithm."""
+    digest = None if reference is None else (reference.digest or {}).get(algorithm)
+    return digest if isinstance(digest, bytes) else None
+
+
+def list_subject_digests(entry: Entry, algorithm: str) -> list[bytes]:
+    """Return the digests of an entry's subjects under one algorithm."""
+    digests = (subject.digest.get(algorithm) for subject in read_subjects(entry.statement))
+    return [digest for digest in digests if isinstance(digest, bytes)]
+
+
+def select(entries: Iterable[Entry], kind: type[_P], author: str | None = None) -> Iterator[tuple[Entry, _P]]:
+    """Yield the well-formed attestations of one type, by one author or by any."""
+    for entry in entries:
+        if entry.type == kind.type_uri() and author in (None, entry.author) and isinstance(entry.predicate, kind):
+            yield entry, entry.predicate
+
+
+def find_withdrawals(entry: Entry, entries: Iterable[Entry]) -> list[tuple[Entry, Withdrawal]]:
+    """Return the withdrawals among ``entries`` that apply to an attestation."""
+    return [pair for pair in select(entries, Withdrawal, entry.author) if withdrawal_applies(pair[0], entry)]
+
+
+def is_retracted(entry: Entry, entries: Iterable[Entry]) -> bool:
+    """Return whether an attestation was withdrawn as an error, so that it no longer counts."""
+    return any(withdrawal.reason == "error" for _, withdrawal in find_withdrawals(entry, entries))
+
+
+@dataclass(frozen=True, slots=True)
+class Released:
+    """A release attestation, and the model attestation of the same author that it cites."""
+
+    entry: Entry
+    release: Release
+    model_entry: Entry
+    model: Model
+
+    @property
+    def root(self) -> bytes | None:
+        """The model's content root."""
+        return read_digest(self.model.content_root, TENSORS)
+
+    @property
+    def title(self) -> str:
+        """``NAME@VERSION``."""
+        return f"{self.model.name}@{self.release.version}"
+
+    def list_withdrawals(self, entries: Sequence[Entry]) -> list[tuple[Entry, Withdrawal]]:
+        """Return the publisher's withdrawals of the release, of its model attestation, or of its weights."""
+        found = [*find_withdrawals(self.entry, entries), *find_withdrawals(self.model_entry, entries)]
+        for entry, _ in select(entries, Model, self.entry.author):
+            if self.root in list_subject_digests(entry, TENSORS):  # another name for the same weights
+                found += [pair for pair in find_withdrawals(entry, entries) if pair[1].reason not in ATTESTATION_ONLY]
+        return list({pair[0].index: pair for pair in found}.values())
+
+    def list_runs(self, entries: Sequence[Entry]) -> list[tuple[Entry, TrainingRun]]:
+        """Return the publisher's runs that the release or its model cites, without those withdrawn as errors."""
+        heads = {read_digest(cited, HEAD) for cited in (*self.release.runs, *(s.run for s in self.model.recorded))}
+        return [
+            (entry, run)
+            for entry, run in select(entries, TrainingRun, self.entry.author)
+            if heads.intersection(list_subject_digests(entry, HEAD)) and not is_retracted(entry, entries)
+        ]
+
+    def list_evaluations(self, entries: Sequence[Entry]) -> list[Evaluation]:
+        """Return the evaluations of these weights that the release cites, without withdrawn ones."""
+        cited = {read_digest(reference, STATEMENT) for reference in self.release.evaluations}
+        return [
+            evaluation
+            for entry, evaluation in select(entries, Evaluation)
+            if entry.id in cited
+            and (self.root is None or self.root in list_subject_digests(entry, TENSORS))
+            and not find_withdrawals(entry, entries)
+        ]
+
+    def summarize(self, entries: Sequence[Entry]) -> ReleaseFacts:
+        """Return the release with its direct lineage, in the publisher's own words."""
+        author, runs = self.entry.author, [run for _, run in self.list_runs(entries)]
+        bases = [*filter(None, (run.parent for run in runs)), *self.model.base_model]
+        data = {read_digest(dataset, RECORDS): dataset for run in runs for dataset in run.datasets}
+        names = {
+            root: f"{dataset.name} ({', '.join(dataset.source_category)}; {dataset.license or 'no licence given'})"
+            for entry, dataset in select(entries, Dataset, author)
+            for root in list_subject_digests(entry, RECORDS)
+            if not is_retracted(entry, entries)
+        }
+        steps = "".join(f", step {state.step:,}" for state in self.model.recorded[:1]) if len(runs) == 1 else ""
+        return ReleaseFacts(
+            publisher=author, name=self.model.name, version=self.release.version, purl=self.release.purl,
+            license=self.release.license, content_root=None if self.root is None else self.root.hex(),
+            attestation=self.entry.id.hex(), log_index=self.entry.index,
+            bases=tuple(dict.fromkeys(describe_reference(base) for base in bases)),
+            datasets=tuple(names.get(root or b"") or describe_reference(cited) for root, cited in data.items()),
+            runs=tuple(dict.fromkeys(run.name + steps for run in runs)),
+            evaluations=tuple(map(describe_evaluation, self.list_evaluations(entries))),
+        )  # fmt: skip
+
+
+def list_releases(entries: Sequence[Entry], author: str | None = None) -> list[Released]:
+    """Return the releases whose model attestation is among the entries, in log order."""
+    models = {(entry.author, entry.id): (entry, model) for entry, model in select(entries, Model, author)}
+    found: list[Released] = []
+    for entry, release in select(entries, Release, author):
+        if (model := models.get((entry.author, read_digest(release.model, STATEMENT) or b""))) is not None:
+            found.append(Released(entry, release, *model))
+    return found
+
+
+def describe_reference(reference: Resource) -> str:
+    """Return a short name for a model or dataset that an attestation cites."""
+    if (pin := read_pin(reference)) is not None:
+        return f"hf://{pin}"
+    root = read_digest(reference, TENSORS) or read_digest(reference, RECORDS)
+    parts = (reference.name or reference.uri, None if root is None else f"root {root.hex()[:16]}")
+    return ", ".join(filter(None, parts)) or "unnamed"
+
+
+def describe_evaluation(evaluation: Evaluation) -> str:
+    """Return a result in a few words."""
+    dataset = evaluation.dataset.name or describe_reference(evaluation.dataset)
+    return f"{evaluation.metric} = {evaluation.value} on {dataset} ({evaluation.assurance_level})"

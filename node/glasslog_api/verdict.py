@@ -1,0 +1,144 @@
+"""What ``glasslog.verify`` returns or raises."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import asdict, dataclass, field
+from pathlib import Path
+from typing import Any
+
+from glasslog_host.errors import OperatingError
+
+REFUSED, UNDETERMINED = 1, 2
+_REASONS_IN_MESSAGE = 5
+
+
+@dataclass(frozen=True, slots=True)
+class Reason:
+    """Why a model is not verified.
+
+    Attributes:
+        code: A stable code for programs, such as ``file-changed`` (specs/publishing.md lists them).
+        fact: What was found, for people.
+        next_step: What to do about it.
+        file: The file that it is about, relative to the model's folder.
+    """
+
+    code: str
+    fact: str
+    next_step: str
+    file: str | None = None
+
+    @classmethod
+    def from_error(cls, error: OperatingError) -> Reason:
+        """Return the reason for an error that prevented a verdict; it keeps the error's code."""
+        return cls(error.code, error.fact, error.next_step)
+
+    def to_dict(self) -> dict[str, Any]:
+        """Return the reason as JSON values."""
+        return {"code": self.code, "fact": self.fact, "next": self.next_step, "file": self.file}
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ReleaseFacts:
+    """What a publisher attested about a release. The log proves who attested it and when, not that it is true.
+
+    Attributes:
+        publisher: The member who signed the release.
+        name: The model's name.
+        version: The release's version.
+        purl: Its package URL.
+        license: Its licence, an SPDX expression.
+        content_root: The root over its tensors, in hexadecimal; None if it has no readable tensors.
+        attestation: The id of the release attestation, by which it can be withdrawn.
+        log_index: Where the release is in the log.
+        bases: The models that it was made from.
+        datasets: The datasets that its runs declare.
+        runs: Its recorded training runs.
+        evaluations: The results that the release cites.
+    """
+
+    publisher: str
+    name: str
+    version: str
+    purl: str
+    license: str
+    content_root: str | None
+    attestation: str
+    log_index: int
+    bases: tuple[str, ...] = ()
+    datasets: tuple[str, ...] = ()
+    runs: tuple[str, ...] = ()
+    evaluations: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class VerifiedModel:
+    """A model that is what its publisher released.
+
+    Attributes:
+        path: The local folder or file that was verified, to pass to ``from_pretrained``; for ``hf://`` the cache
+            snapshot. For a model in an object store it is the URL.
+        release: What the publisher attested.
+        files: How many files were compared; None with ``weights_only``.
+        origin: The name of the log.
+        log_size: The size of the checkpoint that the verdict rests on.
+        as_of: When that checkpoint was cosigned (RFC 3339). Nothing later is known.
+        withdrawals_checked: Whether the log was searched for withdrawals. A proof file cannot rule them out.
+        trust_policy: The path, source and SHA-256 of the trust policy.
+        notes: What else a user should know, such as a withdrawn dataset.
+        statements: The in-toto statements of the lineage, each with its ``author`` and ``log_index``.
+    """
+
+    path: Path | str
+    release: ReleaseFacts
+    files: int | None
+    origin: str
+    log_size: int
+    as_of: str
+    withdrawals_checked: bool
+    trust_policy: dict[str, Any] | None
+    notes: tuple[str, ...] = ()
+    statements: tuple[dict[str, Any], ...] = field(default=(), repr=False)
+
+    def to_dict(self) -> dict[str, Any]:
+        """Return the verdict as JSON values, as ``glasslog verify --json`` prints it."""
+        head = {"verified": True, "status": 0, "verdict": "verified", "reasons": []}
+        return head | asdict(self) | {"path": str(self.path)}
+
+
+class VerificationError(OperatingError):
+    """A model must not be loaded.
+
+    Attributes:
+        status: 1 if the model was refused, 2 if no verdict was possible; the command's exit status.
+        reasons: Every reason that was found.
+        release: The release that the model was compared with, if one was found.
+        trust_policy: The path, source and SHA-256 of the trust policy, if one was found.
+    """
+
+    def __init__(self, status: int, reasons: Iterable[Reason], release: ReleaseFacts | None = None) -> None:
+        self.status = status
+        self.reasons = tuple(reasons)
+        self.release = release
+        self.trust_policy: dict[str, Any] | None = None
+        facts = [reason.fact for reason in self.reasons[:_REASONS_IN_MESSAGE]]
+        if more := len(self.reasons) - len(facts):
+            facts.append(f"and {more:,} more")
+        code, verdict = ("VERIFY-07", "refused") if status == REFUSED else ("VERIFY-08", "could not be verified")
+        super().__init__(code, f"the model {'was ' * (status == REFUSED)}{verdict}: {'; '.join(facts)}",
+                         self.reasons[0].next_step)  # fmt: skip
+
+    def to_dict(self) -> dict[str, Any]:
+        """Return the verdict as JSON values, as ``glasslog verify --json`` prints it."""
+        return {
+            "verified": False,
+            "status": self.status,
+            "verdict": "refused" if self.status == REFUSED else "undetermined",
+            "reasons": [reason.to_dict() for reason in self.reasons],
+            "code": self.code,
+            "fact": self.fact,
+            "next": self.next_step,
+            "release": None if self.release is None else asdict(self.release),
+            "trust_policy": self.trust_policy,
+        }

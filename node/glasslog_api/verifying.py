@@ -1,0 +1,330 @@
+"""``glasslog.verify``: check that a download is what its publisher released (specs/publishing.md)."""
+
+from __future__ import annotations
+
+import json
+import os
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, field
+from hashlib import sha256
+from pathlib import Path
+from typing import TYPE_CHECKING, NoReturn
+
+from glasslog.bundle.form import Bundle
+from glasslog.bundle.model_proof import PROOF_BYTES_MAX, PROOF_NAME, ModelProof
+from glasslog.bundle.verifying import verify_bundles
+from glasslog.dating import show_time
+from glasslog.entry import MembershipLeaf, StatementEntry, decode_leaf
+from glasslog.errors import MissingError, ProtocolError
+from glasslog.predicates.dataset import Dataset
+from glasslog.predicates.keys import CompromiseNotice
+from glasslog.predicates.model import Model
+from glasslog.predicates.release import Release
+from glasslog.predicates.values import STATEMENT, TENSORS
+from glasslog.predicates.withdrawal import Withdrawal
+from glasslog.statement import to_json
+from glasslog_api.calling import OneOrMany, OnProgress, StrPath, ignore_progress, list_values, translate_errors
+from glasslog_api.demands import Demands
+from glasslog_api.model_files import DOWNLOAD_AGAIN, ModelFiles
+from glasslog_api.releases import Released, find_withdrawals, list_releases, list_subject_digests, read_digest, select
+from glasslog_api.verdict import REFUSED, UNDETERMINED, Reason, VerificationError, VerifiedModel
+from glasslog_host.contexts import describe_policy, resolve_policy
+from glasslog_host.errors import OperatingError, refuse
+from glasslog_host.files import read_small
+from glasslog_host.texts import quote
+from glasslog_lab.locations import Location, resolve
+from glasslog_reader.files import load_policy
+from glasslog_reader.searching.query import Entry
+
+if TYPE_CHECKING:
+    from glasslog_reader.lookup import Lookup
+
+
+@dataclass(frozen=True, slots=True)
+class _Evidence:
+    """Verified entries of one checkpoint, and the releases among them that the model may be, most likely first."""
+
+    entries: Sequence[Entry]
+    candidates: Sequence[Released]
+    origin: str
+    size: int
+    time_ms: int
+    proof: ModelProof | None
+    notes: Sequence[str] = ()
+    compromised: frozenset[int] = field(default=frozenset())  # log indices that a leaked key may have signed
+
+
+def verify(  # noqa: PLR0913  keyword arguments, one for each option of the command
+    model: StrPath, *, publisher: str, policy: StrPath | None = None, log: StrPath | None = None,
+    name: str | None = None,
+    license: OneOrMany | None = None,  # noqa: A002  the field's name
+    require: OneOrMany | None = None, weights_only: bool = False, proof: StrPath | None = None,
+    made_from: OneOrMany | None = None, on_progress: OnProgress | None = None,
+) -> VerifiedModel:  # fmt: skip
+    """Verify that a model is, file for file, what a publisher released.
+
+    Without ``log`` this works offline, from the model's ``glasslog.proof``, and cannot see withdrawals.
+
+    Args:
+        model: A folder, a file, a Hugging Face cache snapshot, ``hf://ORG/NAME[@REVISION]`` or an object-store URL.
+        publisher: The member who must have released it, such as ``lab-1.example``.
+        policy: The trust policy. Default: ``GLASSLOG_POLICY``, then the context's. It may not be in the model's folder.
+        log: A node, a mirror or a copy of the log, which is searched for the release and for withdrawals.
+        name: The ``NAME`` or ``NAME@VERSION`` that the release must have.
+        license: The SPDX licence, or licences, of which the release must offer one.
+        require: What the lineage must have: any of ``run``, ``evaluation`` and ``replay``.
+        weights_only: Compare only the tensors, however they are stored. Code, configuration and tokenizer are then
+            not verified.
+        proof: The proof file, if it is not ``glasslog.proof`` in the model's folder.
+        made_from: The base model and, for a merge, the adapter. The recipes in the proof are then redone here.
+        on_progress: Called with a stage, the bytes read and the total.
+
+    Returns:
+        The verified model. Its ``path`` is what to load.
+
+    Raises:
+        VerificationError: The model was refused (``status`` 1) or no verdict was possible (2); see its ``reasons``.
+
+    Example:
+        >>> model = glasslog.verify("downloaded/", publisher="lab-1.example", policy="policy")
+        >>> model.release.name, model.release.version
+        ('smol-sums', '1')
+    """
+    used = None
+    try:
+        try:
+            with translate_errors():
+                demands = Demands.parse(publisher, name, list_values(license), list_values(require))
+                setting = resolve_policy(policy) or refuse(
+                    "VERIFY-02", "no trust policy is given", "add --policy FILE, which you get from the log's members"
+                )
+                used = describe_policy(setting).to_value()
+                location = resolve(model)
+                _check_policy_location(setting.path, location)
+                files = ModelFiles(location, on_progress or ignore_progress)
+                if log is None:
+                    evidence = _open_proof(location, proof, setting.path, publisher)
+                else:
+                    evidence = _search_log(files, proof, os.fspath(log), setting.path, demands)
+                released = _choose(files, evidence, demands, weights_only=weights_only, is_offline=log is None)
+                redone = _redo(files, released, evidence, list_values(made_from))
+        except VerificationError:
+            raise
+        except OperatingError as error:
+            raise VerificationError(UNDETERMINED, [Reason.from_error(error)]) from error
+    except VerificationError as error:
+        error.trust_policy = used
+        raise
+    return VerifiedModel(
+        path=location.path or location.text, release=released.summarize(evidence.entries),
+        files=None if weights_only else len(files.entries), origin=evidence.origin, log_size=evidence.size,
+        as_of=show_time(evidence.time_ms), withdrawals_checked=log is not None, trust_policy=used,
+        notes=(*evidence.notes, *redone, *_note_withdrawn_inputs(released, evidence.entries)),
+        statements=tuple(
+            {"author": entry.author, "log_index": entry.index, "statement": json.loads(to_json(entry.statement))}
+            for entry in evidence.entries
+        ),
+    )  # fmt: skip
+
+
+def proof_name(location: Location) -> str:
+    """Return the name of a model's proof file: in its folder, or beside a single file."""
+    return PROOF_NAME if location.is_folder else f"{location.name}.proof"
+
+
+def read_proof(location: Location, given: StrPath | None) -> ModelProof | None:
+    """Return a model's proof file, parsed but not verified; None if it has none.
+
+    Raises:
+        OperatingError: FILE-nn it cannot be read.
+        ProtocolError: VERIFY-09, VERIFY-10 it is damaged or too new.
+    """
+    if given is not None:
+        return ModelProof.decode(read_small(Path(given), PROOF_BYTES_MAX))
+    data = location.read_file(proof_name(location), PROOF_BYTES_MAX)
+    return None if data is None else ModelProof.decode(data)
+
+
+def _check_policy_location(policy: Path, location: Location) -> None:
+    """Refuse a policy that came with the model: whoever forged the model could have forged it too."""
+    if location.path is None or not location.is_folder:
+        return
+    folder = location.path.resolve()
+    places = (policy.resolve(), *(parent.resolve() for parent in Path(os.path.abspath(policy)).parents))  # noqa: PTH100  must not follow links
+    if any(place.is_relative_to(folder) for place in places):
+        fact = f"the trust policy {policy} is inside the model's folder, so it proves nothing about the model"
+        refuse("VERIFY-02", fact, "get the policy from the log's members, keep it elsewhere, and name it with --policy")
+
+
+def _reject(code: str, fact: str, next_step: str) -> NoReturn:
+    raise VerificationError(REFUSED, [Reason(code, fact, next_step)])
+
+
+def _open_proof(location: Location, given: StrPath | None, policy: Path, publisher: str) -> _Evidence:
+    """Verify the proof file against the trust policy, offline."""
+    trusted, where = load_policy(policy), proof_name(location) if given is None else os.fspath(given)
+    try:
+        proof = read_proof(location, given)
+        if proof is None:
+            step = "search the log with --log ADDRESS, or name the proof file with --proof FILE"
+            raise VerificationError(UNDETERMINED, [Reason("no-proof", f"{location} has no {where}", step)])
+        bundles = verify_bundles(proof.bundles, trusted)
+    except MissingError as error:
+        raise OperatingError(error.code, f"{where}: {error.fact}", error.next_step) from error
+    except ProtocolError as error:
+        if error.code.startswith(("NOTE-", "POLICY-", "CHECKPOINT-")):
+            fact = f"the checkpoint in {where} does not satisfy your trust policy: {error.fact} ({error.code})"
+            step = "do not load it; if the network was reconfigured since, verify with --log ADDRESS"
+            _reject("untrusted-checkpoint", fact, step)
+        _reject("invalid-proof", f"{where} does not verify: {error.fact} ({error.code})", DOWNLOAD_AGAIN)
+    parsed = {bundle.index: Entry.parse(bundle.index, bundle.leaf) for bundle in bundles}
+    entries = [entry for _, entry in sorted(parsed.items()) if entry is not None]
+    releases = [released for released in list_releases(entries) if released.entry.id == proof.release]
+    if not releases:
+        _reject("invalid-proof", f"{where} lacks the release or the model attestation that it names", DOWNLOAD_AGAIN)
+    own = [released for released in releases if released.entry.author == publisher]
+    if not own:
+        fact = f"the proof shows a release by {releases[0].entry.author}, not by {publisher}"
+        _reject("wrong-publisher", fact, f"do not load it; get the model and its proof from {publisher}")
+    first = bundles[0]
+    return _Evidence(entries, own[::-1], first.origin, first.size, 1_000 * first.no_later_than, proof)
+
+
+def _search_log(files: ModelFiles, given: StrPath | None, log: str, policy: Path, demands: Demands) -> _Evidence:
+    """Find the publisher's releases in the log. A proof file only helps to find them and to name what differs."""
+    from glasslog_reader.lookup import open_lookup
+
+    publisher, notes = demands.publisher, list[str]()
+    try:
+        proof = read_proof(files.location, given)
+    except ProtocolError as error:
+        proof = None
+        notes.append(f"The proof file was ignored: {error.fact}.")
+    root, digests = files.identify()
+    with open_lookup(log, policy) as lookup:
+        _check_not_behind(lookup, proof, policy)
+        cited = [] if proof is None else [proof.release]
+        entries = _find_releases(lookup, publisher, [*filter(None, [root]), *cited])
+        if not list_releases(entries):  # damaged or incomplete weights have no root, or another one
+            entries += _find_releases(lookup, publisher, digests)
+        if not list_releases(entries) and demands.name is not None:
+            named = lookup.find_named(demands.name, types=[Model], author=publisher)
+            ids = [entry.id for entry, model in select(named, Model) if model.name == demands.name]
+            entries += _find_releases(lookup, publisher, ids)
+        candidates = list_releases(_merge(entries))
+        if not candidates:
+            _reject_unreleased(lookup, files, publisher, entries, proof)
+        candidates.sort(key=lambda released: (released.entry.id in cited, released.entry.index), reverse=True)
+        matching = [released for released in candidates if released.root == root] or candidates[:1]
+        for found in {released.root for released in matching} - {None}:
+            entries += lookup.lineage(found or b"", author=publisher, segments=demands.needs_run)
+        ids = [entry.id for released in candidates for entry in (released.entry, released.model_entry)]
+        roots = [released.root for released in candidates if released.root is not None]
+        entries += lookup.find([*ids, *roots], types=[Withdrawal], author=publisher)
+        compromised = frozenset(_list_compromised(lookup, candidates))
+        notes += [f"{sentence[0].upper()}{sentence[1:]}." for sentence in lookup.omitted]
+        return _Evidence(
+            _merge(entries), candidates, lookup.origin, lookup.size, lookup.time_ms, proof, notes, compromised
+        )
+
+
+def _merge(entries: Sequence[Entry]) -> list[Entry]:
+    return sorted({entry.index: entry for entry in entries}.values(), key=lambda entry: entry.index)
+
+
+def _find_releases(lookup: Lookup, publisher: str, digests: Sequence[bytes]) -> list[Entry]:
+    """Return the publisher's models and releases that have one of these digests or ids, with their counterparts."""
+    kinds = (Model, Release)
+    found = lookup.find(digests, types=kinds, author=publisher, subjects_only=True)
+    ids = [entry.id for entry, _ in select(found, Model)]
+    ids += filter(None, (read_digest(release.model, STATEMENT) for _, release in select(found, Release)))
+    return found + lookup.find(ids, types=kinds, author=publisher)
+
+
+def _check_not_behind(lookup: Lookup, proof: ModelProof | None, policy: Path) -> None:
+    """Refuse a copy of the log that is provably older than the proof file: it could hide a withdrawal."""
+    try:
+        newest = [] if proof is None else verify_bundles(proof.bundles[:1], load_policy(policy))
+    except ProtocolError:
+        return  # the log decides; a proof of another epoch or a forged one changes nothing
+    if newest and newest[0].size > lookup.size:
+        fact = f"this copy of the log has {lookup.size:,} entries, and the proof file shows {newest[0].size:,}"
+        refuse("LOOKUP-04", fact, "use a current node or mirror as --log")
+
+
+def _reject_unreleased(
+    lookup: Lookup, files: ModelFiles, publisher: str, entries: Sequence[Entry], proof: ModelProof | None
+) -> NoReturn:
+    """Say why the log has no release of the model by this publisher."""
+    root, _ = files.identify()
+    digests = [*filter(None, [root]), *([] if proof is None else [proof.release])]
+    authors = sorted({entry.author for entry in lookup.find(digests, types=[Release], subjects_only=True)})
+    if others := [author for author in authors if author != publisher]:
+        fact = f"the log shows a release by {', '.join(others[:5])}, not by {publisher}"
+        _reject("wrong-publisher", fact, f"do not load it; get the model from {publisher}")
+    fact = f"{publisher} has released no model with these weights in {lookup.origin}, up to size {lookup.size:,}"
+    if any(root in list_subject_digests(entry, TENSORS) for entry, _ in select(entries, Model)):
+        fact = f"{publisher} attested these weights, but no release of them"
+    _reject("not-released", fact, "do not load it; check the publisher's name, and download the model again")
+
+
+def _list_compromised(lookup: Lookup, candidates: Sequence[Released]) -> Iterator[int]:
+    """Yield the releases that their publisher, by a compromise notice, no longer trusts its own key for (V8)."""
+    for entry in (released.entry for released in candidates):
+        member, leaf = decode_leaf(Bundle.decode(lookup.bundle(entry.index)).member), decode_leaf(entry.leaf)
+        assert isinstance(member, MembershipLeaf), "the lookup proved it"
+        assert isinstance(leaf, StatementEntry), "the lookup proved it"
+        key = sha256(member.member.author_key or b"").digest()
+        for _, notice in select(lookup.find([key], types=[CompromiseNotice], author=entry.author), CompromiseNotice):
+            is_about_key = notice.use == "blocks" and read_digest(notice.key, "sha256") == key
+            if is_about_key and notice.covers(leaf.seq, show_time(lookup.time_of(entry.index))):
+                yield entry.index
+
+
+def _choose(
+    files: ModelFiles, evidence: _Evidence, demands: Demands, *, weights_only: bool, is_offline: bool
+) -> Released:
+    """Return a release that passes every check; otherwise refuse with the reasons for the closest one."""
+    compare = files.compare_weights if weights_only else files.compare
+    refused: list[tuple[list[Reason], list[Reason], Released]] = []
+    for released in evidence.candidates:
+        differences = compare(released, evidence.proof)
+        objections = [*_list_objections(released, evidence), *demands.check(released, evidence.entries, is_offline)]
+        if not differences and not objections:
+            return released
+        refused.append((differences, objections, released))
+    differences, objections, released = min(refused, key=lambda item: (len(item[0]), len(item[1])))
+    raise VerificationError(REFUSED, [*objections, *differences], released.summarize(evidence.entries))
+
+
+def _redo(files: ModelFiles, released: Released, evidence: _Evidence, made_from: Sequence[str]) -> list[str]:
+    if not made_from:
+        return []
+    from glasslog_api.redoing import redo_derivations  # lazy: it needs NumPy
+    from glasslog_lab.derivation.weights import Weights
+
+    model = Weights(files.location, files.read_weights(released))
+    return redo_derivations(model, released, evidence.entries, evidence.proof, made_from)
+
+
+def _list_objections(released: Released, evidence: _Evidence) -> Iterator[Reason]:
+    publisher = released.entry.author
+    for entry, withdrawal in released.list_withdrawals(evidence.entries):
+        fact = (
+            f"{publisher} withdrew it as of {withdrawal.since} (log index {entry.index}), reason: {withdrawal.reason}"
+        )
+        fact += "" if withdrawal.description is None else f", {quote(withdrawal.description)}"
+        yield Reason("withdrawn", fact, "do not load it; ask the publisher for a replacement")
+    if released.entry.index in evidence.compromised:
+        fact = f"{publisher} reports that the key which signed this release may have been compromised by then"
+        yield Reason("key-compromised", fact, "do not load it; ask the publisher to release it again")
+
+
+def _note_withdrawn_inputs(released: Released, entries: Sequence[Entry]) -> Iterator[str]:
+    """Yield a note for each dataset or earlier model of the lineage that its author withdrew."""
+    for entry, said in (*select(entries, Dataset), *select(entries, Model)):
+        if released.root not in list_subject_digests(entry, TENSORS):
+            for _, withdrawal in find_withdrawals(entry, entries):
+                if withdrawal.reason != "error":
+                    what = f"the {said.NAME} {quote(said.name)} in its lineage"
+                    yield f"{entry.author} withdrew {what}, reason: {withdrawal.reason}."

@@ -1,0 +1,143 @@
+"""``glasslog publish``: attest a model with its lineage, and write its proof file (specs/publishing.md)."""
+
+from __future__ import annotations
+
+import json as json_text
+import sys
+from collections.abc import Callable, Iterator
+from itertools import groupby
+from pathlib import Path
+from typing import TYPE_CHECKING, Annotated
+
+import typer
+
+from glasslog_cli.location_parameters import location_argument, location_option
+from glasslog_cli.output import print_error, print_json, print_line, wrap
+from glasslog_host.commands import spell_command
+from glasslog_host.errors import refuse
+
+if TYPE_CHECKING:
+    from glasslog_api.publishing import Publication
+
+_SOURCES = "public-dataset, licensed-private, other-private, crawled, user-data, synthetic or other"
+
+
+def command(  # noqa: PLR0913  one parameter for each option
+    model: Annotated[str, location_argument("The model's folder.", metavar="MODEL")],
+    *,
+    name: Annotated[str | None, typer.Option(metavar="NAME@VERSION", help="What the release is called.")] = None,
+    license: Annotated[str | None, typer.Option(metavar="SPDX", help="The model's licence.")] = None,  # noqa: A002  the option's name
+    description: Annotated[str | None, typer.Option(help="One paragraph about the model.")] = None,
+    evaluation: Annotated[
+        list[str] | None, typer.Option("--eval", metavar="METRIC=VALUE@DATASET", help="A result. Repeatable.")
+    ] = None,
+    harness: Annotated[str | None, typer.Option(help="The program that measured the results.")] = None,
+    run: Annotated[
+        Path | None, typer.Option(help="The run's journal or records folder. Default: search for glasslog-records.")
+    ] = None,
+    no_run: Annotated[bool, typer.Option("--no-run", help="Publish no training run.")] = False,
+    base: Annotated[str | None, location_option("The base model. Default: the run's or the adapter's.")] = None,
+    adapter: Annotated[
+        list[Path] | None, typer.Option(help="The adapter or checkpoint that it was made from. Default: the run's.")
+    ] = None,
+    data: Annotated[
+        list[str] | None, location_option("A training dataset that `record` was not given. Repeatable.", dataset=True)
+    ] = None,
+    data_source: Annotated[str | None, typer.Option(help=f"Where the datasets come from: {_SOURCES}.")] = None,
+    data_license: Annotated[str | None, typer.Option(metavar="SPDX", help="The datasets' licence, or unknown.")] = None,
+    fingerprint: Annotated[bool, typer.Option(help="Publish the weight fingerprint.")] = True,
+    main: Annotated[str | None, typer.Option(help="The file that holds the model, in a folder with several.")] = None,
+    proof: Annotated[Path | None, typer.Option(help="Where to write the proof. Default: MODEL/glasslog.proof.")] = None,
+    node: Annotated[
+        str | None, typer.Option(help="Your node's config.toml or address. Default: the context's.")
+    ] = None,
+    token_file: Annotated[Path | None, typer.Option(help="The node's token, if --node is an address.")] = None,
+    policy: Annotated[Path | None, typer.Option(help="A trust policy that the proof must satisfy.")] = None,
+    dry_run: Annotated[bool, typer.Option("--dry-run", help="Show everything that would become public.")] = False,
+    as_is: Annotated[bool, typer.Option("--as-is", help="Send what looks like a secret or a typo.")] = False,
+    timeout: Annotated[float, typer.Option(min=1, help="Seconds to wait for the validators.")] = 600.0,
+    json: Annotated[bool, typer.Option("--json", help="Print one JSON object.")] = False,
+) -> None:
+    """Publish a model: attest its datasets, run, weights, fingerprint, evaluations and release.
+
+    Example: glasslog publish out/merged --name smol-sums@1 --license Apache-2.0 --eval loss=2.5@test.jsonl
+
+    What enters the log is permanent. Nothing is sent if it would contradict itself or the log, and running the command
+    again enters nothing twice. It writes glasslog.proof into the folder, for `glasslog verify`.
+    """
+    from glasslog_api.publishing import publish
+    from glasslog_lab.progress import show_stages
+
+    if no_run and run is not None:
+        refuse("PUBLISH-01", "--run and --no-run exclude each other", "leave out one of them")
+    with show_stages() as on_progress:
+        publication = publish(
+            model, name=name, license=license, description=description, evaluations=evaluation, harness=harness,
+            run=False if no_run else run, base=base, adapter=adapter, data=data, data_source=data_source,
+            data_license=data_license, fingerprint=fingerprint, main=main, proof=proof, node=node,
+            token_file=token_file, policy=policy, dry_run=dry_run, as_is=as_is, timeout=timeout,
+            ask=_ask if sys.stdin is not None and sys.stdin.isatty() else None, on_progress=on_progress, on_note=_note,
+        )  # fmt: skip
+    if json:
+        print_json(publication.to_dict())
+        return
+    for line in _describe_public(publication) if dry_run else ():
+        print_line(line)
+    for line in _describe(publication, model, names_proof=proof is not None or model.startswith("hf://")):
+        print_line(line)
+
+
+def _note(text: str) -> None:
+    for line in wrap(text, "", "  "):
+        print_error(line)
+
+
+def _ask(question: str, check: Callable[[str], str | None]) -> str:
+    while True:
+        sys.stderr.write("\n".join(wrap(f"{question}?", "", "  ")) + " ")
+        sys.stderr.flush()
+        answer = sys.stdin.readline()
+        if not answer:
+            refuse("PUBLISH-03", "the question was not answered, and nothing was sent")
+        if (objection := check(answer.strip())) is None:
+            return answer.strip()
+        _note(objection)
+
+
+def _describe_public(publication: Publication) -> Iterator[str]:
+    """Yield every attestation that would be sent, in full, and what the proof file would add."""
+    for attestation in publication.attestations:
+        if attestation.is_new:
+            yield f"--- {attestation.kind}: {attestation.title}"
+            yield from json_text.dumps(attestation.statement, indent=2, ensure_ascii=False).split("\n")
+    yield "--- glasslog.proof: these attestations, the tensor list, the recipes, and the digests of these files"
+    yield from (f"  {name}" for name in publication.files)
+    yield ""
+
+
+def _describe(publication: Publication, model: str, *, names_proof: bool) -> Iterator[str]:
+    from glasslog_lab.locations import mask_credentials
+
+    title, new = f"{publication.name}@{publication.version}", sum(each.is_new for each in publication.attestations)
+    by = "" if publication.publisher is None else f" as {publication.publisher}"
+    if publication.dry_run:
+        yield f"Dry run: {title} would be published{by}. Nothing was sent."
+    else:
+        yield f"Published {title}{by}." if new else f"{title} is already published{by}. Nothing was sent."
+    for is_segment, group in groupby(publication.attestations, lambda each: each.kind == "segment"):
+        attestations = list(group)
+        rows = [(attestations, "segments", f"{len(attestations):,} of the run")] if is_segment else []
+        for members, kind, text in rows or [([each], each.kind, each.title) for each in attestations]:
+            index = members[-1].log_index
+            state = "new" if any(each.is_new for each in members) else "logged"
+            yield from wrap(text, f"  {state:<7}{'' if index is None else index:>7}  {kind:<12}")
+    if publication.gaps:
+        yield "Not contradictory, but `assess` will report these as undetermined or as notes:"
+        yield from (line for gap in publication.gaps for line in wrap(gap, "  ", "    "))
+    if publication.publisher is None:
+        yield "No node is named, so the attestations were not compared with the log."
+    if not publication.dry_run:
+        shown = mask_credentials(model) if "://" in model else Path(model)
+        options = {"publisher": publication.publisher, "proof": publication.proof if names_proof else None}
+        yield f"Wrote {publication.proof}"
+        yield f"Next: {spell_command('verify', shown, **options)}"

@@ -1,0 +1,84 @@
+"""``glasslog.proof``: the bundles of a release and its whole lineage, in one file (specs/publishing.md).
+
+Nothing in the file is trusted. The bundles are verified against the reader's trust policy, and each attachment counts
+only if a verified attestation has its digest.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, replace
+from hashlib import sha256
+
+from glasslog import codec
+from glasslog.bundle.form import BUNDLE_BYTES_MAX, Bundle
+from glasslog.codec import ArrayReader
+from glasslog.errors import DecodeError, MissingError
+from glasslog.note import NOTE_BYTES_MAX
+
+PROOF_NAME = "glasslog.proof"
+DOMAIN = "glasslog/model-proof/v1"
+PROOF_BYTES_MAX = 1 << 30
+BUNDLES_MAX = 100_000
+ATTACHMENTS_MAX = 64
+
+_FAMILY = "glasslog/model-proof/"
+
+
+@dataclass(frozen=True, slots=True)
+class ModelProof:
+    """The content of a proof file.
+
+    Attributes:
+        release: The id of the release attestation.
+        bundles: One for each attestation of the lineage, all against the same checkpoint.
+        tensors: The model's tensor list (K11); empty if it has none.
+        attachments: The file manifest and the recipes, which attestations cite by SHA-256.
+    """
+
+    release: bytes
+    bundles: tuple[Bundle, ...]
+    tensors: bytes = b""
+    attachments: tuple[bytes, ...] = ()
+
+    def attachment(self, digest: bytes | None) -> bytes | None:
+        """Return the attachment with this SHA-256, if the proof has it."""
+        return next((data for data in self.attachments if sha256(data).digest() == digest), None)
+
+    def encode(self) -> bytes:
+        """Return the file's bytes. The checkpoint, which is most of a bundle, is stored once."""
+        (checkpoint,) = {bundle.checkpoint for bundle in self.bundles}
+        bundles: list[codec.Value] = [replace(bundle, checkpoint=b"").encode() for bundle in self.bundles]
+        return codec.encode([DOMAIN, self.release, checkpoint, bundles, self.tensors, list(self.attachments)])
+
+    @classmethod
+    def decode(cls, data: bytes) -> ModelProof:
+        """Parse a proof file, without verifying it.
+
+        Raises:
+            DecodeError: The bytes are not a model proof, or a damaged one.
+            MissingError: The proof has a newer version than this software reads.
+        """
+        try:
+            reader = ArrayReader.parse(data, "model proof", size_max=PROOF_BYTES_MAX)
+            domain = reader.text("domain", most=64)
+            if domain == DOMAIN:
+                return _read(reader)
+        except DecodeError as error:
+            raise DecodeError("VERIFY-09", f"it is damaged or not a model proof: {error}") from error
+        if domain.startswith(_FAMILY):
+            raise MissingError("VERIFY-10", f"its format is {domain!r}, and this glasslog reads {DOMAIN}")
+        raise DecodeError("VERIFY-09", f"it is not a model proof: its format is {domain!r}")
+
+
+def _read(reader: ArrayReader) -> ModelProof:
+    release = reader.bytes("release", exactly=32)
+    checkpoint = reader.bytes("checkpoint", most=NOTE_BYTES_MAX)
+    encoded = reader.array("bundles", most=BUNDLES_MAX)
+    bundles = [Bundle.decode(encoded.bytes("bundle", most=BUNDLE_BYTES_MAX)) for _ in range(encoded.left)]
+    if not bundles or any(bundle.checkpoint for bundle in bundles):
+        raise DecodeError("VERIFY-09", "it has no bundle, or a bundle with a checkpoint of its own")
+    tensors = reader.bytes("tensors", most=PROOF_BYTES_MAX)
+    listed = reader.array("attachments", most=ATTACHMENTS_MAX)
+    attachments = tuple(listed.bytes("attachment", most=PROOF_BYTES_MAX) for _ in range(listed.left))
+    reader.end()
+    return ModelProof(release, tuple(replace(each, checkpoint=checkpoint) for each in bundles), tensors, attachments)

@@ -1,0 +1,566 @@
+"""`publish` and `verify MODEL` against a running network with two labs (specs/publishing.md)."""
+
+from __future__ import annotations
+
+import json
+import os
+import pty
+import random
+import shutil
+import subprocess
+import sys
+from array import array
+from collections.abc import Callable, Iterator
+from dataclasses import replace
+from hashlib import sha256
+from pathlib import Path
+from typing import Any
+
+import pytest
+from hypothesis import HealthCheck, given, settings
+from hypothesis import strategies as st
+
+import glasslog
+from glasslog.bundle.form import Bundle
+from glasslog.bundle.model_proof import ModelProof
+from glasslog.entry import MembershipLeaf, decode_leaf
+from glasslog.predicates.base import Subject, list_subjects, statement_id
+from glasslog.predicates.examining import Replay, ReplayedSegment
+from glasslog.predicates.keys import CompromiseNotice
+from glasslog.predicates.model import Model
+from glasslog.predicates.release import Release
+from glasslog.predicates.values import HEAD, STATEMENT, TENSORS, Commitment, Resource
+from glasslog.predicates.withdrawal import Withdrawal
+from glasslog.statement import Statement, from_json
+from glasslog_api import release_plan
+from glasslog_cli.__main__ import run
+from glasslog_lab.client import Client
+from glasslog_lab.recorder import Memory, Recorder
+from glasslog_reader.lookup import open_lookup
+from glasslog_reader.searching.query import Query
+from glasslog_trials.testnet import Testnet as Network
+from glasslog_trials.testnet import new_testnet
+from hub_server import Hub, serve_hub
+from running_testnet import run_testnet
+from s3_server import S3Server, serve_s3
+from weights_files import Given, make_safetensors
+
+LAB, OTHER = "lab-1.example", "lab-2.example"
+DATA: dict[str, Any] = {"data_source": "synthetic", "data_license": "CC0-1.0"}
+SHARDS = [f"model-0000{number}-of-00002.safetensors" for number in (1, 2)]
+
+
+@pytest.fixture(scope="module")
+def network(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Network]:
+    with run_testnet(tmp_path_factory.mktemp("publish") / "net", labs=2) as running:
+        yield running
+
+
+@pytest.fixture(autouse=True)
+def project(network: Network, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("XDG_CONFIG_HOME", str(tmp_path / "config"))
+    monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
+    assert run(["context", "add", "lab", "--node", node_of(network), "--policy", str(network.policy_path)]) == 0
+    Path("train.jsonl").write_text('{"text": "1 + 1 = 2"}\n')
+    Path("test.jsonl").write_text('{"text": "2 + 2 = 4"}\n')
+
+
+@pytest.fixture
+def hub(tmp_path: Path) -> Iterator[Hub]:
+    yield from serve_hub(tmp_path / "hub-cache")
+
+
+@pytest.fixture
+def s3(tmp_path_factory: pytest.TempPathFactory) -> Iterator[S3Server]:
+    yield from serve_s3(tmp_path_factory.mktemp("s3"))
+
+
+def node_of(network: Network, lab: int = 0) -> str:
+    return str(network.labs[lab].config_path)
+
+
+def make_tensors(seed: str) -> dict[str, Given]:
+    numbers = random.Random(seed)
+    return {
+        f"layers.{layer}.weight": Given("F32", (64, 64), array("f", [numbers.gauss() for _ in range(4096)]).tobytes())
+        for layer in range(4)
+    }
+
+
+def save_model(folder: Path, seed: str) -> Path:
+    """Write a sharded model, as `save_pretrained` does. Each seed gives other weights."""
+    folder.mkdir(parents=True)
+    tensors = make_tensors(seed)
+    places = {name: SHARDS[number // 2] for number, name in enumerate(tensors)}
+    for shard in SHARDS:
+        (folder / shard).write_bytes(
+            make_safetensors({name: tensors[name] for name in places if places[name] == shard})
+        )
+    (folder / "model.safetensors.index.json").write_text(json.dumps({"weight_map": places}))
+    (folder / "config.json").write_text('{"model_type": "llama"}')
+    (folder / "chat_template.jinja").write_text("{{ messages }}")
+    return folder
+
+
+def train(seed: str) -> Path:
+    """Record a run of three steps, and save its weights."""
+    weights = array("f", random.Random(seed).choices(range(1000), k=4))
+    recorder = Recorder("glasslog-records", seed).begin([Memory("w", "F32", (4,), weights)])
+    for _ in range(3):
+        weights[0] += 1
+        recorder.step([Memory("w", "F32", (4,), weights)])
+    recorder.close()
+    Path(seed).mkdir()
+    Path(seed, "model.safetensors").write_bytes(make_safetensors({"w": Given("F32", (4,), weights.tobytes())}))
+    return Path(seed)
+
+
+def count_entries(network: Network, author: str = LAB) -> int:
+    with open_lookup(node_of(network), network.policy_path) as lookup:
+        return len(lookup.search(Query(author=author)))
+
+
+def submit(network: Network, *statements: Statement, lab: int = 0) -> None:
+    with Client(node_of(network, lab)) as client:
+        (receipt,) = client.submit(statements, wait=True)
+    with open_lookup(node_of(network), network.policy_path, at_least=receipt.checkpoint or 0):
+        pass  # the first lab's node, which the tests read, has it too
+
+
+def withdraw(network: Network, algorithm: str, digest: str | None, reason: Any, lab: int = 0) -> None:
+    named = {algorithm: bytes.fromhex(digest or "")}
+    said = Withdrawal(target=Resource(digest=named), reason=reason, since="2026-01-01")
+    submit(network, said.statement(Subject("model", named)), lab=lab)
+
+
+def refusal(model: str | Path, status: int = 1, publisher: str = LAB, **options: Any) -> list[tuple[str, str | None]]:
+    with pytest.raises(glasslog.VerificationError) as raised:
+        glasslog.verify(model, publisher=publisher, **options)
+    assert raised.value.status == status, raised.value
+    json.dumps(raised.value.to_dict())
+    return [(reason.code, reason.file) for reason in raised.value.reasons]
+
+
+@pytest.fixture(scope="module")
+def released(network: Network, tmp_path_factory: pytest.TempPathFactory) -> Path:
+    folder = tmp_path_factory.mktemp("released")
+    with pytest.MonkeyPatch.context() as patch:
+        patch.chdir(folder)
+        for name in ("sums", "unrelated"):
+            glasslog.publish(save_model(folder / name, name), name=f"{name}@1", license="MIT", node=node_of(network))
+    return folder
+
+
+@pytest.fixture
+def download(released: Path) -> Path:
+    return Path(shutil.copytree(released / "sums", "download"))
+
+
+# --- verify ---------------------------------------------------------------------------------------
+
+
+def test_download_verifies_and_metadata_is_ignored(download: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    for name in (".gitattributes", ".git/HEAD", ".cache/huggingface/download/config.json.metadata"):
+        (download / name).parent.mkdir(parents=True, exist_ok=True)
+        (download / name).write_text("metadata")
+    model = glasslog.verify(download, publisher=LAB, name="sums@1", license=["Apache-2.0", "MIT"])
+    assert (model.path, model.files, model.withdrawals_checked) == (download, 5, False)
+    capsys.readouterr()
+    assert run(["verify", "download", "--publisher", LAB, "--json"]) == 0
+    assert json.loads(capsys.readouterr().out) == json.loads(json.dumps(model.to_dict()))
+    assert run(["verify", "download", "--publisher", LAB]) == 0
+    printed = capsys.readouterr().out
+    assert all(words in printed for words in ("VERIFIED: sums@1", model.as_of, "not checked offline", "context lab"))
+
+
+def flip_last_byte(path: Path) -> None:
+    data, before = path.read_bytes(), path.stat()
+    path.write_bytes(data[:-1] + bytes([data[-1] ^ 1]))
+    os.utime(path, ns=(before.st_atime_ns, before.st_mtime_ns))
+
+
+def add_file(path: Path) -> None:
+    path.parent.mkdir(parents=True, exist_ok=True)
+    path.write_text("import os")
+
+
+def replace_by_link(path: Path) -> None:
+    path.symlink_to(path.rename("elsewhere").absolute())
+
+
+@pytest.mark.parametrize("online", [False, True])
+@pytest.mark.parametrize(
+    ("name", "damage", "codes"),
+    [
+        ("chat_template.jinja", flip_last_byte, ["file-changed"]),
+        ("config.json", lambda path: path.write_text("{}"), ["file-changed"]),
+        ("config.json", replace_by_link, ["file-changed"]),
+        ("model.safetensors.index.json", flip_last_byte, ["file-changed"]),
+        ("modeling.py", add_file, ["file-added"]),
+        (".hidden/code.py", add_file, ["file-added"]),
+        (".cache/huggingface/modules/code.py", add_file, ["file-added"]),
+        ("pytorch_model.bin", add_file, ["file-added"]),
+        ("pipe", os.mkfifo, ["file-added"]),
+        (SHARDS[1], Path.unlink, ["file-missing"]),
+        (SHARDS[1], lambda path: path.write_text("version https://git-lfs.github.com/spec/v1\n"), ["file-missing"]),
+        (SHARDS[1], flip_last_byte, ["file-changed", "weights-changed"]),
+    ],
+)
+def test_every_difference_is_refused_by_name(
+    download: Path, network: Network, name: str, damage: Callable[[Path], object], codes: list[str], online: bool
+) -> None:
+    glasslog.verify(download, publisher=LAB)  # whatever this may have cached must not count
+    damage(download / name)
+    reasons = refusal(download, log=node_of(network) if online else None)
+    assert [code for code, _ in reasons] == codes
+    assert reasons[0][1] == name
+
+
+def test_changed_weight_is_named_and_exits_1(download: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    flip_last_byte(download / SHARDS[1])
+    assert run(["verify", "download", "--publisher", LAB]) == 1
+    printed = capsys.readouterr().err
+    assert "1 of 4 tensors differs from sums@1, first 'layers.3.weight'" in printed
+    assert "Trust policy: " in printed
+
+
+def test_other_publisher_and_other_proof_are_refused(download: Path, released: Path, network: Network) -> None:
+    assert refusal(download, publisher=OTHER) == [("wrong-publisher", None)]
+    assert refusal(download, publisher=OTHER, log=node_of(network)) == [("wrong-publisher", None)]
+    shutil.copy(released / "unrelated" / "glasslog.proof", download)
+    assert refusal(download)[-1] == ("other-model", None)
+    assert glasslog.verify(download, publisher=LAB, log=node_of(network)).release.name == "sums"
+
+
+def test_another_member_who_uses_the_name_is_not_the_publisher(network: Network) -> None:
+    glasslog.publish(save_model(Path("imitation"), "imitation"), name="sums@1", license="MIT", node=node_of(network, 1))
+    assert refusal("imitation", name="sums@1") == [("wrong-publisher", None)]
+    assert glasslog.verify("imitation", publisher=OTHER).release.publisher == OTHER
+
+
+def test_trust_never_comes_from_the_download(download: Path, network: Network, tmp_path: Path) -> None:
+    shutil.copy(network.policy_path, download / "policy")
+    assert refusal(download, 2, policy=download / "policy") == [("VERIFY-02", None)]
+    (download / "policy").unlink()
+    assert run(["verify", "download"]) == 2
+    other = new_testnet(tmp_path / "other", validators=4, labs=1, time_ms=1_000)
+    assert refusal(download, policy=other.policy_path) == [("untrusted-checkpoint", None)]
+
+
+def test_without_a_proof_file_only_the_log_can_tell(download: Path, network: Network) -> None:
+    (download / "glasslog.proof").unlink()
+    assert refusal(download, 2) == [("no-proof", None)]
+    assert glasslog.verify(download, publisher=LAB, log=node_of(network)).withdrawals_checked
+    assert refusal(download, 2, log="absent")[0][0].startswith(("SOURCE", "FILE"))
+    assert refusal(save_model(Path("unknown"), "unknown"), log=node_of(network)) == [("not-released", None)]
+    (download / SHARDS[1]).unlink()
+    assert refusal(download, log=node_of(network)) == [("file-missing", SHARDS[1])]
+
+
+@settings(max_examples=60, suppress_health_check=[HealthCheck.function_scoped_fixture])
+@given(place=st.floats(0, 1, exclude_max=True), bit=st.integers(0, 7))
+def test_damaged_proof_never_verifies_a_changed_model(released: Path, download: Path, place: float, bit: int) -> None:
+    data = bytearray((released / "sums" / "glasslog.proof").read_bytes())
+    data[int(place * len(data))] ^= 1 << bit
+    (download / "glasslog.proof").write_bytes(data)
+    (download / "chat_template.jinja").write_text("{{ massages }}")
+    with pytest.raises(glasslog.VerificationError):
+        glasslog.verify(download, publisher=LAB)
+
+
+def test_forged_proofs_are_refused(download: Path) -> None:
+    path = download / "glasslog.proof"
+    proof = ModelProof.decode(path.read_bytes())
+    forged = tuple(replace(bundle, entry=bundle.entry.replace(b"MIT", b"ISC")) for bundle in proof.bundles)
+    for changed in (replace(proof, bundles=forged), replace(proof, bundles=proof.bundles[1:])):
+        path.write_bytes(changed.encode())
+        assert refusal(download) == [("invalid-proof", None)]
+    path.write_bytes(proof.encode().replace(b"model-proof/v1", b"model-proof/v9"))
+    assert refusal(download, 2) == [("VERIFY-10", None)]
+
+
+def test_files_must_hold_the_weights_that_the_lineage_is_about(network: Network, released: Path) -> None:
+    """A publisher lists its own files under the content root of a reputable model."""
+    folder = save_model(Path("swapped"), "swapped")
+    root = bytes.fromhex(glasslog.verify(released / "sums", publisher=LAB).release.content_root or "")
+    honest = glasslog.attest_model(folder, cache=False).raw_statement
+    subjects = [Subject("swapped", {TENSORS: root}), *list_subjects(honest)[1:]]
+    model = replace(Model.read(honest), content_root=Commitment(digest={TENSORS: root})).statement(*subjects)
+    cited = Resource(digest={STATEMENT: statement_id(model)})
+    release = Release(purl="pkg:generic/swapped@1", version="1", model=cited, license="MIT", placed="2026-01-01",
+                      access="weights")  # fmt: skip
+    submit(network, model, release.statement(*subjects), lab=1)
+    assert refusal(folder, publisher=OTHER, log=node_of(network)) == [("weights-changed", None)]
+
+
+def test_weights_only_accepts_another_layout(download: Path, network: Network) -> None:
+    Path("resaved").mkdir()
+    Path("resaved/model.safetensors").write_bytes(make_safetensors(make_tensors("sums")))
+    proof = download / "glasslog.proof"
+    assert ("file-added", "model.safetensors") in refusal("resaved", proof=proof)
+    assert glasslog.verify("resaved", publisher=LAB, proof=proof, weights_only=True).files is None
+    assert glasslog.verify("resaved", publisher=LAB, log=node_of(network), weights_only=True).release.name == "sums"
+    flip_last_byte(Path("resaved/model.safetensors"))
+    assert refusal("resaved", proof=proof, weights_only=True) == [("weights-changed", None)]
+
+
+def test_demands(download: Path) -> None:
+    reasons = refusal(download, name="sums@2", license="Apache-2.0", require="run,evaluation,replay")
+    assert [code for code, _ in reasons] == ["wrong-name", "wrong-license", "no-run", "no-evaluation", "no-replay"]
+    for options in ({"require": "audit"}, {"require": ""}, {"name": ""}, {"name": "sums@"}, {"license": "Apache 2"}):
+        assert refusal(download, 2, LAB, **options) == [("VERIFY-06", None)]
+
+
+def test_replay_counts_only_from_another_member(network: Network) -> None:
+    folder = train("replayed")
+    published = glasslog.publish(folder, name="replayed@1", license="MIT", evaluations="loss=1e-1@test.jsonl", **DATA)
+    assert glasslog.verify(folder, publisher=LAB, require="run,evaluation").release.evaluations == (
+        "loss = 0.1 on test.jsonl (self-reported)",
+    )
+    by_kind = {each.kind: from_json(json.dumps(each.statement)) for each in published.attestations}
+    run_subject, segment = (list_subjects(by_kind[kind])[0] for kind in ("run", "segment"))
+
+    def replay(outcome: Any) -> Statement:
+        return Replay(
+            run=Commitment(digest={HEAD: run_subject.digest[HEAD]}), beacon=Resource(digest={"sha256": b"b" * 32}),
+            segments=1, sampled=(ReplayedSegment(segment=Commitment(digest=segment.digest), outcome=outcome),),
+            detection_probability="1", outcome=outcome, same_environment="same",
+        ).statement(run_subject)  # fmt: skip
+
+    demand: dict[str, Any] = {"require": "replay", "log": node_of(network)}
+    submit(network, replay("exact"))
+    assert refusal(folder, **demand) == [("no-replay", None)]
+    submit(network, replay("exact"), lab=1)
+    assert glasslog.verify(folder, publisher=LAB, **demand).release.runs == ("replayed, step 3",)
+    submit(network, replay("diverged"), lab=1)
+    assert refusal(folder, **demand) == [("no-replay", None)]
+
+
+@pytest.mark.parametrize("target", ["release", "model", "weights"])
+def test_withdrawal_is_refused_with_the_log_and_only_the_publishers_counts(network: Network, target: str) -> None:
+    folder = save_model(Path("model"), f"withdrawn {target}")
+    published = glasslog.publish(folder, name=f"withdrawn-{target}@1", license="MIT")
+    ids = {each.kind: each.id for each in published.attestations}
+    named = (TENSORS, published.content_root) if target == "weights" else (STATEMENT, ids[target])
+    withdraw(network, *named, "safety", lab=1)
+    glasslog.verify(folder, publisher=LAB, log=node_of(network))
+    withdraw(network, *named, "safety")
+    assert refusal(folder, log=node_of(network)) == [("withdrawn", None)]
+    assert not glasslog.verify(folder, publisher=LAB).withdrawals_checked
+    with pytest.raises(glasslog.OperatingError, match="PUBLISH-05"):
+        glasslog.publish(folder, name=f"withdrawn-{target}@1", license="MIT")
+    (folder / "chat_template.jinja").write_text("{{ safe }}")
+    if target == "release":  # its weights were not withdrawn
+        glasslog.publish(folder, name="withdrawn-release@2", license="MIT")
+        assert glasslog.verify(folder, publisher=LAB, log=node_of(network)).release.version == "2"
+        return
+    with pytest.raises(glasslog.OperatingError, match="PUBLISH-05 you withdrew these weights"):
+        glasslog.publish(folder, name=f"renamed-{target}@1", license="MIT")
+
+
+def test_mirror_that_is_older_than_the_proof_gives_no_verdict(network: Network) -> None:
+    folder = save_model(Path("model"), "stale")
+    glasslog.publish(folder, name="stale@1", license="MIT")
+    assert run(["mirror", "export", "mirror", "--from", str(network.labs[0].config.data)]) == 0
+    glasslog.verify(folder, publisher=LAB, log="mirror")
+    glasslog.publish(folder, name="stale@1", license="MIT", evaluations="loss=1@test.jsonl", **DATA)
+    assert refusal(folder, 2, log="mirror") == [("LOOKUP-04", None)]
+
+
+# --- publish --------------------------------------------------------------------------------------
+
+
+def test_dry_run_shows_exactly_what_is_sent_and_a_rerun_sends_nothing(
+    network: Network, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> None:
+    folder, before = train("dry"), count_entries(network)
+    options: dict[str, Any] = {"name": "dry@1", "license": "MIT", "data": "train.jsonl", **DATA}
+    options["evaluations"] = "loss=2.5@test.jsonl"
+    planned = glasslog.publish(folder, dry_run=True, **options)
+    assert (count_entries(network), (folder / "glasslog.proof").exists()) == (before, False)
+    published = glasslog.publish(folder, **options)
+    assert [each.statement for each in published.attestations] == [each.statement for each in planned.attestations]
+    kinds = [each.kind for each in published.attestations]
+    assert kinds == ["dataset", "dataset", "run", "segment", "model", "evaluation", "release"]
+    assert str(tmp_path).encode() not in (folder / "glasslog.proof").read_bytes()
+    monkeypatch.setattr(release_plan, "today", lambda: "2999-01-01")
+    assert not any(each.is_new for each in glasslog.publish(folder, **options).attestations)
+    shutil.rmtree("glasslog-records")
+    assert not any(each.is_new for each in glasslog.publish(folder, name="dry@1", license="MIT").attestations)
+    assert count_entries(network) == before + len(kinds)
+    assert glasslog.verify(folder, publisher=LAB, require="run,evaluation").release.datasets == (
+        "train.jsonl (synthetic; CC0-1.0)",
+    )
+
+
+KILLED = """
+import os, signal, sys
+from glasslog_cli.__main__ import run
+from glasslog_lab.client import Client
+
+submit, left = Client.submit_packed, int(sys.argv[1])
+
+def submit_then_die(*arguments, **options):
+    global left
+    receipt, left = submit(*arguments, **options), left - 1
+    if not left:
+        os.kill(os.getpid(), signal.SIGKILL)
+    return receipt
+
+Client.submit_packed = submit_then_die
+run(sys.argv[2:])
+"""
+
+
+@pytest.mark.parametrize("sent", [2, 6])
+def test_killed_publish_is_completed_without_duplicates(network: Network, sent: int) -> None:
+    folder, before = train(f"killed-{sent}"), count_entries(network)
+    words = ["publish", str(folder), "--name", f"killed@{sent}", "--license", "MIT", "--eval", "loss=1@test.jsonl"]
+    words += ["--data-source", "synthetic", "--data-license", "MIT"]
+    assert subprocess.run([sys.executable, "-c", KILLED, str(sent), *words], check=False).returncode == -9
+    assert not (folder / "glasslog.proof").exists()
+    assert run(words) == 0
+    assert count_entries(network) == before + 6
+    glasslog.verify(folder, publisher=LAB, require="run,evaluation")
+
+
+def test_contradiction_sends_nothing(network: Network) -> None:
+    folder, before = train("contaminated"), count_entries(network)
+    with pytest.raises(glasslog.OperatingError, match=r"PUBLISH-04 .* contamination"):
+        glasslog.publish(
+            folder, name="contaminated@1", license="MIT", data="train.jsonl", evaluations="loss=1@train.jsonl", **DATA
+        )
+    with pytest.raises(glasslog.OperatingError, match="GATE-05"):
+        glasslog.publish(folder, name="secret@1", license="MIT", description="hf_" + "aB3dE5gH7jK9mN1pQ2" * 2)
+    assert count_entries(network) == before
+
+
+def test_version_is_not_reused_until_the_error_is_withdrawn(network: Network) -> None:
+    folder = save_model(Path("model"), "corrected")
+    first = glasslog.publish(folder, name="corrected@1", license="MIT")
+    with pytest.raises(glasslog.OperatingError, match=r"PUBLISH-05 .* the licence MIT"):
+        glasslog.publish(folder, name="corrected@1", license="ISC")
+    shutil.copytree(folder, "old")
+    (folder / "chat_template.jinja").write_text("{{ fixed }}")
+    with pytest.raises(glasslog.OperatingError, match=r"PUBLISH-05 .* other files"):
+        glasslog.publish(folder, name="corrected@1", license="MIT")
+    withdraw(network, STATEMENT, first.attestations[-1].id, "error")
+    with pytest.raises(glasslog.OperatingError, match=r"PUBLISH-05 you withdrew exactly this release"):
+        glasslog.publish("old", name="corrected@1", license="MIT")
+    glasslog.publish(folder, name="corrected@1", license="MIT")
+    glasslog.verify(folder, publisher=LAB, log=node_of(network))
+    assert refusal("old", log=node_of(network)) == [("withdrawn", None)]
+
+
+def test_dataset_is_asked_about_once_on_a_terminal() -> None:
+    folder = save_model(Path("model"), "asked")
+    words = ["publish", str(folder), "--name", "asked@1", "--license", "MIT", "--eval", "loss=1@test.jsonl"]
+    with pytest.raises(glasslog.OperatingError, match=r"PUBLISH-03 .* test\.jsonl .* --data-source .* --data-license"):
+        glasslog.publish(folder, name="asked@1", license="MIT", evaluations="loss=1@test.jsonl")
+    keyboard, terminal = pty.openpty()
+    os.write(keyboard, b"made up\nsynthetic\nCC0-1.0\n")
+    command = [sys.executable, "-m", "glasslog_cli", *words, "--dry-run"]
+    asked = subprocess.run(command, stdin=terminal, capture_output=True, text=True, check=True, timeout=120)
+    os.close(keyboard)
+    os.close(terminal)
+    assert "'made up' is not one of" in asked.stderr
+    assert '"license": "CC0-1.0"' in asked.stdout
+    assert Path("glasslog.toml").read_text() == '[datasets."test.jsonl"]\nsource = "synthetic"\nlicense = "CC0-1.0"\n'
+    assert run(words) == 0
+
+
+@pytest.mark.parametrize(
+    ("text", "said"),
+    [
+        ('policy = "policy"', "cannot choose whom you trust"),
+        ('[model]\nnode = "http://127.0.0.1:1"', "cannot choose whom you trust"),
+        ('[model]\nlicence = "MIT"', "unknown key 'model.licence'"),
+        ("[model]\nname = 1", "model.name is not a string"),
+        ("[model", "glasslog.toml"),
+    ],
+)
+def test_project_file_is_checked(text: str, said: str) -> None:
+    Path("glasslog.toml").write_text(text)
+    with pytest.raises(glasslog.OperatingError, match=f"PUBLISH-02 .*{said}"):
+        glasslog.publish("absent")
+
+
+def test_project_file_supplies_defaults_also_from_windows() -> None:
+    text = '[model]\r\nname = "org/größe@1.0+x"\r\nlicense = "MIT"\r\n[datasets."./test.jsonl"]\r\nsource = "other"\r\n'
+    Path("glasslog.toml").write_bytes(b"\xef\xbb\xbf" + f'{text}license = "unknown"\r\n'.encode())
+    glasslog.publish(save_model(Path("model"), "project"), evaluations="loss=1@test.jsonl")
+    release = glasslog.verify("model", publisher=LAB, name="org/größe").release
+    assert release.purl == "pkg:generic/org/gr%C3%B6%C3%9Fe@1.0%2Bx"
+
+
+def test_private_files_are_not_published() -> None:
+    train("private")
+    with pytest.raises(glasslog.OperatingError, match=r"PUBLISH-01 .* private file"):
+        glasslog.publish(".", name="private@1", license="MIT")
+
+
+def test_single_file_main_file_and_no_tensors(network: Network) -> None:
+    Path("several").mkdir()
+    for name in ("a", "b"):
+        Path(f"several/{name}.safetensors").write_bytes(make_safetensors(make_tensors(f"several {name}")))
+    glasslog.publish("several", name="several@1", license="MIT", main="b.safetensors")
+    Path("opaque").mkdir()
+    Path("opaque/model.cbm").write_bytes(b"trees")
+    assert glasslog.publish("opaque", name="opaque@1", license="MIT").content_root is None
+    Path("single.safetensors").write_bytes(make_safetensors(make_tensors("single")))
+    assert glasslog.publish("single.safetensors", name="single@1", license="MIT").proof == "single.safetensors.proof"
+    for model in ("several", "opaque", "single.safetensors"):
+        assert glasslog.verify(model, publisher=LAB).release.name == Path(model).stem
+        Path(f"{model}.proof" if "." in model else f"{model}/glasslog.proof").unlink()
+        assert glasslog.verify(model, publisher=LAB, log=node_of(network)).release.name == Path(model).stem
+
+
+def test_model_of_ten_thousand_files(network: Network) -> None:
+    folder = save_model(Path("model"), "many")
+    (folder / "voices").mkdir()
+    for number in range(9_995):
+        (folder / "voices" / f"{number}.json").write_text(str(number))
+    glasslog.publish(folder, name="many@1", license="MIT")
+    assert not any(each.is_new for each in glasslog.publish(folder, name="many@1", license="MIT").attestations)
+    assert glasslog.verify(folder, publisher=LAB).files == 10_000
+    proof = (folder / "glasslog.proof").rename("kept.proof")
+    assert glasslog.verify(folder, publisher=LAB, log=node_of(network)).files == 10_000
+    flip_last_byte(folder / "voices" / "7000.json")
+    assert refusal(folder, proof=proof) == [("file-changed", "voices/7000.json")]
+    assert refusal(folder, log=node_of(network)) == [("files-differ", None)]
+
+
+def test_model_on_the_hub(hub: Hub, network: Network) -> None:
+    folder = save_model(Path("model"), "hub")
+    hub.push("lab/sums", folder)
+    published = glasslog.publish("hf://lab/sums", name="hub@1", license="MIT")
+    assert glasslog.verify("hf://lab/sums", publisher=LAB, log=node_of(network)).files == 5
+    shutil.copy(published.proof, folder / "glasslog.proof")
+    (folder / ".gitattributes").write_text("*.safetensors filter=lfs")
+    commit = hub.push("lab/sums", folder)
+    assert Path(glasslog.verify("hf://lab/sums", publisher=LAB).path).name == commit
+
+
+def test_model_in_a_bucket(s3: S3Server) -> None:
+    url = s3.upload(save_model(Path("model"), "bucket"), "sums")
+    assert glasslog.publish(url, name="bucket@1", license="MIT").proof == f"{url}/glasslog.proof"
+    assert glasslog.verify(url, publisher=LAB).path == url
+    s3.write(f"{url}/chat_template.jinja", b"{{ massages }}")
+    assert refusal(url) == [("file-changed", "chat_template.jinja")]
+
+
+def test_release_after_a_compromise_notice_is_refused(network: Network) -> None:
+    """The last test of the second lab: its key stays compromised."""
+    folders = [save_model(Path(name), name) for name in ("before", "after")]
+    for folder in folders:
+        glasslog.publish(folder, name=f"{folder.name}@1", license="MIT", node=node_of(network, 1))
+    bundle: Bundle = ModelProof.decode((folders[0] / "glasslog.proof").read_bytes()).bundles[-1]
+    member, entry = decode_leaf(bundle.member), decode_leaf(bundle.entry)
+    assert isinstance(member, MembershipLeaf)
+    key = {"sha256": sha256(member.member.author_key or b"").digest()}
+    notice = CompromiseNotice(key=Commitment(digest=key), use="blocks", since="2026-01-01T00:00:00Z", cause="leak",
+                              last_trusted_entry=getattr(entry, "seq", None))  # fmt: skip
+    submit(network, notice.statement(Subject(OTHER, key)), lab=1)
+    glasslog.verify("before", publisher=OTHER, log=node_of(network))
+    assert refusal("after", publisher=OTHER, log=node_of(network)) == [("key-compromised", None)]
