@@ -9,6 +9,7 @@ from typing import NoReturn
 from glasslog.codes import find_next_step
 from glasslog.errors import PortableError, ProtocolError
 from glasslog_host.commands import spell_command
+from glasslog_host.installation import advise_packages
 from glasslog_host.texts import on_one_line, quote
 
 
@@ -41,7 +42,7 @@ def as_operating() -> Generator[None]:
 
 def lacks_package(name: str, package: str) -> OperatingError:
     """Return the error for a file that only an optional package reads."""
-    return OperatingError("EXTRA-01", f"{quote(name)} needs the Python package {package}", f"pip install {package}")
+    return OperatingError("EXTRA-01", f"{quote(name)} needs the Python package {package}", advise_packages(package))
 
 
 class StoreError(OperatingError):

@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, TypeAlias
 
 from glasslog_host.errors import OperatingError
+from glasslog_host.installation import advise_extra
 from glasslog_host.pkcs11_uri import TokenUri, is_uri
 
 if TYPE_CHECKING:
@@ -31,7 +32,7 @@ def open_governance(named: str | Path) -> Generator[Governance]:
         from glasslog_host.pkcs11_keys import Token
     except ModuleNotFoundError as error:
         fact = "a key in a token needs the Python package python-pkcs11"
-        raise OperatingError("EXTRA-01", fact, "pip install 'glasslog[pkcs11]'") from error
+        raise OperatingError("EXTRA-01", fact, advise_extra("pkcs11")) from error
     with closing(Token(uri)) as token:
         yield token
 

@@ -11,16 +11,35 @@ import json
 import re
 import shlex
 import sys
-import tomllib
 from collections.abc import Iterable, Sequence
-from importlib.metadata import Distribution, PackageNotFoundError, distribution
 from pathlib import Path
-from typing import Any
-from urllib.parse import urlsplit
-from urllib.request import url2pathname
+from typing import TYPE_CHECKING, Any
+
+if TYPE_CHECKING:
+    from importlib.metadata import Distribution
 
 _NAME = "glasslog"
 _EXTRAS = re.compile(r"\[([\w, -]+)\]")
+# Top-level modules of third-party packages by the extra that provides them; and those that no extra provides.
+_EXTRA_OF = {
+    **dict.fromkeys(("fsspec", "huggingface_hub", "tenacity", "yaml", "zstandard", "numpy"), "lab"),
+    "pyarrow": "parquet", "s3fs": "s3", "pkcs11": "pkcs11", "distributed": "cluster",
+}  # fmt: skip
+_FRAMEWORKS = frozenset({"jax", "lightning", "optax", "peft", "safetensors", "tokenizers", "torch", "transformers"})
+
+
+def advise_import(error: ModuleNotFoundError) -> str:
+    """Return the command that provides a module whose import failed, and whatever the same command imports next."""
+    from traceback import walk_tb
+
+    module = (error.name or "").partition(".")[0]
+    if module in _FRAMEWORKS:
+        return advise_packages(module)
+    importers = {str(frame.f_globals.get("__name__")) for frame, _ in walk_tb(error.__traceback__)}
+    if any("trials" in name for name in importers):  # demo, testnet and bench need several extras
+        return advise_extra("all")
+    is_lab = any(name.startswith(("glasslog_lab", "glasslog_api", "glasslog_cli.lab")) for name in importers)
+    return advise_extra(_EXTRA_OF.get(module, "lab" if is_lab and module == "httpx" else "all"))
 
 
 def advise_extra(*extras: str) -> str:
@@ -67,6 +86,8 @@ def _reinstall_uv_tool(source: str, extras: Sequence[str], packages: Sequence[st
 
     None outside a uv tool, and where the receipt has a requirement that is more than a name and a version.
     """
+    import tomllib
+
     try:
         tool = tomllib.loads(Path(sys.prefix, "uv-receipt.toml").read_text(encoding="utf-8"))["tool"]
         requirements: dict[str, dict[str, Any]] = {entry["name"]: entry for entry in tool["requirements"]}
@@ -86,6 +107,8 @@ def _name_glasslog(source: str, extras: Iterable[str]) -> str:
 
 
 def _find_installed() -> Distribution | None:
+    from importlib.metadata import PackageNotFoundError, distribution
+
     try:
         return distribution(_NAME)
     except PackageNotFoundError:
@@ -125,6 +148,9 @@ def _read_source(installed: Distribution) -> str | None:
 
 
 def _to_path(url: str) -> Path:
+    from urllib.parse import urlsplit
+    from urllib.request import url2pathname
+
     return Path(url2pathname(urlsplit(url).path))
 
 

@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from glasslog_host.errors import OperatingError
+from glasslog_host.installation import advise_extra
 
 if TYPE_CHECKING:
     from concurrent.futures import Executor
@@ -52,7 +53,7 @@ def open_cluster(address: str) -> Generator[tuple[Executor, Callable[[], int]]]:
         distributed: Any = import_module("distributed")  # half typed there
     except ImportError as e:
         fact = "a cluster needs dask.distributed, which is not installed"
-        raise OperatingError("EXTRA-01", fact, "pip install 'glasslog[cluster]'") from e
+        raise OperatingError("EXTRA-01", fact, advise_extra("cluster")) from e
     if not _SCHEDULER.fullmatch(address):  # the client would leave a traceback behind
         raise OperatingError("CLUSTER-02", f"{address!r} is no scheduler's address")
     try:

@@ -13,6 +13,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from glasslog_host.errors import OperatingError, refuse
+from glasslog_host.installation import advise_extra
 from glasslog_host.processors import open_cluster
 from glasslog_lab.datasets.measure import Means
 from glasslog_lab.progress import READING_BYTES
@@ -70,7 +71,7 @@ def open_local_cluster(count: int = 2) -> Generator[LocalCluster]:
                     if is_ready():
                         return
                 time.sleep(0.05)
-            refuse("CLUSTER-02", "a Dask cluster does not start on this machine", "pip install 'glasslog[cluster]'")
+            refuse("CLUSTER-02", "a Dask cluster does not start on this machine", advise_extra("cluster"))
 
         def read_address() -> str:
             return str(json.loads(told.read_bytes())["address"])

@@ -129,7 +129,7 @@ def ends_with(monkeypatch: pytest.MonkeyPatch, error: BaseException) -> int:
         (DecodeError("CBOR-05", "2 bytes too many"), EXIT_BROKEN, "CBOR-05 2 bytes too many. Next: "),
         (ProtocolError("POLICY-02", "3 of 4"), EXIT_BROKEN, "POLICY-02 3 of 4. Next: ask a node for a newer"),
         (StoreError("STORE-05", "disk full", "free it"), EXIT_UNABLE, "STORE-05 disk full. Next: free it"),
-        (ModuleNotFoundError("no", name="trio"), EXIT_UNABLE, "EXTRA-01 this command needs trio. Next: pip install"),
+        (ModuleNotFoundError("no", name="trio"), EXIT_UNABLE, "EXTRA-01 this command needs trio. Next: "),
         (ExceptionGroup("g", [StoreError("STORE-05", "x", "y")]), EXIT_UNABLE, "STORE-05 x. Next: y"),
         (ExceptionGroup("g", [StoreError("STORE-05", "x", "y"), KeyError("k")]), EXIT_BUG, "BUG-01 KeyError: 'k'"),
         (ValueError("odd\x1b[31m"), EXIT_BUG, "BUG-01 ValueError: odd\\x1b[31m"),

@@ -21,6 +21,7 @@ from glasslog.detection.overlap.sequences import (
     tell_character,
 )
 from glasslog_host.errors import OperatingError
+from glasslog_host.installation import advise_extra
 from glasslog_lab.datasets.kernel import has_kernel
 
 if TYPE_CHECKING:
@@ -49,7 +50,7 @@ class Hasher:
         try:
             import numpy as np
         except ImportError as error:
-            step = "pip install 'glasslog[detect]'"
+            step = advise_extra("detect")
             raise OperatingError("EXTRA-01", "sequences are found with the Python package numpy", step) from error
         self._largest = np.uint64(largest_kept(one_in))
         self._epoch = epoch

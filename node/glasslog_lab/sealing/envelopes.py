@@ -24,6 +24,7 @@ from glasslog.sealing.escrow import (
 )
 from glasslog.sealing.sealed import Opening
 from glasslog_host.errors import OperatingError
+from glasslog_host.installation import advise_extra
 
 
 class _Sharing(Protocol):
@@ -131,5 +132,5 @@ def _shamir() -> _Sharing:
     try:
         from Crypto.Protocol.SecretSharing import Shamir
     except ImportError as error:
-        raise OperatingError("SEAL-27", "escrow needs pycryptodome") from error
+        raise OperatingError("SEAL-27", "escrow needs pycryptodome", advise_extra("lab")) from error
     return Shamir()

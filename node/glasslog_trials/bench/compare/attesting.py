@@ -7,6 +7,7 @@ import sys
 from importlib.util import find_spec
 from pathlib import Path
 
+from glasslog_host.installation import advise_packages
 from glasslog_lab.datasets.kernel import SWITCH, why_no_kernel
 from glasslog_trials.bench.compare import floors
 from glasslog_trials.bench.compare.costs import Cost, run
@@ -28,7 +29,7 @@ def need(*packages: str, kernel: bool = False) -> None:
     """Raise ``LackingError`` unless these packages are installed, and the kernel is used if that is asked for."""
     for package in packages:
         if find_spec(package) is None:
-            raise LackingError(f"{package} is not installed: pip install {package}")
+            raise LackingError(f"{package} is not installed: {advise_packages(package)}")
     if kernel and (why := why_no_kernel()) is not None:
         raise LackingError(f"no kernel: {why}")
 
