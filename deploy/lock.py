@@ -40,12 +40,11 @@ SOURCE_ONLY = ("python-baseconv", "varint")
 
 
 class Lock(NamedTuple):
-    """One list: its file, what it is for, its root requirements, and the lists it is installed on top of."""
+    """One list: its file, what it is for, and its root requirements. It is installed on top of the lists before it."""
 
     file: str
     purpose: str
     roots: tuple[str, ...]
-    below: tuple[str, ...]
 
 
 class Locked(NamedTuple):
@@ -62,21 +61,18 @@ def read_locks() -> tuple[Lock, ...]:
     project = tomllib.loads((DEPLOY.parent / "pyproject.toml").read_text())
     extras = project["project"]["optional-dependencies"]
     groups = project["dependency-groups"]
-    needed = [requirement for extra in sorted(Requirement(extras["all"][0]).extras) for requirement in extras[extra]]
-    runtime = (*project["project"]["dependencies"], *needed)
+    included = sorted(Requirement(extras["all"][0]).extras - {"s3"})  # no node needs the AWS client
+    runtime = (*project["project"]["dependencies"], *(line for extra in included for line in extras[extra]))
     return (
         Lock("requirements-build.lock", "what installs the project and the source-only distributions",
-             tuple(groups["build"]), ()),
-        Lock("requirements.lock", "what `glasslog` needs to run, every extra included", runtime,
-             ("requirements-build.lock",)),
-        Lock("requirements-test.lock", "what `deploy/run test` needs besides", tuple(groups["test"]),
-             ("requirements-build.lock", "requirements.lock")),
-        Lock("requirements-check.lock", "what `deploy/run check` needs besides", tuple(groups["check"]),
-             ("requirements-build.lock", "requirements.lock", "requirements-test.lock")),
-        Lock("requirements-fuzz.lock", "what `deploy/run soak` needs besides", tuple(groups["fuzz"]),
-             ("requirements-build.lock", "requirements.lock", "requirements-test.lock", "requirements-check.lock")),
+             tuple(groups["build"])),
+        Lock("requirements.lock", "what `glasslog` needs to run, with every extra except `s3`", runtime),
+        Lock("requirements-libp2p.lock", "the libp2p of a checkout, which bundles none", tuple(groups["libp2p"])),
+        Lock("requirements-test.lock", "what `deploy/run test` needs besides", (*groups["test"], *extras["s3"])),
+        Lock("requirements-check.lock", "what `deploy/run check` needs besides", tuple(groups["check"])),
+        Lock("requirements-fuzz.lock", "what `deploy/run soak` needs besides", tuple(groups["fuzz"])),
         Lock("requirements-frameworks.lock", "what `deploy/run frameworks` needs besides, torch left out",
-             tuple(groups["released"]), ("requirements-build.lock", "requirements.lock", "requirements-test.lock")),
+             tuple(groups["released"])),
     )  # fmt: skip
 
 
@@ -179,7 +175,7 @@ def check_closed(found: dict[str, Locked], installed: dict[str, Locked]) -> None
 def render(lock: Lock, found: dict[str, Locked]) -> str:
     """The text of a list: pip's requirements format, one distribution a paragraph."""
     lines = [f"# {lock.purpose[0].upper()}{lock.purpose[1:]}. Written by deploy/lock.py; installed by deploy/run."]
-    if lock.file == "requirements.lock":
+    if lock.file == "requirements-libp2p.lock":
         lines += [f"# Left out: {name} {reason}." for name, reason in LEFT_OUT.items()]
     for name, locked in sorted(found.items()):
         lines.append(f"{name}=={locked.version}{f' ; {locked.marker}' if locked.marker else ''} \\")

@@ -22,10 +22,12 @@ from zipfile import ZipFile
 
 ROOT = Path(__file__).resolve().parents[1]
 # As deploy/run installs them: two are published as source, pure Python both.
-_HEAD = """# glasslog with every extra, for Linux, Python 3.11 to 3.13. In its folder: pip install --no-deps -r {name}
+_HEAD = """# glasslog with every extra except s3, for Linux, Python 3.11 to 3.13.
+# In its folder: pip install --no-deps -r {name}
 --require-hashes
 --only-binary :all:
---no-binary python-baseconv,varint
+--no-binary python-baseconv
+--no-binary varint
 ./{wheel} --hash=sha256:{digest}
 """
 _PIN = re.compile(r"^\S+==.*\n(?:    --hash.*\n)+", re.MULTILINE)

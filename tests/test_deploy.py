@@ -2,25 +2,30 @@
 
 from __future__ import annotations
 
+import json
 import re
 import shutil
 import subprocess
+import sys
 import tomllib
 from hashlib import sha256
-from importlib.metadata import distribution
+from importlib.metadata import distribution, packages_distributions
 from pathlib import Path
 from zipfile import ZipFile
 
 import pytest
+from bundle_libp2p import TARGET
 from packaging.requirements import Requirement
 from packaging.utils import canonicalize_name
 from release import build_wheel, write_list, write_page
+
+from glasslog_node.network import no_fastecdsa
 
 ROOT = Path(__file__).parents[1]
 DEPLOY = ROOT / "deploy"
 PINNED = re.compile(r"^([a-z0-9-]+)==(\S+)(?: ; [^\\]+)? \\$")
 HASH = re.compile(r"^    --hash=sha256:[0-9a-f]{64}( \\)?$")
-LISTS = ("requirements-build", "requirements", "requirements-test", "requirements-check")
+LISTS = ("requirements-build", "requirements", "requirements-libp2p", "requirements-test", "requirements-check")
 
 
 def read_lock(name: str) -> dict[str, str]:
@@ -45,7 +50,8 @@ def test_every_declared_requirement_is_locked_to_a_version_it_allows() -> None:
     project = tomllib.loads((ROOT / "pyproject.toml").read_text())
     extras, groups = project["project"]["optional-dependencies"], project["dependency-groups"]
     runtime = [*project["project"]["dependencies"], *extras["node"], *extras["lab"]]
-    declared = dict(zip(LISTS, (groups["build"], runtime, groups["test"], groups["check"]), strict=True))
+    roots = (groups["build"], runtime, groups["libp2p"], [*groups["test"], "s3fs"], groups["check"])
+    declared = dict(zip(LISTS, roots, strict=True))
     for name, lines in declared.items():
         pins = read_lock(name)
         for requirement in map(Requirement, lines):
@@ -58,8 +64,9 @@ def test_no_distribution_is_in_two_lists() -> None:
 
 
 def test_what_needs_a_compiler_is_left_out_with_its_reason() -> None:
-    text = (DEPLOY / "requirements.lock").read_text()
-    assert "fastecdsa" not in read_lock("requirements")
+    text = (DEPLOY / "requirements-libp2p.lock").read_text()
+    assert not any("fastecdsa" in read_lock(name) for name in LISTS)
+    assert not {"libp2p", "s3fs"} & read_lock("requirements").keys()  # the wheel carries one, no node needs the other
     assert "# Left out: fastecdsa " in text
 
 
@@ -71,12 +78,42 @@ def test_all_is_every_extra() -> None:
 
 
 def list_missing(text: str) -> set[str]:
-    """What distributions in a list need that is not in it, by what is installed here; what is left out says so."""
+    """What distributions in a list need that is not in it, by what is installed here."""
     pins = set(re.findall(r"^([a-z0-9-]+)==", text, re.MULTILINE))
-    left_out = set(re.findall(r"^# Left out: (\S+) ", text, re.MULTILINE))
     needs = [Requirement(line) for name in pins for line in distribution(name).requires or ()]
     needed = {canonicalize_name(one.name) for one in needs if one.marker is None or one.marker.evaluate({"extra": ""})}
-    return {str(name) for name in needed} - pins - left_out
+    return {str(name) for name in needed} - pins
+
+
+NODE_IMPORTS = """
+import json, sys
+sys.path.insert(0, sys.argv[1])
+from glasslog_node.network import no_fastecdsa
+no_fastecdsa.install()
+before = set(sys.modules)
+from glasslog_node.network import gossip, host, noise
+import libp2p.utils.connection_shutdown  # imported lazily, when a service fails
+print(json.dumps([sys.modules["libp2p.abc"].__file__, sorted(sys.modules.keys() - before)]))
+"""
+
+
+def check_bundled_libp2p(site: Path) -> None:
+    """A node of an unpacked wheel loads the bundled libp2p, and through it only what the extra `node` installs."""
+    done = subprocess.run([sys.executable, "-c", NODE_IMPORTS, site], stdout=subprocess.PIPE, check=True)
+    file, modules = json.loads(done.stdout)
+    assert Path(file).is_relative_to(site / TARGET)
+    providers = packages_distributions()
+    loaded = {canonicalize_name(name) for module in modules for name in providers.get(module, ())}
+    project = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]
+    pending, installed = [*project["dependencies"], *project["optional-dependencies"]["node"]], {"libp2p"}
+    while pending:
+        wanted = Requirement(pending.pop())
+        name = canonicalize_name(wanted.name)
+        if name not in installed and (wanted.marker is None or wanted.marker.evaluate({"extra": ""})):
+            installed.add(name)
+            pending += distribution(name).requires or ()
+    assert "noiseprotocol" in loaded
+    assert loaded <= installed
 
 
 def test_release_is_the_same_bytes_wherever_it_is_made(tmp_path: Path) -> None:
@@ -89,7 +126,14 @@ def test_release_is_the_same_bytes_wherever_it_is_made(tmp_path: Path) -> None:
             shutil.copytree(ROOT / name, tree / name, ignore=left_out, copy_function=shutil.copyfile)
         (tree / "node/glasslog_explorer/node_modules/some").mkdir(parents=True)
         (tree / "node/glasslog_explorer/node_modules/some/gyp.py").touch()
-        for name in ("pyproject.toml", "README.md", "LICENSE"):
+        (tree / "deploy").mkdir()
+        for name in (
+            "pyproject.toml",
+            "README.md",
+            "LICENSE",
+            "deploy/bundle_libp2p.py",
+            "deploy/requirements-libp2p.lock",
+        ):
             shutil.copyfile(ROOT / name, tree / name)
         for path in tree.rglob("*.py"):
             path.chmod(mode)
@@ -99,7 +143,11 @@ def test_release_is_the_same_bytes_wherever_it_is_made(tmp_path: Path) -> None:
     assert list_missing(made[1].decode()) == set()
     assert f"./{wheel.name} --hash=sha256:{sha256(made[0]).hexdigest()}\n".encode() in made[1]
     with ZipFile(wheel) as files:
-        named = {name for name in files.namelist() if ".dist-info/" not in name}
+        named = {name for name in files.namelist() if ".dist-info/" not in name and not name.startswith(TARGET)}
+        assert f"{TARGET}/libp2p-{no_fastecdsa.VERSION}.dist-info/licenses/LICENSE-MIT" in files.namelist()
+        files.extractall(tmp_path / "site")
+    check_bundled_libp2p(tmp_path / "site")
+    assert not re.search(rb"^--(no|only)-binary .*,", made[1], re.MULTILINE)  # uv takes one name a line
     sources = {
         path.relative_to(tree) for top in ("protocol", "node") for path in (tree / top).rglob("*") if path.is_file()
     }

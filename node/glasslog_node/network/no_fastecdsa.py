@@ -11,6 +11,9 @@ from a peer. ``install`` therefore puts into ``sys.modules``, before anything of
   fails its handshake with that error.
 
 Nothing here pretends to work: a stand-in that is ever used raises.
+
+A wheel carries a copy of the library in ``glasslog_bundled/``, so that installers never see its need of fastecdsa
+(deploy/bundle_libp2p.py). A checkout has no such folder and uses the libp2p of its environment.
 """
 
 from __future__ import annotations
@@ -18,12 +21,15 @@ from __future__ import annotations
 import importlib.metadata
 import importlib.util
 import sys
+from pathlib import Path
 from types import ModuleType
 from typing import NoReturn
 
 from glasslog_host.errors import OperatingError
+from glasslog_host.installation import spell_install
 
 VERSION = "0.8.1"
+BUNDLED = Path(__file__).parents[2] / "glasslog_bundled"
 
 BARE_PACKAGES = (
     "libp2p",
@@ -90,6 +96,8 @@ def install() -> None:
     root = sys.modules.get("libp2p")
     if isinstance(root, _BarePackage):
         return
+    if root is None and BUNDLED.is_dir():
+        sys.path.insert(0, str(BUNDLED))  # first, so that another version in the environment does not matter
     check_version()
     if root is not None:
         # Somebody imported the whole library first: it works, only heavier.
@@ -118,9 +126,7 @@ def check_version() -> None:
     except importlib.metadata.PackageNotFoundError:
         found = "none"
     if found != VERSION:
-        step = f"pip install libp2p=={VERSION}"
-        if sys.version_info >= (3, 14):
-            step = "run nodes with Python 3.11 to 3.13, for newer ones it cannot be had"
+        step = spell_install("--no-deps", f"libp2p=={VERSION}")
         raise OperatingError("NET-02", f"libp2p {VERSION} is required, found {found}", step)
 
 
