@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Literal
 
 from audit_ledger import LAB
-from claims_ledger import Step, Story, fixes, model, root, segment, withdrawal_of
+from claims_ledger import Step, Story, fixes, model, names, root, segment, withdrawal_of
 from glasslog.predicates.model import Derivation, RecordedState
 from glasslog.predicates.pinning import pin_base
 from glasslog.predicates.values import HEAD, TENSORS
@@ -30,6 +30,7 @@ def make_published() -> Story:
     story.add("first", Step(LAB, first), after="bar")
     story.change("tune-run", parent=PIN, initial_weights=fixes(TENSORS, "first"))
     story.steps["tune-2"] = Step(LAB, segment("tune-2", "tune-run", 2, (6, 10), "tune-1", "last", closed="finished"))
+    story.change("tune-1", checkpoint=names(TENSORS, "halfway"))
     last = RecordedState(run=fixes(HEAD, "tune-run"), step=10, params_root=fixes(TENSORS, "last"))
     story.change("tuned", base_model=(PIN,), recorded=(last,), derivation=derivation("last", checked="rounding"))
     return story.change("release", content_summary=None)

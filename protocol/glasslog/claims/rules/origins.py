@@ -4,19 +4,21 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from glasslog.claims.claim import digest_of, list_mentions
+from glasslog.claims.claim import Claim, digest_of, list_mentions
 from glasslog.claims.derivations import is_first_state
 from glasslog.claims.findings import examine, tell_link
 from glasslog.claims.ledger import Claims, count_shut
 from glasslog.claims.lineage import Node, PartKind, follow, makers
 from glasslog.claims.rule import Case, Judged, Severity, failed, passed, rule, unable
 from glasslog.detection.checking import work_out
+from glasslog.predicates.base import Predicate
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.examining import Finding, GradedFinding
 from glasslog.predicates.model import Model
 from glasslog.predicates.pinning import read_pin
 from glasslog.predicates.release import Release
 from glasslog.predicates.training_run import TrainingRun
+from glasslog.predicates.training_segment import TrainingSegment
 from glasslog.predicates.values import HEAD, RECORDS, STATEMENT, TENSORS
 
 
@@ -39,7 +41,7 @@ def dangling_reference(case: Case) -> Iterator[Judged]:
         ]
         never = [one for one in lost if one.algorithm in (STATEMENT, HEAD)]
         elsewhere = [one for one in lost if one.algorithm in (TENSORS, RECORDS) and one.names]
-        elsewhere = [mention for mention in elsewhere if not _is_pinned(claims, claim.author, mention.digest)]
+        elsewhere = [mention for mention in elsewhere if _needs_attestation(claims, claim, mention.digest)]
         for one in never:
             what = f"{one.member} names {one.digest.hex()[:16]}, which is"
             if one.algorithm == HEAD or claims.is_absent(one.digest):
@@ -53,12 +55,15 @@ def dangling_reference(case: Case) -> Iterator[Judged]:
         yield passed()
 
 
-def _is_pinned(claims: Claims, author: str, root: bytes) -> bool:
-    """Return whether an author pins this content root in any of its runs or models (Q13)."""
+def _needs_attestation(claims: Claims, claim: Claim[Predicate], root: bytes) -> bool:
+    """Return False for a segment's own checkpoint, and for a base that the author pins in any run or model (Q13)."""
+    if isinstance(claim.said, TrainingSegment) and root == digest_of(claim.said.checkpoint, TENSORS):
+        return False
+    author = claim.author
     bases = [run.said.parent for run in claims.mentioning(TrainingRun, TENSORS, root) if run.author == author]
     for model in claims.mentioning(Model, TENSORS, root):
         bases += model.said.base_model if model.author == author else ()
-    return any(pin is not None and pin.root == root for pin in map(read_pin, bases))
+    return not any(pin is not None and pin.root == root for pin in map(read_pin, bases))
 
 
 @rule(
