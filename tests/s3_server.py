@@ -25,6 +25,7 @@ import pytest
 
 BUCKET = "models"
 ACCESS_KEY, SECRET_KEY = "test-access-key", "test-secret-key"
+LIMITED_KEY = "limited-access-key"  # with the same secret; may only read and list s3://models/limited/
 _PORT_OPTIONS = [f"-{part}.port{kind}" for part in ("s3", "master", "volume", "filer") for kind in ("", ".grpc")]
 _START_SECONDS = 120
 
@@ -58,7 +59,10 @@ def serve_s3(folder: Path) -> Generator[S3Server]:
     if (weed := shutil.which("weed")) is None:
         pytest.skip("SeaweedFS's `weed` is not on PATH; conda-forge has it as the package seaweedfs")
     identity = {"name": "test", "credentials": [{"accessKey": ACCESS_KEY, "secretKey": SECRET_KEY}]}
-    (folder / "s3.json").write_text(json.dumps({"identities": [identity | {"actions": ["Admin"]}]}))
+    limited = {"name": "limited", "credentials": [{"accessKey": LIMITED_KEY, "secretKey": SECRET_KEY}]}
+    actions = [f"{action}:{BUCKET}/limited/*" for action in ("Read", "List")]
+    identities = [identity | {"actions": ["Admin"]}, limited | {"actions": actions}]
+    (folder / "s3.json").write_text(json.dumps({"identities": identities}))
     ports = _find_free_ports(len(_PORT_OPTIONS))
     command = [
         weed, "server", "-dir=.", "-ip=127.0.0.1", "-ip.bind=127.0.0.1", "-master.telemetry=false", "-s3",

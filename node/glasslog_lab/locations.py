@@ -203,7 +203,8 @@ def mask_credentials(url: str) -> str:
     found = _USER.search(url)
     may_be_name = url.lower().startswith(_NAME_BEFORE_AT)
     if found is not None and (not may_be_name or ":" in found["user"] or found["user"].startswith("hf_")):
-        url = f"{url[: found.end('before')]}***@{url[found.end() :]}"
+        rest = "" if "?" in found["user"] else f"@{url[found.end() :]}"  # that "@" may be inside the query
+        url = f"{url[: found.end('before')]}***{rest}"
     address, _, query = url.partition("?")
     return f"{address}?***" if query else url
 

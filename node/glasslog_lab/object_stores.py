@@ -318,6 +318,8 @@ class ObjectTree:
 
     def find(self, name: str) -> StoredObject | None:
         """Return an object in the folder (or beside the single object); None if it does not exist."""
+        if self.single is None:
+            return self.list_objects().get(name)
         try:
             with self.store.explaining("read", name):
                 info = self.store.system.info(self._prefix + name)
@@ -368,7 +370,13 @@ def open_tree(url: str, text: str) -> ObjectTree:
     store = Store(None, scheme, text, has_credentials)
     with store.explaining("read"):
         store.system, path = _connect(url, scheme, text)
-        info = store.system.info(path)
+        try:
+            info = store.system.info(path)
+        except PermissionError:
+            # Credentials that are limited to a prefix may list it, but may not ask for an object of the same name.
+            if scheme not in _S3 or not store.system.ls(f"{path}/", detail=False):
+                raise
+            info = {"type": "directory"}
     name = (unquote(urlsplit(url).path) if scheme in _WEB else path).rstrip("/").rpartition("/")[2]
     if scheme in _WEB and (url.endswith("/") or not name or info.get("size") is None):
         step = "give the address of one file, or an object-store URL such as s3://BUCKET/PREFIX"

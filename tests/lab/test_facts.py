@@ -157,7 +157,6 @@ def test_subjects_are_digests_files_and_those_of_statements(tmp_path: Path) -> N
         ("just a name", "ATTEST-03"),
         ("https://example.org/x", "ATTEST-03"),
         ("./absent", "FILE-01"),
-        ("/", "ATTEST-02"),
     ],
 )
 def test_subjects_without_a_digest_are_refused(word: str, code: str) -> None:

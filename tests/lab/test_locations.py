@@ -240,6 +240,7 @@ def test_hub_and_its_cache_are_read_only(hub: Hub, folder: Path) -> None:
         ("ftp://me:p@ss/word@host/m", "ftp://***@host/m"),
         ("https://token@host/m?X-Amz-Signature=abc", "https://***@host/m?***"),
         ("https://host/m?user=me@example.org&sig=a:b", "https://host/m?***"),
+        ("https://me:pw@host/m?user=me@example.org&sig=abc", "https://***"),
         ("http://host:9000/m@1", None),
         ("http://[::1]:9000/m@1", None),
         ("s3://bucket/run:7/m@1", None),

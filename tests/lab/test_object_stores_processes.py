@@ -24,7 +24,7 @@ from glasslog_lab.object_stores import ObjectReader, StoredObject
 from glasslog_lab.weights.contents import find_tensors
 from glasslog_lab.weights.files import list_entries
 from glasslog_lab.weights.measuring import measure
-from s3_server import BUCKET, S3Server, serve_s3
+from s3_server import BUCKET, LIMITED_KEY, S3Server, serve_s3
 from weights_files import make_given, make_onnx, make_safetensors, onnx_external, torch_zip_of
 
 MODEL = {f"layer.{number}.weight": make_given("F32", (512, 600), number) for number in range(4)}
@@ -169,6 +169,16 @@ def test_small_file_is_written_and_read(s3: S3Server) -> None:
         location.read_file("glasslog.proof", 2)
 
 
+def test_read_only_credentials_for_one_prefix_suffice(s3: S3Server, monkeypatch: pytest.MonkeyPatch) -> None:
+    s3.write(f"s3://{BUCKET}/limited/config.json", b"{}")
+    monkeypatch.setenv("AWS_ACCESS_KEY_ID", LIMITED_KEY)
+    location = resolve(f"s3://{BUCKET}/limited")
+    assert [file.name for file in measure(location).files] == ["config.json"]
+    assert location.read_file("glasslog.proof", 3) is None
+    with pytest.raises(OperatingError, match="LOCATION-03 cannot write"):
+        location.write_file("glasslog.proof", b"abc")
+
+
 def write_dataset(folder: Path, form: str) -> None:
     lines = [json.dumps(row).encode() + b"\n" for row in ROWS]
     if form == "jsonl":  # enough for worker processes to start
@@ -191,7 +201,7 @@ def write_dataset(folder: Path, form: str) -> None:
 def test_dataset_equals_the_folder(form: str, s3: S3Server, memory: Any, tmp_path: Path) -> None:
     (folder := tmp_path / form).mkdir()
     write_dataset(folder, form)
-    memory.put(str(folder), f"/{form}", recursive=True)
+    memory.pipe({f"/{form}/{path.name}": path.read_bytes() for path in folder.iterdir()})
     found = [
         (measure_dataset(where, tmp_path / "index", means=Means(jobs=2)), (tmp_path / "index").read_bytes())
         for where in (folder, s3.upload(folder, form), f"memory://{form}")

@@ -18,6 +18,7 @@ from glasslog_cli.lab.emit import (
     with_destination,
     with_options,
 )
+from glasslog_cli.location_parameters import location_option
 from glasslog_cli.output import print_json, print_line
 from glasslog_host.commands import spell_command
 from glasslog_host.contexts import describe_policy
@@ -82,7 +83,7 @@ class _Tested:
 class Serving:
     """A lab's model, and all that came between it and its answers."""
 
-    model: Annotated[str, typer.Option(help="Your model that gave them: its folder, or its name at Hugging Face.")]
+    model: Annotated[str, location_option("Your model that gave them, also by its Hub name.")]
     temperature: Annotated[float, typer.Option(min=0.01, help="At which temperature you served.")] = 1.0
     top_k: Annotated[int | None, typer.Option(min=1, help="Among how many tokens you drew, if you cut there.")] = None
     top_p: Annotated[
@@ -112,8 +113,8 @@ def draws(  # noqa: PLR0913 - a command's options
         Path | None,
         typer.Option(help="All other answers of that day, likewise. Without them nothing can be found."),
     ] = None,
-    reference: Annotated[str, typer.Option(help="The public model from which the suspect was made, or one like it.")],
-    suspect: Annotated[str, typer.Option(help="The model that may have learned from the answers.")],
+    reference: Annotated[str, location_option("The public model from which the suspect was made, or one like it.")],
+    suspect: Annotated[str, location_option("The model that may have learned from the answers.")],
     day: Annotated[
         Path | None,
         typer.Option(metavar="BUNDLE", help="The bundle of the `api-usage` statement that fixed that day's answers."),

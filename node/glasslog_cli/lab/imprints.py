@@ -12,11 +12,13 @@ import typer
 from glasslog_api.identifying import read_model
 from glasslog_cli.lab.emit import Destination, check_destination, emit, with_destination
 from glasslog_cli.lab.weights import FollowLinks, Main
+from glasslog_cli.location_parameters import location_argument, location_option
 from glasslog_cli.reading.find import LOG_HELP, POLICY_HELP
 from glasslog_host.contexts import describe_policy
 from glasslog_host.errors import OperatingError, as_operating, refuse
 from glasslog_host.files import read_small
 from glasslog_host.installation import advise_extra
+from glasslog_lab.locations import as_location
 from glasslog_lab.progress import show_reading
 
 if TYPE_CHECKING:
@@ -31,10 +33,10 @@ EXIT_NOT_LINKED = 4
 @with_destination
 def attest_imprint(
     *,
-    weights: Annotated[Path, typer.Argument(help="A model: a file, a folder, or the index of its shards.")],
+    weights: Annotated[str, location_argument("A model: a file, a folder, or the index of its shards.")],
     name: Annotated[str | None, typer.Option(help="What its publisher calls it. [default: the path's name]")] = None,
     initial: Annotated[
-        Path | None, typer.Option(metavar="FIRST", help="Its weights before the first step: their imprint as well.")
+        str | None, location_option("Its weights before the first step: their imprint as well.", metavar="FIRST")
     ] = None,
     seal: Annotated[
         Path | None, typer.Option(metavar="VAULT", help="Seal the imprint into this vault, with more signs.")
@@ -52,12 +54,12 @@ def attest_imprint(
     if seal is not None and (to.node or to.spool):
         refuse("EMIT-02", "what is sealed is written to a file, and submitted from there", "give -o, and no --node")
     how: dict[str, Any] = {"dimensions": PUBLIC if seal is None else SEALED, "main": main, "follow": follow_links}
-    with show_reading(weights) as on_read:
-        made = take_imprint(weights, on_read=on_read, **how)
+    with show_reading(location := as_location(weights, weights_only=True)) as on_read:
+        made = take_imprint(location, on_read=on_read, **how)
     said = [state_imprint(made, name or made.measured.name)]
     if initial is not None:
-        with show_reading(initial) as on_read:
-            first = take_imprint(initial, like={one.name for one in made.matrices}, on_read=on_read, **how)
+        with show_reading(location := as_location(initial, weights_only=True)) as on_read:
+            first = take_imprint(location, like={one.name for one in made.matrices}, on_read=on_read, **how)
         said.append(state_imprint(made, name or made.measured.name, first))
     if seal is None:
         emit(said, to)
@@ -95,16 +97,16 @@ def _seal(statements: Sequence[Statement], vault: Path, to: Destination) -> None
 @with_destination
 def trace(  # noqa: PLR0913  Typer's manner: an option is an argument
     *,
-    suspect: Annotated[Path, typer.Argument(help="The weights that are examined.")],
+    suspect: Annotated[str, location_argument("The weights that are examined.")],
     log: Annotated[str, typer.Option("--in", metavar="PATH|URL", help=LOG_HELP)],
     policy: Annotated[Path | None, typer.Option(help=POLICY_HELP)] = None,
     public: Annotated[
-        list[Path] | None,
-        typer.Option(metavar="WEIGHTS", help="A public model, older than the imprints; again for more."),
+        list[str] | None,
+        location_option("A public model, older than the imprints (repeatable).", metavar="WEIGHTS"),
     ] = None,
     rebuilt: Annotated[
-        Path | None,
-        typer.Option(metavar="FIRST", help="With --run: first weights that you rebuilt from the seed of that run."),
+        str | None,
+        location_option("With --run: initial weights that you rebuilt from the seed of that run.", metavar="FIRST"),
     ] = None,
     run: Annotated[
         Path | None, typer.Option(metavar="JOURNAL", help="With --rebuilt: that run's journal, which has its seed.")
@@ -139,11 +141,13 @@ def trace(  # noqa: PLR0913  Typer's manner: an option is an argument
     with as_operating():
         dump_record(Organisation(name=examiner))  # so that it is known now whether a finding can name it
     imprints, searched, committed, status = _search(log, policy, opened or (), rebuilt, run)
+    examined, *older = (as_location(word, weights_only=True) for word in (suspect, *(public or ())))
+    first = None if rebuilt is None else as_location(rebuilt, weights_only=True)
     measured, traced = trace_weights(
-        suspect, imprints, public=public or (), rebuilt=rebuilt, committed=committed, main=main, follow=follow_links,
+        examined, imprints, public=older, rebuilt=first, committed=committed, main=main, follow=follow_links,
         show=show_reading,
     )  # fmt: skip
-    whom = Suspect(measured.name, require_tensors(suspect, measured), examiner)
+    whom = Suspect(measured.name, require_tensors(examined, measured), examiner)
     told = [(one, [tell_outcome(one), *tell_reasons(one, searched, whom)]) for one in traced if one.matching]
     used = describe_policy(policy)
     if not to.as_json:
@@ -156,7 +160,7 @@ def trace(  # noqa: PLR0913  Typer's manner: an option is an argument
 
 
 def _search(
-    log: str, policy: Path | None, opened: Sequence[Path], rebuilt: Path | None, run: Path | None
+    log: str, policy: Path | None, opened: Sequence[Path], rebuilt: str | None, run: Path | None
 ) -> tuple[LoggedImprints, Searched, set[tuple[str, bytes]], int]:
     """Return the imprints of a log, what it is, whose first weights were rebuilt, and the status of its audit."""
     from glasslog.audit import Verdict
@@ -174,7 +178,7 @@ def _search(
     if (rebuilt is None) is not (run is None):
         fact = "first weights and the journal of the run that began with them are of use only together"
         refuse("IMPRINT-03", fact, "give both --rebuilt FIRST and --run JOURNAL, or neither")
-    begun = None if rebuilt is None or run is None else (read_model(str(rebuilt)), read_journal(run).chain.start)
+    begun = None if rebuilt is None or run is None else (read_model(rebuilt), read_journal(run).chain.start)
     with open_auditor(log=log) as auditor:
         claims = auditor.claims()
         report, _ = run_audit(log, policy, (), claims, auditor=auditor)

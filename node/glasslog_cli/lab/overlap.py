@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json as json_text
+from dataclasses import replace
 from hashlib import sha256
 from pathlib import Path
 from typing import Annotated, Any
@@ -27,15 +28,18 @@ from glasslog_api.cases import list_files, read_case
 from glasslog_cli.lab.cases import CaseFolder, CasePolicy
 from glasslog_cli.lab.data_options import DataOptions, Secret, with_data_options
 from glasslog_cli.lab.emit import Destination, check_destination, emit, with_destination
+from glasslog_cli.location_parameters import location_argument, location_option
 from glasslog_cli.output import print_error
 from glasslog_host.commands import spell_command
 from glasslog_host.contexts import describe_policy
 from glasslog_host.errors import as_operating, refuse
 from glasslog_host.files import read_small, write_private, write_whole
 from glasslog_lab.datasets.measure import open_blinding
+from glasslog_lab.locations import Location, as_location
 from glasslog_lab.overlap.drawing import DataFiles, draw_questions, measure_texts
 from glasslog_lab.overlap.index import OverlapIndex, blind_index, list_indexes
 from glasslog_lab.overlap.texts import SequenceSet
+from glasslog_lab.progress import show_stages
 
 IndexFile = Annotated[
     Path, typer.Option("--index", help="The index of sequences that `attest dataset --overlap` wrote.")
@@ -45,12 +49,12 @@ Json = Annotated[bool, typer.Option("--json", help="Print one JSON object.")]
 
 @with_data_options
 def ask(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an argument
-    data: Annotated[Path, typer.Argument(help="All records of the owner's data set, as they were attested.")],
+    data: Annotated[str, location_argument("The owner's complete dataset, as it was attested.", dataset=True)],
     case: CaseFolder,
     examiner: Annotated[str, typer.Option(help="Who you are, an organisation. For evidence it is neither side.")],
     policy: CasePolicy = None,
     public: Annotated[
-        list[Path] | None, typer.Option(help="A public text whose sequences prove nothing; again for more.")
+        list[str] | None, location_option("A public text whose n-grams prove nothing (repeatable).", dataset=True)
     ] = None,
     questions: Annotated[int, typer.Option(min=1, max=QUESTIONS_MAX, help="How many to ask.")] = QUESTIONS_USUAL,
     secret: Annotated[Path | None, typer.Option("--secret", help="The file of the data set's secret.")] = None,
@@ -66,11 +70,14 @@ def ask(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an argument
     with as_operating():
         dump_record(Organisation(name=examiner))  # so that it is known now whether a finding can name it
     blinding = None if secret is None else open_blinding(secret)
-    beside = [output, *list_files(case), *_list_kept(data, secret)]
-    files = DataFiles(path=data, options=read_as.read(), blinding=blinding, croissant=read_as.croissant, apart=beside)
+    dataset, *texts = (as_location(word, "dataset") for word in (data, *(public or ())))
+    beside = [output, *list_files(case), *_list_kept(dataset, secret)]
+    files = DataFiles(
+        path=dataset, options=read_as.read(), blinding=blinding, croissant=read_as.croissant, apart=beside
+    )
     read = read_case(case, policy, print_error)
-    with as_operating():
-        drawn = draw_questions(files, read, examiner, count=questions, public=public or ())
+    with as_operating(), show_stages() as on_steps:
+        drawn = draw_questions(replace(files, on_steps=on_steps), read, examiner, count=questions, public=texts)
     encoded = drawn.encode()
     if len(encoded) > QUESTIONS_BYTES_MAX:
         step = f"add --questions {max(1, questions // 4)}"
@@ -171,7 +178,7 @@ def verify(
 
 @with_data_options
 def count(
-    sample: Annotated[Path, typer.Argument(help="Texts at hand: a file or a folder, as `attest dataset` reads them.")],
+    sample: Annotated[str, location_argument("Sample texts, read as `attest dataset` reads them.", dataset=True)],
     index: IndexFile,
     secret: Secret = None,
     json: Json = False,
@@ -179,11 +186,13 @@ def count(
     read_as: DataOptions,
 ) -> None:
     """Count how many word sequences of a sample, such as texts that were seized, are in an index."""
-    files = DataFiles(path=sample, options=read_as.read(), croissant=read_as.croissant)
+    files = DataFiles(path=as_location(sample, "dataset"), options=read_as.read(), croissant=read_as.croissant)
+    sample = str(files.path)  # with credentials masked
     with OverlapIndex(index) as opened:
         blinding = _open_secret(opened, index, secret)
         found = SequenceSet(opened.epoch, opened.one_in)
-        measure_texts(files, found.add)
+        with show_stages() as on_steps:
+            measure_texts(replace(files, on_steps=on_steps), found.add)
         numbers: list[int] = found.numbers().tolist()
         if not numbers:
             seen, one_in = found.reader.sequences, opened.one_in
@@ -221,8 +230,10 @@ def _open_secret(index: OverlapIndex, path: Path, secret: Path | None) -> Blindi
     return blind_index(open_blinding(secret or usual), index.epoch)
 
 
-def _list_kept(data: Path, secret: Path | None) -> list[Path]:
+def _list_kept(dataset: Location, secret: Path | None) -> list[Path]:
     """Return what `attest dataset` left for its owner, which may lie among the files of the data set."""
+    if (data := dataset.path) is None:
+        return []
     name = f"{data.resolve().name}.records"
     indexes = [Path(name), data / name] if secret is None else [secret.with_suffix("")]
     return [

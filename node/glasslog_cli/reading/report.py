@@ -23,6 +23,7 @@ from glasslog.sentences import say
 from glasslog.statement import to_json
 from glasslog_api.comparing import require_distinct
 from glasslog_api.identifying import read_model
+from glasslog_cli.location_parameters import location_option
 from glasslog_cli.output import print_error, print_json, print_line
 from glasslog_cli.reading.audit import Against, describe_answers
 from glasslog_cli.reading.verify import print_shown, verify_report
@@ -72,7 +73,9 @@ def command(  # noqa: PLR0913, PLR0917 - Typer passes by name; a report states w
     against: Against = None,
     question: Annotated[str | None, typer.Option(metavar="TEXT", help="What was asked.")] = None,
     scope: Annotated[str, typer.Option(metavar="TEXT", help="What was looked at, and what not.")] = "",
-    model: Annotated[str | None, typer.Option(metavar="ROOT|PATH", help="A model to report on.")] = None,
+    model: Annotated[
+        str | None, location_option("A model to report on, also by its content root.", metavar="MODEL")
+    ] = None,
     examiner: Annotated[list[str] | None, typer.Option(metavar="NAME", help="Who examines; repeat for more.")] = None,
     reply: Annotated[
         Path | None, typer.Option(help="What the other side says to it: a text file, enclosed whole.")

@@ -15,9 +15,12 @@ from typing import Annotated
 import trio
 import typer
 
+from glasslog_cli.location_parameters import location_option
 from glasslog_cli.output import print_error, print_json, print_line
 from glasslog_host.commands import spell_command, spell_serving
 from glasslog_host.errors import OperatingError
+from glasslog_host.installation import advise_extra
+from glasslog_lab.locations import Location, is_url, mask_credentials, resolve
 from glasslog_trials.demo.lies import Lie, tell_all
 from glasslog_trials.demo.scene import Scene, Story, play
 from glasslog_trials.demo.screen import Screen, Tell, is_terminal
@@ -28,7 +31,7 @@ EXIT_NOT_HELD = 1
 
 
 def command(
-    model: Annotated[Path | None, typer.Option(help="Train nothing; attest this file or folder of your own.")] = None,
+    model: Annotated[str | None, location_option("Train nothing; attest this model instead.")] = None,
     validators: Annotated[int, typer.Option(min=4, max=32, help="Validators, each in another jurisdiction.")] = 4,
     once: Annotated[bool, typer.Option("--once", help="End after the checks; status 0 only if all held.")] = False,
     tamper: Annotated[bool, typer.Option("--tamper", help="Then tell six lies, and end.")] = False,
@@ -39,8 +42,7 @@ def command(
     as_json: Annotated[bool, typer.Option("--json", help="Print one JSON object; implies --once.")] = False,
 ) -> None:
     """Watch a lab train a small model, every update logged by a network of validators; follow it back and audit all."""
-    if model is not None and not model.exists():
-        raise OperatingError("FILE-01", f"there is no {model}")
+    location = None if model is None else _find_model(model)
     tell = print_error if as_json else print_line
     screen = Screen(tell, live=not as_json and is_terminal())
     if taken:
@@ -51,7 +53,7 @@ def command(
             sys.exit(EXIT_NOT_HELD)
         return
     folder = _folder(keep)
-    lies, scene = trio.run(_run, model, validators, folder, tamper, once or tamper or as_json, screen)
+    lies, scene = trio.run(_run, location, validators, folder, tamper, once or tamper or as_json, screen)
     held = scene.held and all(lie.caught for lie in lies)
     if as_json:
         value = scene.to_value()
@@ -71,8 +73,16 @@ def _folder(keep: Path | None) -> Path:
     return keep
 
 
+def _find_model(word: str) -> Location:
+    if is_url(word) and (shown := mask_credentials(word)) != word:  # the demo prints its commands
+        raise OperatingError("DEMO-04", f"{shown} has credentials", "download the model and give its path")
+    if not is_url(word) and not Path(word).exists():
+        raise OperatingError("FILE-01", f"there is no {word}")
+    return resolve(word)
+
+
 async def _run(
-    model: Path | None, validators: int, folder: Path, tamper: bool, ends: bool, screen: Screen
+    model: Location | None, validators: int, folder: Path, tamper: bool, ends: bool, screen: Screen
 ) -> tuple[list[Lie], Scene]:
     tell = screen.tell
     now = time.time_ns() // 1_000_000
@@ -108,7 +118,7 @@ def _inquire(validators: int, keep: Path | None, screen: Screen, tell: Tell, *, 
         from glasslog_trials.inquiry.case import Case
     except ModuleNotFoundError as error:
         fact = f"--taken needs {error.name}, which is not installed"
-        raise OperatingError("EXTRA-01", fact, "pip install 'glasslog[detect]'") from error
+        raise OperatingError("EXTRA-01", fact, advise_extra("detect")) from error
     from glasslog_trials.inquiry import telling
 
     folder, begun = _folder(keep), time.monotonic()
@@ -184,5 +194,7 @@ def _invite(scene: Scene, tell: Tell) -> None:
 
 
 def _say_drop(scene: Scene) -> str:
-    what = "a file of weights from this folder" if scene.model.is_dir() else "this file"
-    return f"drop {what} on the page: {scene.model.absolute()}"
+    what = "a file of weights from this folder" if scene.model.is_folder else "this file"
+    if scene.model.path is None:
+        return f"download {what} and drop it on the page: {scene.model}"
+    return f"drop {what} on the page: {scene.model.path.absolute()}"

@@ -50,6 +50,7 @@ if TYPE_CHECKING:
 CONTENT_FREE_BYTES = 1 << 30  # so much may tensors come to, whatever the size of their file
 CONTENT_RATIO_MAX = 8  # and so many times the file
 _WORKERS_MAX = 8
+_SMALL_OBJECT_BYTES = 4 << 20
 
 
 @dataclass(frozen=True)
@@ -172,7 +173,7 @@ class _Job:
         workers = min(threads or self.cores, _WORKERS_MAX)
         if not isinstance(path := location.storage, Path):
             workers = min(workers, path.store.connections)
-            small = [name for name, place in self.places.items() if find_size(place) < SMALL_BYTES]
+            small = [name for name, place in self.places.items() if find_size(place) < _SMALL_OBJECT_BYTES]
             found = self._hash_small_objects(small, min(threads or path.store.connections, path.store.connections))
         elif len(self.places) >= BATCH_FILES:
             if self.cache is not None and self._shares_record:

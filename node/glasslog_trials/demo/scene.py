@@ -10,6 +10,7 @@ from typing import Any
 import trio
 
 from glasslog_host.errors import OperatingError
+from glasslog_lab.locations import Location, as_location
 from glasslog_trials.demo.acting import PATIENCE_SECONDS, Submitted, glasslog, run, submit
 from glasslog_trials.demo.lineage import Descent, follow
 from glasslog_trials.demo.screen import Screen
@@ -35,7 +36,7 @@ class Scene:
     """What the first act leaves behind. ``validators`` and ``audits`` are as ``demo --json`` prints them."""
 
     testnet: Testnet
-    model: Path
+    model: Location
     bundle: Path
     published: Submitted
     validators: list[dict[str, Any]]
@@ -67,7 +68,7 @@ class Scene:
         return value
 
 
-async def play(fleet: Fleet, model: Path | None, folder: Path, screen: Screen) -> Scene:
+async def play(fleet: Fleet, model: Location | None, folder: Path, screen: Screen) -> Scene:
     """Play the first act on a running fleet: train a model, or attest the one at ``model``.
 
     Raises:
@@ -80,7 +81,7 @@ async def play(fleet: Fleet, model: Path | None, folder: Path, screen: Screen) -
     screen.tell(f"{len(testnet.validators)} validators in as many places are connected: {places}")
     if model is None:
         story, published = await _train(fleet, folder, screen)
-        model = story.trained.weights
+        model = as_location(story.trained.weights)
     else:
         story, published = None, await _attest(testnet, model, screen)
     await fleet.wait_for_size(published.checkpoint, PATIENCE_SECONDS)
@@ -133,7 +134,7 @@ async def _train(fleet: Fleet, folder: Path, screen: Screen) -> tuple[Story, Sub
     return story, Submitted([release], published.checkpoint, trained.seconds)
 
 
-async def _attest(testnet: Testnet, model: Path, screen: Screen) -> Submitted:
+async def _attest(testnet: Testnet, model: Location, screen: Screen) -> Submitted:
     answer = await run("glasslog_lab", "attest", "model", str(model), "--json")
     if answer.status or not answer.value:
         raise OperatingError("DEMO-04", f"{model} cannot be attested: {answer.complaint}")

@@ -1,0 +1,126 @@
+"""Every parameter that names a model or dataset takes any location (specs/locations.md)."""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Iterator
+from hashlib import sha256
+from importlib import import_module
+from pathlib import Path
+
+import pytest
+import typer
+
+from glasslog_cli.__main__ import run
+from glasslog_cli.app import build_app
+from glasslog_cli.location_parameters import DATASET_LOCATION_HELP, LOCATION_HELP
+from glasslog_lab.locations import resolve
+from glasslog_lab.weights.measuring import measure
+from hub_server import Hub, serve_hub
+from imprint_models import make_model, save
+from surface.commands import _walk
+
+MODEL_OR_DATASET = re.compile(r"weights|model|adapter|tokenizer|suspect|data ?set|^data$|sample", re.IGNORECASE)
+NOT_LOCATIONS = {
+    "a name, key or choice": {
+        "main",
+        "name",
+        "operation",
+        "format",
+        "weights: attest model",
+        "base_model_relation",
+        "model: coins measure",
+    },
+    "a date or a list of names": {"suspect_since", "suspects"},
+    "declared facts": {"license", "description", "data_source", "data_license", "source", "kind", "publish", "version"},
+    "a demand on a verified model": {"publisher", "require", "log"},
+    "glasslog's own files": {"proof", "statement", "index", "from_index", "secret", "case", "plan", "model: import"},
+    "a reference to an attestation or a root": {"root", "dataset", "derived_from", "parent"},
+}
+"""Parameters that mention a model or dataset without being one, as ``NAME`` or ``NAME: COMMAND``."""
+
+
+def test_every_model_or_dataset_parameter_is_declared_as_a_location() -> None:
+    exempt, forgotten, declared = set[str]().union(*NOT_LOCATIONS.values()), list[str](), 0
+    for words, command in _walk(typer.main.get_command(build_app()), ()):
+        for parameter in command.params:
+            label, about = f"{parameter.name}: {' '.join(words)}", parameter.help or ""
+            kind = str(parameter.type_descriptor.annotation)
+            if about.endswith((LOCATION_HELP, DATASET_LOCATION_HELP)):
+                assert "Path" not in kind, label  # it would collapse the slashes of a URL
+                declared += 1
+            elif re.search("Path|str", kind) and not parameter.name.startswith("member_"):  # these are references
+                is_suspicious = MODEL_OR_DATASET.search(parameter.name) or MODEL_OR_DATASET.search(about)
+                forgotten += [label] if is_suspicious and exempt.isdisjoint({parameter.name, label}) else []
+    assert declared
+    assert not forgotten, "\n".join(forgotten)
+
+
+@pytest.fixture
+def hub(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Hub]:
+    monkeypatch.chdir(tmp_path)
+    yield from serve_hub(tmp_path / "cache")
+
+
+@pytest.fixture(params=["hub", "snapshot", "object store"])
+def stored(request: pytest.FixtureRequest, hub: Hub) -> Iterator[dict[str, str]]:
+    """Write the folders ``model`` and ``data``, and return where copies of them are stored."""
+    for name in ("model", "data"):
+        Path(name).mkdir()
+    save(Path("model/model.safetensors"), make_model(1))
+    Path("model/config.json").write_text("{}")
+    for name, word in {"rows.jsonl": "word", "other.jsonl": "term"}.items():
+        Path("data", name).write_text(json.dumps({"text": " ".join(f"{word}{n}" for n in range(200))}))
+    hub.push("lab/model", Path("model"))
+    hub.push("datasets/lab/data", Path("data"))
+    urls = {"model": "hf://lab/model", "data": "hf://datasets/lab/data"}
+    memory = import_module("fsspec").filesystem("memory")
+    memory.pipe({f"/{path}": path.read_bytes() for name in urls for path in Path(name).iterdir()})
+    yield {
+        name: {"hub": url, "snapshot": str(resolve(url).path), "object store": f"memory://{name}"}[request.param]
+        for name, url in urls.items()
+    }
+    memory.store.clear()
+
+
+def output(command: str, capsys: pytest.CaptureFixture[str], status: int = 0) -> str:
+    found = run(command.split())
+    out, err = capsys.readouterr()
+    assert found == status, err
+    return err if status else out
+
+
+def test_commands_give_the_same_output_from_every_location(
+    stored: dict[str, str], capsys: pytest.CaptureFixture[str]
+) -> None:
+    output("attest dataset data --source synthetic --plain --overlap --one-in 1 -o data.json", capsys)
+    [index] = Path().glob("data.records.overlap*")
+    output("export oms model --new-key key -o model.sig", capsys)
+    evaluation = "attest evaluation --metric loss --value 1 --dataset data.json --harness harness"
+    evaluation += " --assurance-level self-reported"
+    for command in (
+        "attest imprint {model} --name m",
+        f"{evaluation} --subject {{model}}/config.json",
+        "import model.sig --key key.pub --folder {model}",
+        f"overlap count {{data}} --index {index} --json",
+        "prove-record data.records {data}/rows.jsonl --as json --json",
+        "verify-record record.proof {data}/rows.jsonl --as json --statement data.json --json",
+    ):
+        assert output(command.format(**stored), capsys) == output(command.format(model="model", data="data"), capsys)
+    [subject] = json.loads(output(f"{evaluation} --subject {stored['model']}", capsys))["subject"]
+    assert list(subject["digest"].values()) == [(measure("model").content_root or b"").hex()]
+    assert output(f"{evaluation} --subject {stored['data']}", capsys, status=2).startswith("ATTEST-02")
+
+
+def test_signature_made_at_a_location_covers_the_local_folder(
+    stored: dict[str, str], capsys: pytest.CaptureFixture[str]
+) -> None:
+    output(f"export oms {stored['model']} --new-key key --shards 100000 -o model.sig", capsys)
+    output("import model.sig --key key.pub --folder model", capsys)
+    assert "IMPORT-13" in output(f"import model.sig --key key.pub --folder {stored['data']}", capsys, status=2)
+    config = Path("model/config.json").read_bytes()
+    pointer = f"version https://git-lfs.github.com/spec/v1\noid sha256:{sha256(config).hexdigest()}\nsize 2\n"
+    Path("pointer").write_text(pointer)
+    output(f"import pointer --folder {stored['model']}", capsys)
+    assert "IMPORT-13" in output(f"import pointer --folder {stored['data']}", capsys, status=2)
