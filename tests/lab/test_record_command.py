@@ -8,13 +8,15 @@ import shlex
 import signal
 import subprocess
 import sys
+from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
 from glasslog_api.attesting_datasets import attest_dataset
-from glasslog_lab.recorder.inputs import RunInputs
+from glasslog_lab.recorder.inputs import BaseInput, RunInputs
 from glasslog_lab.weights.measuring import measure
+from hub_server import Hub, serve_hub
 from weights_files import make_raw_safetensors
 
 pytestmark = pytest.mark.processes
@@ -26,6 +28,7 @@ from glasslog_lab.recorder import Recorder
 with Recorder("own records", level=0).begin() as recorder:
     recorder.step()
 """
+WEIGHTS = make_raw_safetensors({"w": {"dtype": "F32", "shape": [1], "data_offsets": [0, 4]}}, bytes(4))
 SHOW_OPTIONS = [sys.executable, "-c", "import os; print(os.environ['GLASSLOG_RECORD'])"]
 
 
@@ -87,8 +90,7 @@ def test_the_command_is_the_process_that_was_started_and_has_no_extra_child(tmp_
 
 
 def test_inputs_are_hashed_first_and_a_dataset_can_be_attested_after_it_changed(tmp_path: Path) -> None:
-    header = {"w": {"dtype": "F32", "shape": [1], "data_offsets": [0, 4]}}
-    (tmp_path / "base.safetensors").write_bytes(make_raw_safetensors(header, bytes(4)))
+    (tmp_path / "base.safetensors").write_bytes(WEIGHTS)
     (tmp_path / "a.jsonl").write_text('{"text": "a"}\n')
     (tmp_path / "b.jsonl").write_text('{"text": "b"}\n')
     folder = tmp_path / "glasslog-records"
@@ -128,3 +130,23 @@ def test_a_bad_input_is_refused_before_the_command_starts(tmp_path: Path, words:
     assert message in done.stderr
     assert "RECORD-13" not in done.stderr
     assert not (tmp_path / "started").exists()
+
+
+@pytest.fixture
+def hub(tmp_path: Path) -> Iterator[Hub]:
+    yield from serve_hub(tmp_path / "hub")
+
+
+def test_inputs_from_the_hub_are_pinned_to_their_commits(tmp_path: Path, hub: Hub) -> None:
+    for name in ("model", "data"):
+        (tmp_path / name).mkdir()
+    (tmp_path / "model" / "model.safetensors").write_bytes(WEIGHTS)
+    (tmp_path / "data" / "train.jsonl").write_text('{"text": "a"}\n')
+    commits = hub.push("lab/tiny", tmp_path / "model"), hub.push("datasets/lab/rows", tmp_path / "data")
+    done = record(tmp_path, "--base", "hf://lab/tiny", "--data", "hf://datasets/lab/rows", "--", *SHOW_OPTIONS)
+    assert done.returncode == 0, done.stderr
+    options = json.loads(done.stdout)
+    inputs = RunInputs.from_value(options["inputs"], tmp_path / "glasslog-records")
+    assert inputs.base == BaseInput(f"hf://lab/tiny@{commits[0]}", measure(tmp_path / "model").content_root)
+    (dataset,) = inputs.datasets
+    assert (dataset.location, dataset.root.hex()) == (f"hf://datasets/lab/rows@{commits[1]}", options["dataset"])

@@ -1,4 +1,4 @@
-"""``glasslog record -- python train.py``: no code is changed (specs/custody.md, C9).
+"""``glasslog record -- python train.py``: no code is changed (specs/custody.md, C9, C13).
 
 The command replaces this process, so its status and its signals are its own. Its Python, and its children's, find
 ``injected/sitecustomize.py``, which waits for torch to be imported and attaches the recorder.

@@ -9,7 +9,6 @@ from __future__ import annotations
 import os
 import select
 import shutil
-import sys
 import tempfile
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
