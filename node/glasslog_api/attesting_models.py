@@ -68,7 +68,7 @@ def attest_model(  # noqa: PLR0913  keyword arguments, one for each option of th
     architecture: str | None = None, description: str | None = None, tokenizer: StrPath | None = None,
     base_model: OneOrMany | None = None, base_model_relation: str | None = None,
     run: StrPath | None = None, made_from: OneOrMany | None = None, operation: str | None = None,
-    step_proof: StrPath | None = None,
+    step_proof: StrPath | None = None, recipe: StrPath | None = None,
     digests: OneOrMany | None = None, main: str | None = None, weights: str | None = None,
     follow_links: bool = False, as_files: bool = False, cache: bool = True,
     manifest: StrPath | None = None, tensors: StrPath | None = None,
@@ -97,6 +97,7 @@ def attest_model(  # noqa: PLR0913  keyword arguments, one for each option of th
         made_from: Locations of the weights that it was derived from. The derivation is redone and compared.
         operation: What was done to them: ``cast``, ``merged-adapter``, ``average`` or ``moving-average``.
         step_proof: With ``run``, where to write the proof that the run recorded this step.
+        recipe: With ``run`` or ``made_from``, where to write the recipe of the derivation.
         digests: Compute only these: ``sha256``, ``blake3``, ``tensors``.
         main: The file that holds the model, if several do.
         weights: The key under which a checkpoint keeps the model, such as ``ema``.
@@ -132,9 +133,9 @@ def attest_model(  # noqa: PLR0913  keyword arguments, one for each option of th
     notes = NoteCollector(on_note)
     places = make_places(log, policy, node, token_file, spool, notes)
     submitter = Submitter(places, wait=wait, as_is=as_is, dry_run=dry_run)
-    tensors, manifest, step_proof = map(optional_path, (tensors, manifest, step_proof))
+    tensors, manifest, step_proof, recipe = map(optional_path, (tensors, manifest, step_proof, recipe))
     with translate_errors(), collecting_seldom():
-        submitter.check(tensors, manifest, step_proof)
+        submitter.check(tensors, manifest, step_proof, recipe)
         facts: dict[str, Any] = {
             "name": name, "version": version, "license": license, "architecture": architecture,
             "description": description, "tokenizer": None if tokenizer is None else _cite_file(tokenizer),
@@ -143,7 +144,7 @@ def attest_model(  # noqa: PLR0913  keyword arguments, one for each option of th
         }  # fmt: skip
         check_facts(facts)
         wanted = _check_digests(list_values(digests))
-        request = OriginRequest(optional_path(run), list_values(made_from), operation, step_proof)
+        request = OriginRequest(optional_path(run), list_values(made_from), operation, step_proof, recipe)
         journals = check_request(request, facts["base_model"])
         location = as_location(model)
         read = partial(_measure, cache=Cache(find_cache_folder()) if cache else None, on_progress=on_progress)

@@ -110,7 +110,9 @@ def _link(model: Weights, runs: Sequence[Run], sources: Sequence[Weights], opera
     search, adapts = Search(model, runs, planner), is_adapter(model.measured.tensors)
     files = sources if adapts or _name_operation(sources, operation) in ("cast", "merged-adapter") else ()
     if found := search.find(files):
-        return link_found(model, found, files)
+        link = link_found(model, found, files)
+        _check_sources(model, link, files, operation)
+        return link
     if adapts and sources and not runs:
         bases = " and ".join(source.label for source in sources)
         return _report(f"{model.label} is an adapter for {bases}", (), (), None)
@@ -121,6 +123,26 @@ def _link(model: Weights, runs: Sequence[Run], sources: Sequence[Weights], opera
         if link.states or not runs:
             return link
     raise _explain(model, runs, search)
+
+
+def _check_sources(model: Weights, link: Link, sources: Sequence[Weights], operation: str | None) -> None:
+    """Refuse what the caller said if a link that was found without it contradicts it."""
+    from glasslog_lab.derivation.linking import link_start
+
+    names = {done.name for done in link.fields["operations"]}
+    if sources and operation and operation not in names and not names.isdisjoint(OPERATIONS):
+        refuse("MODEL-08", f"{model.label} is not made by {operation}: {link.lines[0]}", "leave --operation out")
+    run = link.states[0].run
+    for base in _list_bases(model, link, sources) if run.first and names & {"adapter", "cast"} else ():
+        try:
+            link_start(run.path, base)
+        except OperatingError as error:
+            if error.code != "MODEL-11":
+                raise
+            if "adapter" in names:
+                raise NoOriginError("MODEL-06", error.fact, error.next_step) from error
+            fact = f"{base.label} is neither what {model.label} was cast from nor the base model of {run.label}"
+            raise OperatingError("MODEL-08", fact, "leave it out of --made-from") from error
 
 
 def _name_operation(sources: Sequence[Weights], operation: str | None) -> str:
@@ -146,7 +168,8 @@ def _redo(model: Weights, runs: Sequence[Run], sources: Sequence[Weights], opera
             return link_average(model, models, runs, Planner())
         case _:
             fact = f"{operation} of {len(sources)} files, {len(adapters)} of them adapters, cannot be redone"
-            refuse("MODEL-08", fact, "name one model for a cast, a base and an adapter for a merge, or several models")
+            next_step = "name one model for a cast, a base and an adapter for a merge, or several models for an average"
+            raise OperatingError("MODEL-08", fact, next_step)
 
 
 def _accept(model: Weights, runs: Sequence[Run], sources: Sequence[Weights], operation: str, search: Search) -> Link:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import shutil
 import subprocess
 import sys
 from collections.abc import Mapping
@@ -18,7 +19,10 @@ from glasslog.predicates.model import Model
 from glasslog.predicates.values import TENSORS
 from glasslog.statement import from_json
 from glasslog_cli.app import build_app
+from glasslog_lab.derivation.linking import Weights, redo
 from glasslog_lab.recorder.journal import read_journal
+from glasslog_lab.recorder.states import states_folder
+from glasslog_lab.weights.measuring import measure
 
 torch: Any = pytest.importorskip("torch", reason="torch is not installed: `deploy/run frameworks` has it")
 transformers: Any = pytest.importorskip("transformers", reason="transformers is not installed")
@@ -125,9 +129,10 @@ def test_cast(trained: Trained, tmp_path: Path, dtype: str) -> None:
     trained.model.save_pretrained(tmp_path / "trained")
     cast = deepcopy(trained.model).to(getattr(torch, dtype))
     cast.save_pretrained(tmp_path / "cast")
-    assert glasslog("attest", "model", tmp_path / "cast", "--run", trained.journal, "--no-cache").exit_code == 1
+    alone = glasslog("attest", "model", tmp_path / "cast", "--run", trained.journal, "--no-cache")
+    assert alone.exit_code == (dtype == "float16"), "only float16 needs the trained file"
     line, said = attest(tmp_path / "cast", trained.journal, "--made-from", tmp_path / "trained")
-    assert "done again here, to the last bit" in line
+    assert "checked bit for bit" in line
     assert operations(said) == [("tied", "exact"), ("cast", "exact")]
     with torch.no_grad():  # the next number that the type has: near, and no cast
         first = next(cast.parameters())
@@ -138,21 +143,32 @@ def test_cast(trained: Trained, tmp_path: Path, dtype: str) -> None:
     assert str(refused.exception).startswith("MODEL-08 'model.embed_tokens.weight' of ")
 
 
-def test_adapter_and_its_merge(tmp_path: Path) -> None:
-    base = make_model()
+@pytest.mark.parametrize("has_lists", [True, False], ids=["tensor lists", "journal of 0.2.0"])
+@pytest.mark.parametrize("dtype", ["float32", "bfloat16"])
+def test_adapter_and_its_merge(tmp_path: Path, dtype: str, has_lists: bool) -> None:
+    base = make_model().to(getattr(torch, dtype))
     base.save_pretrained(tmp_path / "base")
+    base.float()
     config = peft.LoraConfig(r=2, lora_alpha=8, target_modules=["q_proj", "v_proj"], task_type="CAUSAL_LM")
     run = train(tmp_path / "run", peft.get_peft_model(base, config))
     run.model.save_pretrained(tmp_path / "adapter")
+    if not has_lists:
+        shutil.rmtree(states_folder(run.journal))
+    make_model(seed=1).save_pretrained(tmp_path / "other")
+    words: tuple[object, ...] = ("--run", run.journal, "--no-cache", "--made-from", tmp_path / "other")
+    assert glasslog("attest", "model", tmp_path / "adapter", *words).exit_code == 1
     line, said = attest(tmp_path / "adapter", run.journal, "--made-from", tmp_path / "base")
     assert "at its end, after step 4 of 4" in line
     assert operations(said) == [("adapter", "exact"), ("tied", "exact")]
     assert [one.name for one in said.base_model] == ["base"]
 
-    run.model.merge_and_unload().save_pretrained(tmp_path / "merged")
+    run.model.merge_and_unload().to(getattr(torch, dtype)).save_pretrained(tmp_path / "merged")
     words = ("--made-from", tmp_path / "base", "--made-from", tmp_path / "adapter")
-    line, said = attest(tmp_path / "merged", run.journal, *words)
-    assert operations(said)[-1] == ("merged-adapter", "rounding")
+    line, said = attest(tmp_path / "merged", run.journal, *words, "--recipe", tmp_path / "recipe")
+    assert operations(said)[2:] == [("merged-adapter", "rounding"), *[("cast", "exact")] * (dtype == "bfloat16")]
+    assert [base.name for base in said.base_model] == ["base"]
+    merged, *files = (Weights(tmp_path / name, measure(tmp_path / name)) for name in ("merged", "base", "adapter"))
+    assert said.derivation == redo((tmp_path / "recipe").read_bytes(), merged, files)
     assert said.recorded[0].step == STEPS
     refused = glasslog("attest", "model", tmp_path / "base", "--run", run.journal, "--no-cache", *words)
     assert "is not the merge of the adapter" in str(refused.exception)
@@ -173,7 +189,7 @@ def test_averages(trained: Trained, tmp_path: Path) -> None:
     assert "is not the average" in str(refused.exception)
 
 
-def test_moving_average_is_the_author_s_word(trained: Trained, tmp_path: Path) -> None:
+def test_moving_average_is_self_reported(trained: Trained, tmp_path: Path) -> None:
     moving = torch.optim.swa_utils.AveragedModel(
         load(trained.kept[0]), multi_avg_fn=torch.optim.swa_utils.get_ema_multi_avg_fn(0.9)
     )
@@ -181,7 +197,7 @@ def test_moving_average_is_the_author_s_word(trained: Trained, tmp_path: Path) -
         moving.update_parameters(load(state))
     moving.module.save_pretrained(tmp_path / "ema")
     line, said = attest(tmp_path / "ema", trained.journal, "--operation", "moving-average")
-    assert "is your word alone" in line
+    assert "is self-reported" in line
     assert (operations(said), said.recorded[0].step) == ([("moving-average", "no")], STEPS)
 
 

@@ -121,7 +121,7 @@ def test_a_step_that_was_done_again_is_no_part_of_what_followed(tmp_path: Path) 
     )
     write_journal(tmp_path / "run.journal", [first, second, back, again], 0, None)
     left, kept = (save(tmp_path / f"{number}.safetensors", state(number)) for number in (2, 3))
-    said = "later the run went back, and did that step again"
+    said = "the run later rolled back and repeated that step"
     assert said in attest(left, tmp_path)[0]["line"]
     assert said not in attest(kept, tmp_path)[0]["line"]
 
@@ -130,7 +130,7 @@ def test_a_run_that_recorded_one_module_is_found_in_the_whole_model(tmp_path: Pa
     write_run(tmp_path / "run.journal", None)
     whole = {f"net.{name}": one for name, one in state(STEPS).items()} | {"frozen": make_given("F32", (3,))}
     origin, said = attest(save(tmp_path / "model.safetensors", whole), tmp_path)
-    assert "3 of its 4 tensors are of that run" in origin["line"]
+    assert "3 of its 4 tensors are from that run" in origin["line"]
     assert [(one.name, one.parameters) for one in said.operations] == [("part", {"below": "net.", "others": 1})]
 
 
@@ -140,6 +140,6 @@ def test_a_model_of_no_recorded_step_is_said_to_be_none_and_not_stated(tmp_path:
     done = glasslog("attest", "model", model, "--run", tmp_path, "--no-cache")
     assert (done.exit_code, done.stdout) == (1, "")
     end = root(STEPS).hex()
-    assert f"is found in no recorded step: run 'run' came to {TENSORS} {end} after step 7" in done.stderr
+    assert f"is found in no recorded step: run 'run' ended with {TENSORS} {end} after step 7" in done.stderr
     told = json.loads(glasslog("attest", "model", model, "--run", tmp_path, "--no-cache", "--json").stdout)
     assert told["origin"] is None

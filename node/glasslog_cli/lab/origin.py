@@ -1,4 +1,4 @@
-"""``verify-step``: a released file and the run that gave it (K13 to K15)."""
+"""``verify-step``: the proof that a run recorded a step (K14)."""
 
 from __future__ import annotations
 
@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
+from glasslog_cli.location_parameters import location_option
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.files import read_small
 from glasslog_host.texts import quote
@@ -26,10 +27,10 @@ def verify_step(
     statement: Annotated[
         Path | None, typer.Option(help="Statements of the run, as `attest run` writes them, which have that root.")
     ] = None,
-    model: Annotated[Path | None, typer.Option(help="Weights that are said to be what the step came to.")] = None,
+    model: Annotated[str | None, location_option("Weights to compare with the step's recorded state.")] = None,
     json: Annotated[bool, typer.Option("--json", help="Print one JSON object.")] = False,
 ) -> None:
-    """Verify offline that a run recorded this step, and that weights at hand are what it came to."""
+    """Verify offline that a run recorded this step, and that given weights are its result."""
     from glasslog.custody import StepProof
     from glasslog.custody import verify_step as verify
     from glasslog.custody.step_proof import PROOF_BYTES_MAX
@@ -46,8 +47,7 @@ def verify_step(
     place = f"record {read.index + 1} of {read.size} of its segment"
     said = f"run {record.run.hex()} recorded step {event.params_step}: {place}"
     if model is not None:
-        _check_model(model, read, event.params)
-        said += f"; {model} is what it had after it"
+        said += f"; {_check_model(model, read, event.params)} has the weights after that step"
     facts = {
         "verified": True, "status": 0, "run": record.run.hex(), "step": event.params_step,
         "modelChecked": model is not None,
@@ -86,9 +86,13 @@ def read_steps_roots(text: str | None, statement: Path | None) -> list[bytes]:
     return [one for one in roots if isinstance(one, bytes)] or refuse("STEP-13", f"{statement} has no segment of a run")
 
 
-def _check_model(path: Path, proof: StepProof, params: bytes | None) -> None:
+def _check_model(model: str, proof: StepProof, params: bytes | None) -> str:
+    """Require the weights to be the proved state, and return their location for printing."""
     from glasslog_lab.derivation.guessing import is_state
+    from glasslog_lab.locations import resolve
     from glasslog_lab.weights.measuring import measure
 
-    if not is_state(measure(path, digests=("tensors",), follow=True), proof.ties, params):
-        refuse("STEP-14", f"{quote(str(path))} is not what the run had after this step")
+    location = resolve(model, weights_only=True)
+    if not is_state(measure(location, digests=("tensors",), follow=True), proof.ties, params):
+        refuse("STEP-14", f"{quote(location.text)} is not what the run had after this step")
+    return location.text

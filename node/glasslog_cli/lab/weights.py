@@ -57,6 +57,9 @@ OperationName = Annotated[
 StepProofFile = Annotated[
     Path | None, typer.Option(help="With --run: where to write the proof that the run recorded this step.")
 ]
+RecipeFile = Annotated[
+    Path | None, typer.Option(help="With --run or --made-from: where to write the recipe of the derivation.")
+]
 Digests = Annotated[
     list[str] | None, typer.Option(help="Compute this alone: sha256, blake3 or tensors; again for more.")
 ]
@@ -81,6 +84,7 @@ def attest_model(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an arg
     made_from: MadeFrom = None,
     operation: OperationName = None,
     step_proof: StepProofFile = None,
+    recipe: RecipeFile = None,
     description: Annotated[str | None, typer.Option(help="One paragraph.")] = None,
     digest: Digests = None,
     main: Main = None,
@@ -109,9 +113,10 @@ def attest_model(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an arg
             attested = attesting_models.attest_model(
                 path, name=name, version=version, license=license, architecture=architecture, description=description,
                 tokenizer=tokenizer, base_model=base_model, base_model_relation=base_model_relation, run=run,
-                made_from=made_from, operation=operation, step_proof=step_proof, digests=digest, main=main,
-                weights=weights, follow_links=follow_links, as_files=as_files, cache=cache, manifest=manifest,
-                tensors=tensors, log=log, policy=policy, node=to.node, token_file=to.token_file, spool=to.spool,
+                made_from=made_from, operation=operation, step_proof=step_proof, recipe=recipe, digests=digest,
+                main=main, weights=weights, follow_links=follow_links, as_files=as_files, cache=cache,
+                manifest=manifest, tensors=tensors,
+                log=log, policy=policy, node=to.node, token_file=to.token_file, spool=to.spool,
                 dry_run=True, on_progress=on_progress if is_slow_or_watched else None, on_note=print_error,
             )  # fmt: skip
     except NoOriginError as error:

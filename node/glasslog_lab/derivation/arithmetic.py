@@ -79,6 +79,7 @@ def bound_merge(weight: Interval, a: Array, b: Array, args: tuple[float, bool, s
     shape = weight[0].shape
     experts = shape[0] if len(shape) == 3 and a.ndim == 2 else 1
     rank = len(a) // experts
+    relative = 1.01 * (rank + 1) * ROUNDOFF["F32"]  # one rounding for each term of the sum, and one of the scale
     ends = [np.empty(shape, "<f8" if dtype == "F64" else "<f4") for _ in weight]
     for expert in range(experts):
         left = b.reshape(len(b), rank, experts)[:, :, expert].astype("<f8")
@@ -88,7 +89,7 @@ def bound_merge(weight: Interval, a: Array, b: Array, args: tuple[float, bool, s
         step, magnitudes = max(1, _BLOCK // right.shape[1]), abs(right)
         for rows in (slice(at, at + step) for at in range(0, len(left), step)):
             product = left[rows] @ right
-            error = (rank + 3) * ROUNDOFF["F32"] * (abs(left[rows]) @ magnitudes) + rank * _SMALLEST["F32"]
+            error = relative * (abs(left[rows]) @ magnitudes) + rank * _SMALLEST["F32"]
             updates = _bound_update(product - error, product + error, scale, update)
             for old, new, change in zip(before, after, updates, strict=True):
                 new[rows] = round_to(old[rows] + change.astype("<f8"), dtype)

@@ -7,7 +7,7 @@ from typing import Any
 
 from glasslog.predicates.model import Operation
 from glasslog_host.texts import quote
-from glasslog_lab.derivation.names import find_common_prefix, find_shift, has_lora, parse_lora, plain
+from glasslog_lab.derivation.names import find_common_prefix, find_shift, has_lora, is_adapter, parse_lora, plain
 from glasslog_lab.derivation.recipe import Node, Recipe, key_of
 from glasslog_lab.derivation.verifier import Verdict
 
@@ -99,16 +99,17 @@ def describe(label: str, source: str, verdict: Verdict, operations: Sequence[Ope
     """Return one sentence about how the model ``label`` follows from ``source``."""
     derivation, tensors = verdict.derivation, verdict.recipe.target.tensors
     names = {operation.name for operation in operations}
-    steps = [step for operation in operations if (step := _describe_operation(operation))]
-    is_adapter = "adapter" in names and "merged-adapter" not in names and not derivation.new_parameters
-    relation = "is the adapter in" if is_adapter and verdict.dropped else "is derived from"
+    adapts = is_adapter(tensors)
+    told = [operation for operation in operations if not (adapts and operation.name == "tied")]
+    steps = [step for operation in told if (step := _describe_operation(operation))]
+    relation = "is the adapter in" if adapts else "is derived from"
     parts = [f"{label} {relation} {source}", *([", ".join(steps)] if steps else []), _CHECKS[derivation.checked]]
     if "part" in names:
         parts.append(f"{len(verdict.recipe.derived)} of its {len(tensors)} tensors are from that run")
     if derivation.new_parameters:
         total = sum(tensor.parameters for tensor in tensors)
         parts.append(f"{derivation.new_parameters:,} of its {total:,} parameters are new")
-    if verdict.dropped and not is_adapter:
+    if verdict.dropped and not adapts:
         example = quote(next(iter(verdict.dropped)).name)
         parts.append(f"{derivation.dropped_parameters:,} source parameters are not used, such as {example}")
     return "; ".join(parts)
@@ -122,7 +123,7 @@ def _describe_operation(operation: Operation) -> str:
         case "renamed":
             return f"tensors {facts.get('layout', 'renamed')}"
         case "tied":
-            return "tied tensors stored once"
+            return "tensors tied"
         case "merged-adapter":
             return "adapter merged"
         case "average":

@@ -31,7 +31,7 @@ class MismatchError(OperatingError):
     """MODEL-08: the sources do not give the model."""
 
     def __init__(self, fact: str, next_step: str | None = None) -> None:
-        super().__init__("MODEL-08", fact, next_step)
+        super().__init__("MODEL-08", fact, next_step or "name exactly the files that the model was made from")
 
 
 class Evaluator:
@@ -100,6 +100,12 @@ class Evaluator:
         if self._hash(bits) != tensor.content:
             raise MismatchError(f"the files do not give the recorded tensor {quote(tensor.name)}")
         return bits
+
+    def count_outside(self, leaf: Node, node: Node) -> int:
+        """Return how many elements of the tensor ``leaf`` no rounding of the expression gives."""
+        found = self.floats(leaf)
+        low, high = self.bounds(node, found)
+        return int(found.size - ((low <= found) & (found <= high)).sum())
 
     def bounds(self, node: Node, found: Array | None = None, dtypes: tuple[str, ...] = ()) -> Interval:
         """Return the lowest and highest values that rounding allows.

@@ -21,7 +21,7 @@ from glasslog_lab.derivation.planner import Draft, Planner, decide, plan_average
 from glasslog_lab.derivation.runs import Run, State, read_runs
 from glasslog_lab.derivation.searching import Found, Search
 from glasslog_lab.derivation.starting import Start, link_start
-from glasslog_lab.derivation.verifier import Verdict, redo
+from glasslog_lab.derivation.verifier import UnmergedError, Verdict, redo
 from glasslog_lab.derivation.weights import Weights
 from glasslog_lab.weights.measuring import measure
 
@@ -74,7 +74,7 @@ def link_model(
     search = Search(model, runs, planner)
     found, files = search.find((), base), [base] if base else []
     for candidate in saved if runs and (search.cause or found or not all(run.first for run in runs)) else ():
-        if found and found.state.step:
+        if (found and found.state.step) or isinstance(search.cause, UnmergedError):
             break
         if (better := search.find([candidate], base)) and better.state.step:
             found, files = better, [*files, candidate]
@@ -116,8 +116,9 @@ def link_files(model: Weights, base: Weights, adapter: Weights | None, planner: 
     """
     files = [base, *([adapter] if adapter else [])]
     source = " and ".join(weights.label for weights in files)
-    if adapter is None and model.listed.root == base.listed.root:
-        raise MismatchError(f"{model.label} has exactly the tensors of {source}: nothing was cast")
+    if model.listed.root == base.listed.root:
+        same = f"{model.label} has exactly the tensors of {source}: nothing was cast"
+        raise UnmergedError(model.label) if adapter else MismatchError(same)
     draft = planner.from_files(model.listed, base, adapter, model)
     for tensor in draft.missing:
         if namesakes := list_namesakes(tensor, draft.pairs):
@@ -152,7 +153,7 @@ def link_average(model: Weights, files: Sequence[Weights], runs: Sequence[Run], 
 
 
 def _link(model: Weights, verdict: Verdict, source: str, states: tuple[State, ...], files: Sequence[Weights]) -> Link:
-    operations = list_operations(verdict.recipe, read_ties(states[0].run.ties or "") if states else ())
+    operations = list_operations(verdict.recipe, read_ties(states[0].run.ties or "") if states and files else ())
     fields = {"recorded": tuple(state.recorded for state in states), "operations": operations}
     line = describe(model.label, source, verdict, operations)
     return Link(

@@ -10,11 +10,10 @@ from typing import TypeAlias
 
 from glasslog.tensors import Tensor
 from glasslog_lab.derivation.evaluation import Evaluator
-from glasslog_lab.derivation.names import find_shift, plain
+from glasslog_lab.derivation.names import find_layer, find_shift, plain
 from glasslog_lab.derivation.recipe import (
     FLOATS,
     PARTS_MAX,
-    Key,
     Node,
     Shape,
     TensorSet,
@@ -24,6 +23,7 @@ from glasslog_lab.derivation.recipe import (
     has_whole_bytes,
     index,
     key_of,
+    ref,
     stack,
     transpose,
 )
@@ -33,7 +33,7 @@ Pool: TypeAlias = Sequence[tuple[str, Node]]
 Digests: TypeAlias = dict[Hashable, bytes]
 """Digests of expressions, by the content of their operands: many states have most tensors in common."""
 
-_EXPERT = re.compile(r"(?P<module>.*experts?)\.(?P<number>\d+)\.(?P<role>.+)")
+_EXPERT = re.compile(r"(?P<module>.*experts?)\.(?P<number>\d{1,9})\.(?P<role>.+)")
 _SIBLINGS_MAX = 6
 
 
@@ -96,17 +96,18 @@ class Matcher:
 
     def _search(self, wanted: Sequence[Tensor], nodes: Iterable[Node], *, casts: bool) -> dict[str, Node]:
         """Give each wanted tensor its own node where equal tensors have several, and otherwise a shared one."""
-        waiting, dtypes = defaultdict[Key, deque[str]](deque), defaultdict[Shape, set[str]](set)
+        waiting, dtypes = defaultdict[Hashable, deque[str]](deque), defaultdict[Shape, set[str]](set)
         for tensor in wanted:
-            waiting[key_of(tensor)].append(tensor.name)
+            waiting[key_of(tensor), _locate_experts(ref(b"", tensor))].append(tensor.name)
             dtypes[tensor.shape].add(tensor.dtype)
-        found, first = dict[str, Node](), dict[Key, Node]()
+        found, first = dict[str, Node](), dict[Hashable, Node]()
         for candidate in nodes:
             for dtype in sorted(dtypes[candidate.shape]) if casts else [candidate.dtype]:
-                node = self._convert(candidate, dtype)
-                if node and waiting.get(key := (dtype, node.shape, self.digest(node))):
-                    found[waiting[key].popleft()] = node
-                    first.setdefault(key, node)
+                if node := self._convert(candidate, dtype):
+                    content = dtype, node.shape, self.digest(node)
+                    if key := next(filter(waiting.get, [(content, _locate_experts(node)), (content, None)]), None):
+                        found[waiting[key].popleft()] = node
+                        first.setdefault(key, node)
             if len(found) == len(wanted):
                 break
         return found | {name: node for key, node in first.items() for name in waiting[key]}
@@ -130,6 +131,21 @@ class Matcher:
         if identity not in self._digests:
             self._digests[identity] = self._evaluator.digest(node)
         return self._digests[identity]
+
+
+def find_expert(node: Node) -> int | None:
+    """Return the number of the one expert that an expression takes, or None."""
+    while node.op in ("cast", "chunk", "transpose"):
+        node = node.inputs[0]
+    if node.op == "ref" and (found := _EXPERT.fullmatch(node.tensor.name)):
+        return int(found["number"])
+    return node.args[0] if node.op == "index" else None
+
+
+def _locate_experts(node: Node) -> tuple[str, int | None] | None:
+    """Return the layer and number of an expert's tensor, which fusing and splitting must keep."""
+    name = next(inner for inner in node.walk() if inner.op == "ref").tensor.name
+    return (find_layer(name), find_expert(node)) if "experts." in name else None
 
 
 def _identify(node: Node) -> Hashable:

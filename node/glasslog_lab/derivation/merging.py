@@ -15,7 +15,7 @@ from typing import cast as as_type
 from glasslog.tensors import Tensor
 from glasslog_host.texts import quote
 from glasslog_lab.derivation.evaluation import Evaluator, MismatchError
-from glasslog_lab.derivation.matching import Pool, list_fused, list_pieces
+from glasslog_lab.derivation.matching import Pool, find_expert, list_fused, list_pieces
 from glasslog_lab.derivation.names import LoraName, find_layer, parse_lora, plain
 from glasslog_lab.derivation.recipe import FLOATS, Node, cast, find_rank, key_of, lora, transpose
 from glasslog_lab.derivation.weights import Weights
@@ -132,7 +132,7 @@ def _adapt(module: str, parts: Mapping[str, Node], layer: Pool, config: AdapterC
         fact = f"the adapter of {quote(module)} has {', '.join(sorted(parts))}, and such a merge cannot be redone"
         raise MismatchError(fact, RELEASE_ADAPTER)
     a, b, *magnitude = (parts[name] for name in names)
-    for target, weight in _list_weights(module, layer):
+    for target, weight in _list_weights(module, layer, a):
         fits = any(find_rank(weight.shape, a.shape, b.shape, transposed=flip) for flip in (False, True))
         if fits and weight.dtype in FLOATS:
             if magnitude and (len(weight.shape) != 2 or magnitude[0].shape != b.shape[:1]):
@@ -146,7 +146,7 @@ def _adapt(module: str, parts: Mapping[str, Node], layer: Pool, config: AdapterC
     )
 
 
-def _list_weights(module: str, layer: Pool) -> Iterator[tuple[str, Node]]:
+def _list_weights(module: str, layer: Pool, a: Node) -> Iterator[tuple[str, Node]]:
     """Yield what an adapter may apply to, the most likely first, with the name that PEFT's patterns see."""
     yield from ((module, leaf) for name, leaf in layer if name == f"{module}.weight")
     yield from ((name, leaf) for name, leaf in layer if name.rpartition(".")[0] == module)
@@ -154,7 +154,7 @@ def _list_weights(module: str, layer: Pool) -> Iterator[tuple[str, Node]]:
     last = module.rpartition(".")[2]
     yield from ((module, leaf) for name, leaf in layer if name.endswith(f".{last}.weight"))
     for name, node in list_fused(layer):
-        if name.endswith(last):
+        if name.endswith(last) and node.shape[2] == a.shape[-1]:
             yield f"{module}.{'gate_up_proj' if node.inputs[0].op == 'concat' else 'down_proj'}", node
     if not find_layer(module):
         yield from ((module, leaf) for name, leaf in layer if re.search("embed|wte|shared", name))
@@ -186,7 +186,7 @@ class Merges:
                 self._places[tensor] = items[0].weight, items[0].weight
 
     def assign_nearest(self, leaves: Sequence[Node], evaluator: Evaluator) -> None:
-        """Pair tensors without a namesake, such as split experts, with the nearest merged values in their layer."""
+        """Pair the remaining tensors, such as split experts, with the nearest unused merge in their layer."""
         shapes = {leaf.shape for leaf in leaves}
         taken = {weight for weight, _ in self._places.values()}
         samples = defaultdict[Any, list[tuple[Any, Node, Node]]](list)
@@ -195,9 +195,11 @@ class Merges:
             for part in [weight, transpose(weight) if len(weight.shape) == 3 else None, *list_pieces(weight, shapes)]:
                 if part and part.shape in shapes:
                     low, _ = evaluator.bounds(_replace(part, weight, merged))
-                    samples[layer, part.shape].append((low.flat[:_SAMPLE], weight, part))
+                    samples[layer, find_expert(part), part.shape].append((low.flat[:_SAMPLE], weight, part))
         for leaf in leaves:
-            if leaf.dtype in FLOATS and (near := samples.get((find_layer(leaf.tensor.name), leaf.shape))):
+            if leaf.dtype in FLOATS and (
+                near := samples.get((find_layer(leaf.tensor.name), find_expert(leaf), leaf.shape))
+            ):
                 sample = evaluator.floats(leaf).flat[:_SAMPLE]
                 distances = [float(abs(values - sample).sum()) for values, _, _ in near]
                 self._places[leaf.tensor] = near.pop(distances.index(min(distances)))[1:]

@@ -6,13 +6,14 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from glasslog.tensors import Tensor
+from glasslog_host.errors import OperatingError
 from glasslog_host.texts import quote
 from glasslog_lab.derivation.evaluation import Evaluator, MismatchError
 from glasslog_lab.derivation.matching import Digests, Matcher, Pool, list_namesakes, make_pool, pair_by_name
 from glasslog_lab.derivation.merging import AdapterConfig, Merges, list_adapted
 from glasslog_lab.derivation.names import find_shift, has_lora, parse_lora, plain
-from glasslog_lab.derivation.recipe import FLOATS, Node, Recipe, TensorSet, cast, key_of, mean
-from glasslog_lab.derivation.verifier import Verdict, verify
+from glasslog_lab.derivation.recipe import FLOATS, Node, Recipe, TensorSet, cast, key_of, mean, ref
+from glasslog_lab.derivation.verifier import PartialMergeError, UnmergedError, Verdict, verify
 from glasslog_lab.derivation.weights import Weights
 
 
@@ -37,7 +38,15 @@ class Draft:
 
     def list_recipes(self) -> Iterator[Recipe]:
         """Yield a recipe for each way in which the merge may have been computed. Missing tensors are new in them."""
-        for merged in self.merges.list_expressions() if self.merges.weights else [{}]:
+        leaves = {leaf.tensor.name: leaf for leaf in self.target.refs}
+        proposed = set[frozenset[Node]]()
+        for merged in self.merges.list_expressions() if self.merges.weights else [dict[str, Node]()]:
+            # The first recipe with these operands is always proposed, so that the verifier names the cause.
+            operands = frozenset(leaf for node in merged.values() for leaf in node.refs())
+            probe = min(merged, key=lambda name: leaves[name].tensor.parameters, default="")
+            if operands in proposed and self.evaluator.count_outside(leaves[probe], merged[probe]):
+                continue
+            proposed.add(operands)
             yield assemble(self.target, self.sets, self.derived | merged, self.restored)
 
 
@@ -66,9 +75,15 @@ def decide(recipes: Iterable[Recipe], model: Weights | None, files: Sequence[Wei
     for recipe in recipes:
         try:
             return verify(recipe.encode(), model, files)
+        except UnmergedError:
+            raise
         except MismatchError as error:
             errors.append(error.with_traceback(None))  # its frames hold tensors
-    raise min(errors, key=lambda error: "leaves out" in error.fact)
+        except OperatingError as error:
+            if error.code != "MODEL-13":
+                raise
+            errors.append(MismatchError(f"the derivation is beyond the limits of the recipe format: {error.fact}"))
+    raise min(errors, key=lambda error: isinstance(error, PartialMergeError))
 
 
 class Planner:
@@ -157,12 +172,12 @@ class Planner:
         for tensor in draft.target.tensors if merges.weights else ():
             merges.assign_named(tensor, list_namesakes(tensor, draft.pairs))
         merged = {leaf for weight in merges.weights for leaf in weight.refs()}
-        self._match(draft, [(name, leaf) for name, leaf in pool if leaf not in merged], draft.pairs)
+        pairs = {name: [leaf for leaf in leaves if leaf not in merged] for name, leaves in draft.pairs.items()}
+        self._match(draft, [(name, leaf) for name, leaf in pool if leaf not in merged], pairs)
         if merges.weights and all(map(draft.evaluator.can_read, merges.weights)):
             for tensor in draft.missing:
                 merges.assign_named(tensor, list_namesakes(tensor, draft.pairs), tied=True)
-            unnamed = {tensor for tensor in draft.missing if not list_namesakes(tensor, draft.pairs)}
-            merges.assign_nearest([leaf for leaf in draft.target.refs if leaf.tensor in unnamed], draft.evaluator)
+            merges.assign_nearest([ref(draft.target.root, tensor) for tensor in draft.missing], draft.evaluator)
 
 
 def _overlay(base: TensorSet, adapter: TensorSet) -> Pool:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
@@ -16,7 +17,7 @@ from glasslog_host.texts import quote
 from glasslog_lab.derivation.describing import describe, list_operations
 from glasslog_lab.derivation.guessing import compute_root, guess_parents
 from glasslog_lab.derivation.matching import list_namesakes
-from glasslog_lab.derivation.names import parse_lora
+from glasslog_lab.derivation.names import find_layer, parse_lora
 from glasslog_lab.derivation.planner import Draft, Planner, decide
 from glasslog_lab.derivation.recipe import FLOATS, TensorSet
 from glasslog_lab.derivation.runs import Run
@@ -24,6 +25,10 @@ from glasslog_lab.derivation.weights import Weights
 
 _STATISTICS = ("running_mean", "running_var", "num_batches_tracked")  # the first forward pass already changes them
 _NAME_CHARACTERS = 48
+_SAME_BASE = (
+    "name the model that the script loaded, at the same revision; if the script changes weights before training (as "
+    "PiSSA and LoftQ do), save that model and name it as the base"
+)
 
 
 @dataclass(frozen=True)
@@ -85,20 +90,24 @@ def _plan_backwards(run: Run, sets: Sequence[TensorSet], root: bytes, planner: P
 
 def _check_new(draft: Draft, refusal: str) -> str:
     """Refuse a base that does not explain the state. Return a note about tensors that only count as new."""
+    known = {leaf for node in draft.derived.values() for leaf in node.refs()}
+    known |= {leaf for leaves in draft.pairs.values() for leaf in leaves}
+    spare = defaultdict[str, list[Tensor]](list)  # by layer: what the state has neither by name nor by content
+    for leaf in draft.sets[0].refs:
+        if leaf not in known and (layer := find_layer(leaf.tensor.name)):
+            spare[layer].append(leaf.tensor)
     unexplained, reshaped = 0, list[Tensor]()
     for tensor in draft.missing:
         if parse_lora(tensor.name) or tensor.name.endswith(_STATISTICS):
             continue
-        named = draft.pairs[tensor.name]
-        if any(_is_reshaped(tensor, leaf.tensor) for leaf in named):
+        originals = [leaf.tensor for leaf in draft.pairs[tensor.name]]
+        nearby = [] if originals else [t for t in spare[find_layer(tensor.name)] if _may_become(t, tensor)]
+        if any(_is_resized(tensor, other) for other in originals) or any(
+            (tensor.dtype in FLOATS) != (other.dtype in FLOATS) for other in (*originals, *nearby)
+        ):
             reshaped.append(tensor)
-        elif list_namesakes(tensor, draft.pairs):
-            fact = f"{refusal}: {quote(named[0].tensor.name)} had other values when training began"
-            next_step = (
-                "name the model that the script loaded, at the same revision; if the script changes weights before "
-                "training (as PiSSA and LoftQ do), save that model and name it as the base"
-            )
-            refuse("MODEL-11", fact, next_step)
+        elif nearby or list_namesakes(tensor, draft.pairs):
+            refuse("MODEL-11", f"{refusal}: {quote(tensor.name)} had other values when training began", _SAME_BASE)
         else:
             unexplained += tensor.parameters
     matrices = (tensor for tensor in draft.target.tensors if tensor.name in draft.derived and len(tensor.shape) > 1)
@@ -110,7 +119,14 @@ def _check_new(draft: Draft, refusal: str) -> str:
     return f"; {len(reshaped)} resized or quantized tensors cannot be checked and count as new, such as {example}"
 
 
-def _is_reshaped(tensor: Tensor, original: Tensor) -> bool:
-    """Return whether a tensor is a quantized copy of another, or has more or fewer rows."""
-    is_resized = tensor.shape != original.shape and tensor.shape[1:] == original.shape[1:]
-    return is_resized or (tensor.dtype in FLOATS) != (original.dtype in FLOATS)
+def _is_resized(tensor: Tensor, original: Tensor) -> bool:
+    return tensor.shape != original.shape and tensor.shape[1:] == original.shape[1:]
+
+
+def _may_become(stored: Tensor, loaded: Tensor) -> bool:
+    """Return whether loading may have renamed, fused, split or dequantized ``stored`` into ``loaded``."""
+    if stored.dtype not in FLOATS:
+        return len(loaded.shape) > 1 and "expert" in stored.name and "expert" in loaded.name
+    if len(stored.shape) in (2, 3) and len(loaded.shape) in (2, 3):
+        return stored.shape[-1] in loaded.shape[-2:]
+    return stored.shape == loaded.shape

@@ -20,8 +20,23 @@ from glasslog_lab.derivation.names import parse_lora
 from glasslog_lab.derivation.recipe import Key, Node, Recipe, cast, key_of, refuse_recipe
 from glasslog_lab.derivation.weights import Weights
 
-UNMERGED = "merge the adapter before saving (merge_and_unload), or release the adapter itself"
+_MERGE_AGAIN = (
+    "check that the adapter is the one that was merged; or merge it again (on a CPU, since TF32 products cannot be "
+    "checked) and save the result unchanged"
+)
 _Span = tuple[Fraction, Fraction]
+
+
+class UnmergedError(MismatchError):
+    """The model is the base model of an adapter, whichever adapter is tried."""
+
+    def __init__(self, label: str) -> None:
+        fact = f"{label} is not the merge of the adapter: it has the unchanged weights of the base model"
+        super().__init__(fact, "merge the adapter before saving (merge_and_unload), or release the adapter itself")
+
+
+class PartialMergeError(MismatchError):
+    """The recipe uses only a part of an adapter."""
 
 
 @dataclass(frozen=True)
@@ -166,10 +181,11 @@ def _check_adapters(recipe: Recipe, dropped: Mapping[Tensor, int], label: str) -
         adapters = {tensor: lora.adapter for tensor in source.tensors if (lora := parse_lora(tensor.name))}
         used = {adapter for tensor, adapter in adapters.items() if tensor.name in names}
         if adapters and not used and not any(map(parse_lora, names)):
-            raise MismatchError(f"{label} is the base model without the adapter", UNMERGED)
+            raise UnmergedError(label)
         for tensor, adapter in adapters.items():
             if adapter in used and tensor in dropped:
-                raise MismatchError(f"{label} leaves out {quote(tensor.name)}, which is a part of the adapter")
+                fact = f"{label} leaves out {quote(tensor.name)}, which is a part of the adapter"
+                raise PartialMergeError(fact, "save the whole adapter, or merge all of it")
 
 
 def _list_read(recipe: Recipe, has_file: Callable[[Tensor], bool] = lambda _tensor: False) -> Iterator[Node]:
@@ -195,17 +211,14 @@ def _check_sums(sums: Sequence[tuple[Node, Node]], evaluator: Evaluator, label: 
     for leaf, node in sums:
         merges = not any(inner.op == "mean" for inner in node.walk())
         unmerged = unmerged and merges and evaluator.digest(_without_adapter(node)) == leaf.tensor.content
-        if outside is None:
-            found = evaluator.floats(leaf)
-            low, high = evaluator.bounds(node, found)
-            if count := found.size - int(((low <= found) & (found <= high)).sum()):
-                what = "the merge of the adapter" if merges else "the average"
-                outside = f"{quote(leaf.tensor.name)} of {label} is not {what}"
-                outside += f": {count:,} of {found.size:,} elements differ by more than rounding allows"
+        if outside is None and (count := evaluator.count_outside(leaf, node)):
+            what = "the merge of the adapter" if merges else "the average"
+            outside = f"{quote(leaf.tensor.name)} of {label} is not {what}"
+            outside += f": {count:,} of {leaf.tensor.parameters:,} elements differ by more than rounding allows"
         if outside and not unmerged:
-            raise MismatchError(outside)
+            raise MismatchError(outside, _MERGE_AGAIN if merges else None)
     if unmerged:
-        raise MismatchError(f"{label} is not the merge of the adapter: it is the unchanged base model", UNMERGED)
+        raise UnmergedError(label)
 
 
 def _without_adapter(node: Node) -> Node:

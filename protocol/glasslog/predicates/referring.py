@@ -9,7 +9,7 @@ from glasslog.predicates.base import read_subjects, statement_id
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.evaluation import Evaluation, EvaluationBar
 from glasslog.predicates.examining import Finding, Replay, ReplayedSegment
-from glasslog.predicates.model import Model, RecordedState
+from glasslog.predicates.model import Derivation, Model, RecordedState
 from glasslog.predicates.release import ContentSummary, Release, Source
 from glasslog.predicates.rights import ApiUsage, Rights
 from glasslog.predicates.training_run import BuildDefinition, TrainingRun
@@ -52,6 +52,7 @@ REFERENCES: Mapping[tuple[type[object], str], Wanted] = {
     (Dataset, "generated_by"): _MODEL,
     (Dataset, "derived_from"): _DATASET,
     (Dataset, "rights"): Wanted((Rights,)),
+    (Derivation, "sources"): _MODEL,
     (Evaluation, "dataset"): _DATASET,
     (Evaluation, "bar"): Wanted((EvaluationBar,)),
     (EvaluationBar, "dataset"): _DATASET,
