@@ -16,6 +16,7 @@ from glasslog.agreement.evidence import Fault, of_headers
 from glasslog.audit import audit
 from glasslog.block import build_block
 from glasslog.claims import Claims, Judgement, judge_claims
+from glasslog.claims.memory_shelf import MemoryShelf
 from glasslog.entry import SealedEntry, encode_leaf, number_entry
 from glasslog.predicates.base import Predicate, Subject, statement_id
 from glasslog.predicates.dataset import Dataset, Reservation, SizeBand
@@ -56,7 +57,6 @@ from glasslog.sealing.bars import announce_bar, open_bar
 from glasslog.sealing.fields import seal_statement
 from glasslog.sealing.sealed import decode_item, seal_item
 from glasslog.statement import Statement, encode_statement
-from memory_shelf import MemoryShelf
 
 HOUR = 3_600_000
 DAY = 24

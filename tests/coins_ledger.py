@@ -23,6 +23,7 @@ from glasslog.bundle.disclosure import fits, open_bundle
 from glasslog.bundle.making import make_dated_bundle
 from glasslog.claims import Claims
 from glasslog.claims.coins import count, find_case
+from glasslog.claims.memory_shelf import MemoryShelf
 from glasslog.detection.case import Case, OpenedCase, open_case
 from glasslog.detection.coins import derive_key, draw_row, favour
 from glasslog.detection.judging import Given, Judged, judge, read_digests
@@ -38,7 +39,6 @@ from glasslog.predicates.values import SEALED, STATEMENT, TENSORS, Commitment, O
 from glasslog.sealing.fields import WholeContent
 from glasslog.sealing.sealed import Opening, seal_item
 from glasslog.statement import Statement, encode_statement, to_json
-from memory_shelf import MemoryShelf
 
 OWNER, MAKER, EXAMINER, INSTITUTE = "lab-1.example", "lab-2.example", "examiner.example", "institute-0.example"
 WORDS = 48

@@ -18,8 +18,8 @@ from glasslog.audit.stretch import load_stretch, save_stretch
 from glasslog.block import Block, build_block
 from glasslog.checkpoint import Checkpoint
 from glasslog.claims import Claims, ClaimsVerdict, Outcome, judge_claims
+from glasslog.claims.memory_shelf import MemoryShelf
 from glasslog.entry import HeightEnd, decode_leaf, number_entry
-from memory_shelf import MemoryShelf
 from scouts import Scouts, verify_once
 from tamperings.clocks import gone_back, honest
 

@@ -17,6 +17,7 @@ from glasslog.audit.comparison import compare
 from glasslog.audit.stretch import load_stretch, save_stretch
 from glasslog.change.forms import Change
 from glasslog.claims import Claims, Outcome, judge_claims
+from glasslog.claims.memory_shelf import MemoryShelf
 from glasslog.codec import encode
 from glasslog.entry import CHANGE_START, ChangeLeaf, encode_leaf
 from glasslog.predicates.base import Subject
@@ -24,7 +25,6 @@ from glasslog.predicates.evidence import evidence_statement
 from glasslog.predicates.keys import CompromiseNotice
 from glasslog.predicates.values import RECORDS, Resource
 from glasslog.predicates.withdrawal import Withdrawal
-from memory_shelf import MemoryShelf
 from scouts import Scouts, verify_once
 
 NEWCOMER = make_validator(4, governs=True)

@@ -15,10 +15,10 @@ from glasslog.audit import Report, audit
 from glasslog.audit.listening import Since, Together
 from glasslog.audit.stretch import is_of
 from glasslog.claims import Claims, Search, judge_claims
+from glasslog.claims.memory_shelf import MemoryShelf
 from glasslog.entry import number_entry
 from glasslog.predicates.evidence import EVIDENCE_TYPE
 from glasslog.statement import encode_statement, from_json
-from memory_shelf import MemoryShelf
 from scouts import Scouts, verify_once
 
 

@@ -10,8 +10,8 @@ from glasslog.agreement.evidence import decode_evidence, verify_evidence
 from glasslog.audit import Side, audit, audit_against
 from glasslog.audit.comparison import Comparison, compare
 from glasslog.claims import Claims, Outcome, judge_claims
+from glasslog.claims.memory_shelf import MemoryShelf
 from glasslog.identity import verify_ed25519
-from memory_shelf import MemoryShelf
 
 
 def side(world: World, label: str) -> Side:

@@ -32,6 +32,7 @@ from glasslog.claims import (
 )
 from glasslog.claims.licences import Trait, read_traits
 from glasslog.claims.lineage import PartKind
+from glasslog.claims.memory_shelf import MemoryShelf
 from glasslog.claims.profiles import Documented
 from glasslog.claims.search import HITS_MAX
 from glasslog.codec import Value
@@ -41,7 +42,6 @@ from glasslog.predicates.rights import Rights
 from glasslog.predicates.rights import Rule as Term
 from glasslog.predicates.values import HEAD, RECORDS, TENSORS, Resource
 from glasslog.statement import decode_statement
-from memory_shelf import MemoryShelf
 
 Edit = Callable[[Story], Story]
 

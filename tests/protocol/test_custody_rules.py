@@ -31,6 +31,7 @@ from glasslog.claims import (
     SignerVerdict,
     judge_claims,
 )
+from glasslog.claims.memory_shelf import MemoryShelf
 from glasslog.claims.rule import failed, unable
 from glasslog.dating import day_of, show_time
 from glasslog.entry import number_entry
@@ -52,7 +53,6 @@ from glasslog.predicates.values import (
 from glasslog.predicates.vocabulary import PREDICATES
 from glasslog.predicates.withdrawal import Withdrawal
 from glasslog.statement import Statement
-from memory_shelf import MemoryShelf
 from predicate_values import predicates, subjects
 from tamperings.histories import Edit, History, exact, foreign_base, make_source, other_terms, undated
 

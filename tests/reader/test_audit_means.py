@@ -27,6 +27,7 @@ from glasslog.audit import Errand
 from glasslog.audit.source import read_founding
 from glasslog.bundle.verifying import read_policy
 from glasslog.claims import Outcome, judge_claims
+from glasslog.claims.memory_shelf import MemoryShelf
 from glasslog.claims.shelf import Batch, Height, Sealed, Shelf, Shelved
 from glasslog.entry import Genesis, decode_leaf, encode_leaf
 from glasslog.predicates.base import Subject, statement_id
@@ -40,7 +41,6 @@ from glasslog_reader.auditing.scouting import Scouts, open_processes
 from glasslog_reader.auditing.shelf import SqliteShelf
 from glasslog_reader.sources import open_source
 from glasslog_trials.bench.replica import make_replica
-from memory_shelf import MemoryShelf
 
 GLASSLOG = Path(sys.executable).with_name("glasslog")
 

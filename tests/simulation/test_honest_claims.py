@@ -18,6 +18,7 @@ from claims_ledger import BAR, BUILD, Story, dataset, fixes, model, names, root,
 from glasslog.audit import Verdict, audit, author_forks, finality
 from glasslog.block import Block
 from glasslog.claims import Claims, Outcome, judge_claims
+from glasslog.claims.memory_shelf import MemoryShelf
 from glasslog.entry import number_entry
 from glasslog.predicates.base import Predicate, Subject, statement_id
 from glasslog.predicates.evaluation import Evaluation
@@ -25,7 +26,6 @@ from glasslog.predicates.release import Release
 from glasslog.predicates.values import HEAD, ORDER, RECORDS, STATEMENT, TENSORS, Resource
 from glasslog.rules import FIRST_TERM, Term
 from glasslog.statement import Statement, encode_statement
-from memory_shelf import MemoryShelf
 from simulation import authors, suite
 from simulation.cluster import Cluster
 from simulation.swarm import draw

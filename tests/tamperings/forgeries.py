@@ -23,10 +23,10 @@ from audit_ledger import (
 from glasslog.audit import audit
 from glasslog.block import Block, build_block
 from glasslog.claims import Claims, judge_claims
+from glasslog.claims.memory_shelf import MemoryShelf
 from glasslog.entry import number_entry
 from glasslog.identity import Ed25519Key
 from glasslog.limits import HEIGHT_ENTRIES_MAX
-from memory_shelf import MemoryShelf
 from tamperings.histories import list_failures
 from tamperings.replicas import list_found
 from tamperings.row import Found, Original, Tampering

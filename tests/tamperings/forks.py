@@ -9,7 +9,7 @@ from audit_ledger import LAB, OTHER_LAB, World
 from forked_ledger import Branch, make_branches
 from glasslog.audit import Side, audit, audit_against
 from glasslog.claims import Claims, judge_claims
-from memory_shelf import MemoryShelf
+from glasslog.claims.memory_shelf import MemoryShelf
 from tamperings.histories import list_failures
 from tamperings.replicas import list_found
 from tamperings.row import Found, Original, Tampering
