@@ -73,8 +73,6 @@ class ProvenanceFinder:
         Raises:
             OperatingError: PUBLISH-06 the model is not from the run; PUBLISH-07 the base changed; MODEL-nn.
         """
-        for adapter in adapters:
-            resolve(adapter)
         journals = [] if run is False else self._list_journals(run if isinstance(run, Path) else None)
         failures: list[OperatingError] = []
         for journal, inputs in journals if self.measured.tensors else ():

@@ -206,7 +206,8 @@ def publish(  # noqa: PLR0913  keyword arguments, one for each option of the com
         request = _Request(
             location=resolve(model), **facts, results=results, harness=harness,
             run=None if run is True else run if run is None or run is False else Path(run),
-            base=None if base is None else os.fspath(base), adapters=list(map(Path, list_values(adapter))),
+            base=None if base is None else os.fspath(base),
+            adapters=[resolve(each).require_path("adapters are searched locally") for each in list_values(adapter)],
             data=list_values(data), fingerprint=fingerprint, main=main, on_progress=on_progress or ignore_progress,
             on_note=notes,
         )  # fmt: skip

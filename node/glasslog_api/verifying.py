@@ -222,6 +222,7 @@ def _search_log(files: ModelFiles, given: StrPath | None, log: str, policy: Path
         roots = [released.root for released in candidates if released.root is not None]
         entries += lookup.find([*ids, *roots], types=[Withdrawal], author=publisher)
         compromised = frozenset(_list_compromised(lookup, candidates))
+        notes += filter(None, [lookup.trusted and lookup.trusted.head and lookup.trusted.head.caution])
         notes += [f"{sentence[0].upper()}{sentence[1:]}." for sentence in lookup.omitted]
         return _Evidence(
             _merge(entries), candidates, lookup.origin, lookup.size, lookup.time_ms, proof, notes, compromised

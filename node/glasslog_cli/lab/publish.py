@@ -38,7 +38,7 @@ def command(  # noqa: PLR0913  one parameter for each option
     no_run: Annotated[bool, typer.Option("--no-run", help="Publish no training run.")] = False,
     base: Annotated[str | None, location_option("The base model. Default: the run's or the adapter's.")] = None,
     adapter: Annotated[
-        list[Path] | None, typer.Option(help="The adapter or checkpoint that it was made from. Default: the run's.")
+        list[str] | None, location_option("The adapter or checkpoint that it was made from. Default: the run's.")
     ] = None,
     data: Annotated[
         list[str] | None, location_option("A training dataset that `record` was not given. Repeatable.", dataset=True)

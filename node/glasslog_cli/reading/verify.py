@@ -69,7 +69,7 @@ def command(  # noqa: PLR0913  one parameter for each option
     ] = None,
     root: Annotated[str | None, typer.Option(metavar="HEX", help="Instead of --statement: the root in it.")] = None,
     content: Annotated[
-        Path | None, typer.Option(metavar="FILE", help="What is proved: the tensor, record, text, weights or entry.")
+        str | None, location_option("What is proved: the tensor, record, text, weights or entry.")
     ] = None,
     key: Annotated[
         list[str] | None,
@@ -154,7 +154,7 @@ class _Given:
     keys: Path | None
     statement: Path | None
     root: str | None
-    content: Path | None
+    content: str | None
     key: Sequence[str]
     json: bool
 
@@ -230,7 +230,7 @@ def _verify_answer(given: _Given) -> None:
     given.need(given.content, "name the file of the text that was asked for with --content")
     assert given.statement is not None
     assert given.content is not None
-    tell_verdict(answer, given.statement, given.content, json=given.json)
+    tell_verdict(answer, given.statement, Path(given.content), json=given.json)
 
 
 def _open_disclosure(given: _Given) -> None:
@@ -310,7 +310,7 @@ def _verify_tlog_proof(given: _Given) -> Shown:
     assert given.content is not None
     proof = TlogProof.parse(given.data)
     value, lines = _show_checkpoint(given, proof.checkpoint)
-    leaf = read_small(given.content, LEAF_BYTES_MAX)
+    leaf = read_small(Path(given.content), LEAF_BYTES_MAX)
     proof.verify(hash_leaf(leaf), _parse_policy(given))
     return {**value, "index": proof.index}, [*lines, f"  log index    {proof.index}: {given.content}"]
 
