@@ -82,7 +82,7 @@ def add(
         contexts.named[name] = context
     is_current = contexts.current == name
     if json:
-        print_json({"name": name, "current": is_current, **asdict(context)})
+        print_json({"name": name, "current": is_current, **context._asdict()})
     else:
         print_line(f"Saved context {name}" + (", which is the current one" if is_current else ""))
         _print_settings(settings)
@@ -115,7 +115,7 @@ def list_contexts(json: Json = False) -> None:
     contexts = read_contexts()
     named = sorted(contexts.named.items())
     if json:
-        listed = [{"name": name, "current": name == contexts.selected, **asdict(context)} for name, context in named]
+        listed = [{"name": name, "current": name == contexts.selected, **context._asdict()} for name, context in named]
         print_json({"contexts": listed, "file": str(path) if (path := find_contexts_file()) else None})
         return
     if not named:
@@ -165,7 +165,7 @@ def remove(name: Name, json: Json = False) -> None:
 
 
 def _list_stored(name: str, context: Context) -> dict[str, Setting | None]:
-    values = asdict(context)
+    values = context._asdict()
     if context.log is None and context.node is not None:
         values["log"] = find_node_log(context.node)
     return {kind: None if value is None else Setting(value, f"context {name}") for kind, value in values.items()}

@@ -12,9 +12,9 @@ import re
 from collections.abc import Generator
 from contextlib import ExitStack, contextmanager
 from contextvars import ContextVar
-from dataclasses import asdict, dataclass, field
+from dataclasses import dataclass
 from pathlib import Path
-from typing import Any, TypeAlias, cast
+from typing import Any, NamedTuple, TypeAlias, cast
 
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.files import cannot_write, hold_lock, make_private_folder, read_small, write_private
@@ -55,8 +55,7 @@ class Setting:
         return Path(self.value)
 
 
-@dataclass(frozen=True, slots=True)
-class Context:
+class Context(NamedTuple):
     """One context's settings. Paths are absolute. The token itself is never stored, only the path of its file."""
 
     node: str | None = None
@@ -65,12 +64,12 @@ class Context:
     token_file: str | None = None
 
 
-@dataclass(slots=True)
 class Contexts:
     """The contents of the file of contexts."""
 
-    current: str | None = None
-    named: dict[str, Context] = field(default_factory=dict[str, Context])
+    def __init__(self, current: str | None = None, named: dict[str, Context] | None = None) -> None:
+        self.current = current
+        self.named = named or {}
 
     def get(self, name: str, *, named_by: str = "") -> Context:
         """Return a context by name.
@@ -196,8 +195,7 @@ def is_same_node(node: str, stored: str | None) -> bool:
     return os.path.realpath(node) == os.path.realpath(stored)
 
 
-@dataclass(frozen=True, slots=True)
-class PolicyUsed:
+class PolicyUsed(NamedTuple):
     """The trust policy behind a verdict. ``path`` is None if there was none, ``sha256`` also if it came from a pipe."""
 
     path: str | None = None
@@ -215,7 +213,7 @@ class PolicyUsed:
 
     def to_value(self) -> dict[str, str | None] | None:
         """Return the value of the JSON field ``trust_policy``: None if there was no policy."""
-        return None if self.path is None else asdict(self)
+        return None if self.path is None else self._asdict()
 
 
 def describe_policy(policy: Setting | Given) -> PolicyUsed:
@@ -308,7 +306,7 @@ def edit_contexts() -> Generator[Contexts]:
         contexts = read_contexts()
         yield contexts
         named = {
-            name: {key: value for key, value in asdict(context).items() if value is not None}
+            name: {key: value for key, value in context._asdict().items() if value is not None}
             for name, context in sorted(contexts.named.items())
         }
         table = {"version": FORMAT_VERSION, "current": contexts.current, "contexts": named}

@@ -16,6 +16,7 @@ from threading import Thread
 from typing import Any, TypeAlias
 
 import pytest
+import trio
 import typer
 
 from glasslog.predicates.model import Model
@@ -26,6 +27,7 @@ from glasslog_host import contexts
 from glasslog_host.contexts import Setting
 from glasslog_host.files import write_private
 from glasslog_trials.bench.replica import make_replica
+from glasslog_trials.demo import acting
 from glasslog_trials.testnet import new_testnet
 from surface.commands import _walk
 from weights_files import make_given, make_safetensors
@@ -392,6 +394,13 @@ def test_the_log_of_a_submission_is_that_of_its_node(
     cli(f"context add lab --node {node.url} --log {ledger}/replica")
     logs = [contexts.resolve_log(None, contexts.resolve_node(url)) for url in (node.url, other_node.url)]
     assert logs == [Setting(f"{ledger}/replica", "context lab"), Setting(other_node.url, "option")]
+
+
+def test_the_demo_ignores_the_users_settings(cli: Cli, ledger: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    cli(f"context add lab --log {ledger}/replica")
+    monkeypatch.setenv("GLASSLOG_POLICY", f"{ledger}/policy")
+    shown = trio.run(acting.glasslog, "context", "show", "--json").value
+    assert (shown["name"], shown["log"], shown["policy"]) == (None, None, None)
 
 
 def test_attest_says_when_the_environment_made_it_submit(

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import os
 import subprocess
 import sys
 from collections.abc import Sequence
@@ -10,6 +11,7 @@ from typing import Any, NamedTuple
 
 import trio
 
+from glasslog_host.contexts import CONTEXT_VARIABLE, NO_CONTEXT, VARIABLES
 from glasslog_host.errors import OperatingError
 from glasslog_host.keys import read_token
 from glasslog_trials.fleet import open_client
@@ -34,11 +36,17 @@ class Submitted(NamedTuple):
     seconds: float
 
 
+def make_environment() -> dict[str, str]:
+    """Return the environment for the demo's commands: without the user's own context, node, log, policy and spool."""
+    own = {*VARIABLES.values(), "GLASSLOG_SPOOL"}
+    return {name: value for name, value in os.environ.items() if name not in own} | {CONTEXT_VARIABLE: NO_CONTEXT}
+
+
 async def run(module: str, *arguments: str) -> Ended:
     """Run ``python -m module arguments`` and return how it ended."""
     command = [sys.executable, "-P", "-m", module, *arguments]
     process: subprocess.CompletedProcess[bytes] = await trio.run_process(
-        command, capture_stdout=True, capture_stderr=True, check=False
+        command, capture_stdout=True, capture_stderr=True, check=False, env=make_environment()
     )
     lines = process.stderr.decode("utf-8", "replace").strip().splitlines()
     try:

@@ -19,7 +19,7 @@ from glasslog.detection.grading import EVIDENCE_BOUND
 from glasslog_host.commands import spell_command
 from glasslog_host.errors import OperatingError
 from glasslog_lab.coins.plan import Choice
-from glasslog_trials.demo.acting import PATIENCE_SECONDS, glasslog
+from glasslog_trials.demo.acting import PATIENCE_SECONDS, glasslog, make_environment
 from glasslog_trials.fleet import Fleet
 from glasslog_trials.inquiry.labs import IMAGES, Answer, Labs, find_doubtful, question, serve, write_plan
 from glasslog_trials.inquiry.reader import Reader
@@ -134,7 +134,7 @@ class Case:
         async with trio.open_nursery() as nursery:
             command = [sys.executable, "-P", "-m", "glasslog_node", *words]
             start = partial(trio.run_process, command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, check=False)
-            process: trio.Process = await nursery.start(start)
+            process: trio.Process = await nursery.start(partial(start, env=make_environment()))
             assert process.stderr is not None, "it was asked for"
             assert process.stdout is not None, "likewise"
             async for data in process.stderr:
