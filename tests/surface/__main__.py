@@ -11,7 +11,7 @@ import sys
 import tempfile
 from pathlib import Path
 
-from surface.recording import CODE, describe_ends, describe_network, format_surface
+from surface.recording import CODE, describe_added, describe_ends, describe_network, format_surface
 from surface.stored import run_network, unpack_stored
 
 
@@ -21,6 +21,8 @@ def main(release: str) -> None:
         stored = Path(folder)
         places = unpack_stored(release, stored)["places"]
         surface["offline"] = describe_ends(stored, places)
+        if (stored / "added").is_dir():
+            surface["added"] = describe_added(stored)
         with run_network(stored / "network") as testnet:
             surface["network"] = describe_network(stored, testnet, places)
     sys.stdout.write(format_surface(surface) + "\n")

@@ -7,7 +7,7 @@ from typing import Any
 
 from surface.comparing import list_losses
 
-CHANGED: Mapping[str, str] = {
+IN_0_2: Mapping[str, str] = {
     "commands > prove > options > --format > default: was 'bundle', is 'dated-bundle'": "a proof has the entry's date",
     "offline > import secret.json --json > prints > statements[].statement.predicate.": (
         "an import is entered by a predicate of our own: in-toto's demands an address that an original does not have"
@@ -27,9 +27,15 @@ CHANGED: Mapping[str, str] = {
         "it is the same class by its new name, OperatingError, and glasslog_lab.errors has it by the old one",
     ),
 }
-"""By the line with which the comparison reports it, or how the lines of one change begin: why."""
+IN_0_3: Mapping[str, str] = {
+    "modules > glasslog_lab.recorder.torch > Attached > made by > order: was recorder, model, is folder, model,": (
+        "the first parameter takes a recorder, as in 0.1.0, or a folder, as in 0.2.0; both keywords work"
+    ),
+}
+CHANGED = {"0c148d4": {**IN_0_2, **IN_0_3}, "ee276615": IN_0_3}
+"""For each release, by the line with which the comparison reports it, or how such lines begin: why."""
 
 
-def list_unexplained(released: Any, today: Any, place: str) -> list[str]:
+def list_unexplained(release: str, released: Any, today: Any, place: str) -> list[str]:
     """Return the losses that nobody meant."""
-    return [loss for loss in list_losses(released, today, place) if not loss.startswith(tuple(CHANGED))]
+    return [loss for loss in list_losses(released, today, place) if not loss.startswith(tuple(CHANGED[release]))]

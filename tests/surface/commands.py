@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator
 from enum import Enum
 from inspect import isclass
@@ -60,7 +61,9 @@ def _describe_value(parameter: Any) -> dict[str, Any]:
 
 
 def _plain(value: Any) -> Any:
-    return value if value is None or isinstance(value, bool | int | float | str) else str(value)
+    if value is None or isinstance(value, bool | int | float | str):
+        return value
+    return re.sub(" at 0x[0-9a-f]+", "", str(value))  # an address differs from run to run
 
 
 def _list_taken(annotation: Any) -> set[str]:

@@ -51,7 +51,9 @@ def _compare_lists(released: list[Any], today: list[Any], place: str) -> Iterato
                 yield f"{place}: {len(released)} became {len(today)}"
             for number, (before, after) in enumerate(zip(released, today, strict=False), 1):
                 yield from list_losses(before, after, f"{place} > {number}")
-        case _:
+        case name:
+            if name == "takes" and place.startswith("commands") and "str" in today:
+                today = [*today, "Path"]  # on a command line, any path is a string
             gone = [each for each in released if each not in today]
             if gone:
                 yield f"{place}: {_name(gone)} gone"

@@ -12,12 +12,26 @@ from importlib import import_module
 from types import ModuleType
 from typing import Any
 
-MODULES = ("glasslog_node.light", "glasslog_lab.client", "glasslog_lab.spool", "glasslog_lab.recorder")
+# A package's entry does not cover its submodules: each one that users import is listed.
+MODULES = (
+    "glasslog_node.light", "glasslog_reader.light", "glasslog_lab.client", "glasslog_lab.spool",
+    "glasslog_lab.recorder", "glasslog_lab.recorder.torch", "glasslog_lab.recorder.jax",
+    "glasslog_lab.recorder.huggingface", "glasslog_lab.recorder.lightning",
+)  # fmt: skip
+# Modules of which only the documented names are promised.
+NAMES = {
+    "glasslog": ("publish", "verify", "attest_model", "attest_dataset", "assess", "audit"),
+    "glasslog_lab.coins.huggingface": ("CoinsProcessor",),
+    "glasslog_lab.coins.vllm": ("CoinsProcessor",),
+    "glasslog_lab.coins.picking": ("pick_candidate",),
+    "glasslog_lab.coins.choices": ("tabulate_choices",),
+}
 
 
 def describe_modules() -> dict[str, Any]:
     """Return each module's public names, and beside them what these hand out that is made elsewhere."""
-    promised = {name: dict(_list_public(import_module(name))) for name in MODULES}
+    modules = {name: module for name in (*MODULES, *NAMES) if (module := _import(name)) is not None}
+    promised = {name: dict(_list_public(module)) for name, module in modules.items()}
     known = [one for names in promised.values() for one in names.values() if inspect.isclass(one)]
     elsewhere = {type_ for one in known for type_ in _list_handed_out(one) if type_ not in known}
     value: dict[str, Any] = {
@@ -26,8 +40,22 @@ def describe_modules() -> dict[str, Any]:
     return value | {"handed out": {type_.__name__: _describe_class(type_) for type_ in elsewhere}}
 
 
+def _import(name: str) -> ModuleType | None:
+    """Return a module, or None if this release lacks it. The comparison reports one that was released and is gone."""
+    try:
+        return import_module(name)
+    except ModuleNotFoundError as error:
+        if not f"{name}.".startswith(f"{error.name}."):
+            raise
+        return None
+
+
 def _list_public(module: ModuleType) -> Iterator[tuple[str, Any]]:
     """Yield what a module says is its own: ``__all__``, or else what is made in it and has no underscore."""
+    if module.__name__ in NAMES:
+        found = ((name, getattr(module, name, None)) for name in NAMES[module.__name__])
+        yield from ((name, value) for name, value in found if callable(value))
+        return
     names = getattr(module, "__all__", None) or [
         *_list_constants(module),
         *(name for name, one in vars(module).items() if getattr(one, "__module__", None) == module.__name__),

@@ -87,6 +87,34 @@ LIVE = f"""
     {EVALUATION} --assurance-level witnessed --node network/lab-1.example/config.toml --wait --json
     receipt signed.cose {{validators}} {TRUST} --keys network/receipt-keys -o made/signed.cose --json
 """
+# Run in the folder `added`, which has the formats that came with 0.2.0 (vectors/released/make_0_2.py).
+VALIDATOR = "--config network/institute-de.example/config.toml"
+WATERMARK_TEST = (
+    "coins test watermark/lab-2.table --opened watermark/case --in watermark/log --policy first.policy "
+    "--suspects watermark/suspects"
+)
+ADDED = f"""
+    audit changed --policy policy --json
+    audit site --policy first.policy --json
+    mirror check site --policy policy --json
+    trust update first.policy site -o made/policy --json
+    node archive archive --below 0 {VALIDATOR} --json
+    verify unnamed.bundle --policy policy --json
+    prove-record ours.jsonl.records --value none --any-form -o made/record.proof --json
+    verify-record made/record.proof --value none --statement case/ours.json --json
+    prove-record ours.jsonl.records --question question.txt -o made/answer --json
+    list --in site --policy policy --type search-index --json
+    find owner.safetensors --in site --policy policy --json
+    network change show rules.change
+    trace suspect.safetensors --in site --policy policy --examiner House --json
+    attest imprint owner.safetensors --json
+    coins look watermark/lab-2.table --key watermark/coins.key --json
+    {WATERMARK_TEST} --json
+    overlap verify overlap.questions overlap.answers --case case --json
+    overlap count ours.jsonl --index theirs.jsonl.records.overlap --json
+    attest dataset table.csv --source public-dataset --decimal , --index made/index --json
+    errors EXTRA-01 --json
+"""
 _MADE_UP = re.compile(r"[0-9a-f]{16}|^_:|\.example$")  # digests, PROV's own numbers, members
 
 

@@ -14,7 +14,7 @@ from glasslog_trials.testnet import Testnet
 from surface.codes import list_codes
 from surface.commands import describe_commands
 from surface.modules import describe_modules
-from surface.outputs import LIVE, OFFLINE, ask_node, run_commands, split_lines
+from surface.outputs import ADDED, LIVE, OFFLINE, ask_node, run_commands, split_lines
 from surface.settings import describe_settings
 from surface.stored import PATIENCE
 
@@ -35,6 +35,11 @@ def load_released(release: str) -> dict[str, Any]:
 def describe_ends(stored: Path, places: Mapping[str, int]) -> dict[str, Any]:
     """Return how commands end over stored data, without a network; ``places`` are indexes of entries by name."""
     return run_commands(stored, split_lines(OFFLINE), **places)
+
+
+def describe_added(stored: Path) -> dict[str, Any]:
+    """Return how commands end over the formats that 0.2.0 added."""
+    return run_commands(stored / "added", split_lines(ADDED))
 
 
 def describe_network(stored: Path, testnet: Testnet, places: Mapping[str, int]) -> dict[str, Any]:

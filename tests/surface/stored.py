@@ -16,7 +16,8 @@ from typing import Any
 
 from glasslog_trials.testnet import Testnet, _free_ports, load_testnet
 
-RELEASE = "0c148d4"
+RELEASES = ("0c148d4", "ee276615")  # 0.1.0 and 0.2.0
+RELEASE = RELEASES[0]
 FOLDER = Path(__file__).parents[1] / "vectors" / "released"
 PATIENCE = 60.0
 

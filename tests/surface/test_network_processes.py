@@ -12,31 +12,32 @@ import pytest
 from surface.changed import list_unexplained
 from surface.outputs import TRUST, run_command
 from surface.recording import describe_network, load_released
-from surface.stored import RELEASE, run_network, unpack_stored
+from surface.stored import RELEASES, run_network, unpack_stored
 
 
 @dataclass(frozen=True)
 class Asked:
     """The folder of the network, stopped again, and how it answered."""
 
+    release: str
     folder: Path
     expected: dict[str, Any]
     answers: dict[str, Any]
 
 
-@pytest.fixture(scope="module")
-def asked(tmp_path_factory: pytest.TempPathFactory) -> Asked:
+@pytest.fixture(scope="module", params=RELEASES)
+def asked(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Asked:
     folder = tmp_path_factory.mktemp("network")
-    expected = unpack_stored(RELEASE, folder)
+    expected = unpack_stored(request.param, folder)
     with run_network(folder / "network") as testnet:
         answers = describe_network(folder, testnet, expected["places"])
-    return Asked(folder, expected, answers)
+    return Asked(request.param, folder, expected, answers)
 
 
 @pytest.mark.parametrize("part", ["commands", "requests"])
 def test_node_answers_as_released(asked: Asked, part: str) -> None:
-    released = load_released(RELEASE)["network"][part]
-    assert list_unexplained(released, asked.answers[part], f"network > {part}") == []
+    released = load_released(asked.release)["network"][part]
+    assert list_unexplained(asked.release, released, asked.answers[part], f"network > {part}") == []
 
 
 def test_log_goes_on_from_what_was_stored(asked: Asked, monkeypatch: pytest.MonkeyPatch) -> None:

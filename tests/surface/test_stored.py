@@ -13,18 +13,22 @@ from glasslog_lab.recorder import Recorder
 from glasslog_lab.spool import Spool
 from glasslog_reader.light import Claim, LightClient
 from surface.outputs import LAB, TRUST, run_command
-from surface.stored import RELEASE, unpack_stored
+from surface.stored import RELEASES, unpack_stored
 
-MODEL = "a704d5d09c99bbc32ad3e637453ddd2f003ecb35b4ffc16648f269c3827b34ba"  # on any machine: README.md
+MODELS = {  # the content root of the demo's model, which is the same on any machine
+    "0c148d4": "a704d5d09c99bbc32ad3e637453ddd2f003ecb35b4ffc16648f269c3827b34ba",
+    "ee276615": "e82da634643c1b329b1eccf8a14e203dfcdb1abcde25c898bbd11eec32d2ba8e",
+}
 ACCURACY = "/predicate/accuracy"
 
 
 class Stored:
     """The folder of one release's data, and what is to be found in it."""
 
-    def __init__(self, folder: Path) -> None:
+    def __init__(self, release: str, folder: Path) -> None:
         self.folder = folder
-        self.expected = unpack_stored(RELEASE, folder)
+        self.expected = unpack_stored(release, folder)
+        self.model = MODELS[release]
         self.places = self.expected["places"]
 
     def ask(self, command: str) -> dict[str, Any]:
@@ -43,9 +47,9 @@ class Stored:
         return printed
 
 
-@pytest.fixture(scope="module")
-def stored(tmp_path_factory: pytest.TempPathFactory) -> Stored:
-    return Stored(tmp_path_factory.mktemp("stored"))
+@pytest.fixture(scope="module", params=RELEASES)
+def stored(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Stored:
+    return Stored(request.param, tmp_path_factory.mktemp("stored"))
 
 
 @pytest.mark.parametrize("log", ["replica", "mirror", "full", "network/institute-de.example/data"])
@@ -88,19 +92,20 @@ def test_auditor_decrypts_what_was_disclosed(stored: Stored) -> None:
 
 def test_journal_is_whole_and_its_run_goes_on(stored: Stored) -> None:
     journal = stored.ask("journal training/digits.journal")
-    assert (journal["counts"]["steps"], journal["counts"]["gaps"], journal["params"]) == (320, 0, MODEL)
-    recorder = Recorder(stored.folder / "training", "digits", strict=True).begin(bytes.fromhex(MODEL))
+    assert (journal["counts"]["steps"], journal["counts"]["gaps"], journal["params"]) == (320, 0, stored.model)
+    recorder = Recorder(stored.folder / "training", "digits", strict=True).begin(bytes.fromhex(stored.model))
     recorder.step(b"\x01" * 32, batch=b"\x02" * 32, gradients=b"\x03" * 32, optimizer=b"\x04" * 32)
     assert recorder.close().startswith("321 steps, 0 skipped, 0 gaps, 1 resumed")
     assert recorder.path == stored.folder / "training" / "digits.journal"
 
 
 def test_indexes_prove_records_and_tensors(stored: Stored) -> None:
-    stored.ask("prove-record training/test.index --value none -o record.proof")
+    any_form = "--any-form" if "added" in stored.expected else ""  # since 0.2.0 an index knows its records' shapes
+    stored.ask(f"prove-record training/test.index --value none {any_form} -o record.proof")
     checked = stored.ask("verify-record record.proof --value none --statement training/statements/02-dataset.json")
     assert (checked["verdict"], checked["total"]) == ("not-in", 500)
-    found = stored.ask(f"find {MODEL} --in replica {TRUST}")
-    assert stored.places["model"] in [each["index"] for each in found["found"]]
+    found = stored.ask(f"find {stored.model} --in replica {TRUST}")
+    assert stored.places["release"] in [each["index"] for each in found["found"]]
 
 
 def test_spool_keeps_what_waits(stored: Stored) -> None:

@@ -1,4 +1,4 @@
-"""What the release offered, today's code offers: commands, keys, names, codes, and how commands end over stored data.
+"""What each release offered, today's code offers: commands, keys, names, codes, and how commands end over stored data.
 
 A failure says what is gone or means less, and where: put it back beside what is new. Only what cannot stay goes into
 ``changed.py``.
@@ -6,6 +6,7 @@ A failure says what is gone or means less, and where: put it back beside what is
 
 from __future__ import annotations
 
+import re
 from pathlib import Path
 from typing import Any
 
@@ -13,20 +14,42 @@ import pytest
 
 from surface.changed import list_unexplained
 from surface.comparing import list_losses
-from surface.recording import CODE, describe_ends, load_released
-from surface.stored import RELEASE, unpack_stored
+from surface.modules import MODULES, NAMES, describe_modules
+from surface.recording import CODE, describe_added, describe_ends, load_released
+from surface.stored import RELEASES, unpack_stored
 
-RELEASED = load_released(RELEASE)
+ROOT = Path(__file__).parents[2]
 
 
 @pytest.mark.parametrize("section", CODE)
 def test_released_code_surface_is_held(section: str) -> None:
-    assert list_unexplained(RELEASED[section], CODE[section](), section) == []
+    today = CODE[section]()
+    losses = {name: list_unexplained(name, load_released(name)[section], today, section) for name in RELEASES}
+    assert losses == {name: [] for name in RELEASES}
 
 
-def test_commands_end_and_print_as_released(tmp_path: Path) -> None:
-    ends = describe_ends(tmp_path, unpack_stored(RELEASE, tmp_path)["places"])
-    assert list_unexplained(RELEASED["offline"], ends, "offline") == []
+@pytest.mark.parametrize("release", RELEASES)
+def test_commands_end_and_print_as_released(tmp_path: Path, release: str) -> None:
+    released = load_released(release)
+    ends = describe_ends(tmp_path, unpack_stored(release, tmp_path)["places"])
+    assert list_unexplained(release, released["offline"], ends, "offline") == []
+    if "added" in released:
+        assert list_unexplained(release, released["added"], describe_added(tmp_path), "added") == []
+
+
+def test_every_documented_module_is_part_of_the_surface() -> None:
+    """A submodule that is missing from the list can lose names unnoticed, as `recorder.torch` did."""
+    pages = [ROOT / "README.md", ROOT / "node/glasslog_lab/README.md", *ROOT.glob("specs/*.md")]
+    text = "\n".join(page.read_text() for page in pages)
+    imported = set(re.findall(r"^from (glasslog_[\w.]+) import", text, re.MULTILINE))
+    integrations = {f"glasslog_lab.recorder.{name}" for name in re.findall(r"`recorder\.(\w+)\.\w+", text)}
+    assert "glasslog_lab.recorder.torch" in integrations
+    internal = {"glasslog_reader.lookup"}  # a specification shows it, and specs/releases.md does not promise it
+    assert (imported | integrations) - internal <= {*MODULES, *NAMES}
+
+
+def test_python_api_is_what_the_next_release_records() -> None:
+    assert describe_modules()["glasslog"].keys() == set(NAMES["glasslog"])
 
 
 COMMAND: dict[str, Any] = {
@@ -84,3 +107,8 @@ def test_member_that_is_missing_somewhere_or_of_another_kind_is_a_loss() -> None
     released = {"prints": {"size": {"gives": ["integer"]}, "of": {"gives": ["null"]}}}
     today = {"prints": {"size": {"gives": ["absent", "integer"]}, "of": {"gives": ["text"]}}}
     assert list(list_losses(released, today, "now")) == ["now > prints > size > gives: absent came to integer"]
+
+
+def test_path_may_become_a_string_on_the_command_line_only() -> None:
+    assert list(list_losses({"takes": ["Path"]}, {"takes": ["str"]}, "commands")) == []
+    assert list(list_losses({"takes": ["Path"]}, {"takes": ["str"]}, "modules")) == ["modules > takes: Path gone"]

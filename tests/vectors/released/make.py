@@ -18,7 +18,7 @@ import sys
 import tarfile
 import tempfile
 from collections.abc import Generator
-from contextlib import contextmanager
+from contextlib import chdir, contextmanager
 from hashlib import sha256
 from pathlib import Path
 from time import monotonic, sleep
@@ -123,10 +123,19 @@ def fill() -> dict[str, Any]:
 def main() -> None:
     target = Path(sys.argv[1]).absolute()
     sys.stderr.write(f"made by {glasslog.__file__}\n")
+    target.mkdir(exist_ok=True)
     os.environ["PYTHONPATH"] = os.pathsep.join(str(Path(each).absolute()) for each in sys.path if each)
     with tempfile.TemporaryDirectory(prefix="glasslog-release-") as folder:
         os.chdir(folder)
         expected = fill()
+        if target.name != "0c148d4":
+            from vectors.released.make_0_2 import fill_added  # it imports what 0.1.0 lacks
+
+            Path("added").mkdir()
+            with chdir("added"):
+                fill_added(glasslog_, run_network)
+                audited = glasslog_("audit", "changed", "--policy", "policy", "--json")
+            expected["added"] = {name: audited[name] for name in (*FACTS, "epoch")}
         with tarfile.open(target / "stored.tar.xz", "w:xz", preset=9) as archive:
             for path in sorted(Path().rglob("*")):
                 if path.name not in LEFT_OUT and path.parts[0] != "demo":
