@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from functools import cached_property
 from types import ModuleType
 from typing import TYPE_CHECKING
@@ -18,13 +18,14 @@ from glasslog_lab.derivation.weights import Weights
 if TYPE_CHECKING:
     from glasslog_lab.derivation.arithmetic import Array, Interval
 
-_VIEWS: Mapping[str, Callable[..., Array]] = {
-    "index": lambda array, number: array[number],
-    "chunk": lambda array, number, parts: array[len(array) // parts * number : len(array) // parts * (number + 1)],
-    "transpose": lambda array: array.swapaxes(-1, -2),
-}
-VIEWS = tuple(_VIEWS)
+VIEWS = "index", "chunk", "transpose"
 """The operations that select or reorder the elements of one tensor."""
+
+
+def _view(node: Node, array: Array) -> Array:
+    if node.op == "chunk":
+        return array[node.args[0] * node.shape[0] : (node.args[0] + 1) * node.shape[0]]
+    return array[node.args[0]] if node.op == "index" else array.swapaxes(-1, -2)
 
 
 class MismatchError(OperatingError):
@@ -83,10 +84,10 @@ class Evaluator:
         if node.op not in VIEWS:
             return self._numbers.join(node.op, [self.bits(part) for part in node.inputs])
         if operand.op in VIEWS:
-            return _VIEWS[node.op](self.bits(operand), *node.args)
+            return _view(node, self.bits(operand))
         if operand not in self._kept_bits:
             self._kept_bits = {operand: self.bits(operand)}
-        return _VIEWS[node.op](self._kept_bits[operand], *node.args)
+        return _view(node, self._kept_bits[operand])
 
     def floats(self, node: Node) -> Array:
         """Return the values of an exact floating-point expression."""
@@ -121,7 +122,7 @@ class Evaluator:
             if operand.op not in VIEWS and operand not in self._kept_bounds:
                 self._kept_bounds = {operand: self.bounds(operand)}
             whole = self.bounds(operand) if operand.op in VIEWS else self._kept_bounds[operand]
-            ends = [_VIEWS[node.op](end, *node.args) for end in whole]
+            ends = [_view(node, end) for end in whole]
         elif node.op == "mean":
             ends = numbers.bound_mean(map(self.floats, node.inputs), node.dtype)
         else:

@@ -74,8 +74,8 @@ class Matcher:
         found, open_ = dict[str, Node](), list[Tensor]()
         for tensor in wanted:
             namesakes = list_namesakes(tensor, pairs)
-            nodes = (self._convert(leaf, tensor.dtype) for leaf in namesakes)
-            if node := next((node for node in nodes if node and self.digest(node) == tensor.content), None):
+            casts = (self._convert(leaf, tensor.dtype) for leaf in namesakes)
+            if node := next((node for node in casts if node and self.digest(node) == tensor.content), None):
                 found[tensor.name] = node
             elif not (strict and namesakes):
                 open_.append(tensor)
@@ -87,6 +87,7 @@ class Matcher:
             if not open_:
                 break
             shapes = {tensor.shape for tensor in open_}
+            nodes: Iterable[Node]
             if search < 2:  # renamed or tied: as stored, then cast
                 nodes = (leaf for _, leaf in sorted(pool, key=lambda pair: pair[1] in paired) if leaf.shape in shapes)
             else:  # fused or split, then also transposed

@@ -117,9 +117,9 @@ def list_adapted(pool: Pool, configure: Callable[[Node], AdapterConfig | None]) 
     for name, leaf in weights:
         layers[find_layer(name)].append((name, leaf))
     adapted = list[Adapted]()
-    for name, parts in modules.items():
-        if name.adapter not in incomplete and (config := configs[name][0]):
-            module = plain(f"{name.module}.").removesuffix(".")
+    for key, parts in modules.items():
+        if key.adapter not in incomplete and (config := configs[key][0]):
+            module = plain(f"{key.module}.").removesuffix(".")
             adapted.append(_adapt(module, parts, layers[find_layer(module)], config))
     return sorted(adapted, key=lambda item: not item.is_embedding)  # the order in which PEFT merges into tied weights
 
@@ -128,7 +128,7 @@ def _adapt(module: str, parts: Mapping[str, Node], layer: Pool, config: AdapterC
     is_embedding = "lora_embedding_A" in parts
     names = ["lora_embedding_A", "lora_embedding_B"] if is_embedding else ["lora_A", "lora_B"]
     names += ["lora_magnitude_vector"] if "lora_magnitude_vector" in parts and not is_embedding else []
-    if set(names) != parts.keys() or any(leaf.dtype not in FLOATS for leaf in parts.values()):
+    if set(names) != set(parts) or any(leaf.dtype not in FLOATS for leaf in parts.values()):
         fact = f"the adapter of {quote(module)} has {', '.join(sorted(parts))}, and such a merge cannot be redone"
         raise MismatchError(fact, RELEASE_ADAPTER)
     a, b, *magnitude = (parts[name] for name in names)

@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from fractions import Fraction
 from hashlib import sha256
 from itertools import pairwise
+from math import prod
 from typing import Literal
 
 from glasslog.predicates.model import Derivation
@@ -73,8 +74,9 @@ def verify(encoded: bytes, model: Weights | None, sources: Sequence[Weights]) ->
         raise MismatchError(f"the recipe is for content root {recipe.target.attested_root.hex()}, not for {label}")
     dropped = _count_dropped(recipe, _check_limits(recipe))
     _check_adapters(recipe, dropped, label)
-    evaluator = Evaluator([*([model] if model else []), *sources], recipe.restored)
-    _check_available(recipe, evaluator)
+    files = [*([model] if model else []), *sources]
+    evaluator = Evaluator(files, recipe.restored)
+    _check_available(recipe, evaluator, sum(weights.measured.parameters for weights in files))
     pairs = [(leaf, node) for leaf in recipe.target.refs if (node := recipe.derived.get(leaf.tensor.name))]
     pairs.sort(key=lambda pair: pair[1].refs()[0].tensor.name)  # the parts of one tensor follow each other
     sums = [(leaf, node) for leaf, node in pairs if not node.is_exact]
@@ -197,12 +199,15 @@ def _list_read(recipe: Recipe, has_file: Callable[[Tensor], bool] = lambda _tens
         yield from (leaf if has_file(leaf.tensor) else restored.get(key_of(leaf.tensor), leaf)).refs()
 
 
-def _check_available(recipe: Recipe, evaluator: Evaluator) -> None:
+def _check_available(recipe: Recipe, evaluator: Evaluator, parameters: int) -> None:
     """Refuse before any work if a tensor whose values are needed is in none of the files."""
     for leaf in _list_read(recipe, evaluator.has_file):
         if not evaluator.has_file(leaf.tensor):
             where = f"the weights with content root {leaf.root.hex()}"
             refuse("MODEL-14", f"the recipe reads {quote(leaf.tensor.name)} of {where}, and no given file has it")
+    nodes = (inner for node in (*recipe.derived.values(), *recipe.restored.values()) for inner in node.walk())
+    if any(node.op in ("stack", "concat") and prod(node.shape) > parameters for node in nodes):
+        refuse_recipe("builds a tensor that is larger than all given files together")
 
 
 def _check_sums(sums: Sequence[tuple[Node, Node]], evaluator: Evaluator, label: str) -> None:
