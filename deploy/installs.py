@@ -10,12 +10,12 @@ from __future__ import annotations
 import os
 import re
 import shlex
-import shutil
 import subprocess
 import sys
 import tempfile
 from pathlib import Path
 from time import monotonic
+from urllib.parse import quote
 
 import release
 
@@ -27,19 +27,22 @@ OTHERS = (
 INSTALLERS = {"pip": "pip install", "uv": "uv pip install", "tool": "uv tool install", "pipx": "pipx install"}
 PYTHON = str(Path(sys.executable).resolve())  # outside the checkout's virtual environment
 
+_BUILDS = re.compile(r"(^|-)(g?cc|[cg]\+\+|c[89]9|cpp|clang.*|tcc|as|ld.*|gold|cargo|rust.*|make|pip3?)(-[\d.]+)?$")
+
 
 class FailedError(Exception):
     """A command did not do what the documentation says."""
 
 
 def make_tools(folder: Path) -> Path:
-    """Return a folder for ``PATH`` with git, uv, pipx and the few programs that they call, and no compiler."""
+    """Return a folder for ``PATH`` with uv, pipx, and the system's programs except compilers and linkers."""
     subprocess.run([PYTHON, "-m", "venv", folder / "tools"], check=True)  # noqa: S603  fixed words
     subprocess.run([folder / "tools/bin/pip", "install", "--quiet", "uv", "pipx"], check=True)  # noqa: S603  fixed words
     (path := folder / "path").mkdir()
-    for name in ("git", "sh", "uname", "uv", "pipx"):
-        found = shutil.which(name, path=f"{folder / 'tools/bin'}{os.pathsep}{os.environ['PATH']}")
-        (path / name).symlink_to(found or sys.exit(f"{name} is not installed"))
+    system = {program.name: program for place in ("/bin", "/usr/bin") for program in Path(place).iterdir()}
+    programs = {name: program for name, program in system.items() if not _BUILDS.search(name)}
+    for name, program in (programs | {name: folder / "tools/bin" / name for name in ("uv", "pipx")}).items():
+        (path / name).symlink_to(program)
     return path
 
 
@@ -80,7 +83,7 @@ def run_case(case: str, folder: Path, dist: Path, tools: Path) -> None:
     extras = "" if advice else "[all]"
     arguments = {
         "wheel": [f"./{next(dist.glob('glasslog-*.whl')).name}{extras}"],
-        "git": [f"glasslog{extras} @ git+{release.ROOT.as_uri()}"],
+        "git": [f"glasslog{extras} @ git+file://localhost{quote(str(release.ROOT))}"],
         "lock": ["--no-deps", "-r", next(dist.glob("*.lock")).name],
     }
     run(f"{INSTALLERS[installer]} {shlex.join(arguments[source])}", where=dist)

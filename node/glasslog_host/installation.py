@@ -143,6 +143,7 @@ def _read_source(installed: Distribution) -> str | None:
     if url is None or (url.startswith("file:") and not _to_path(url).exists()):
         return None
     if vcs := recorded.get("vcs_info"):
+        url = re.sub("^file:///", "file://localhost/", url)  # pip 23 refuses a git URL without a host
         url = f"{vcs['vcs']}+{url}@{vcs['commit_id']}"  # the commit, so that adding an extra is no upgrade
     return f"{url}#subdirectory={recorded['subdirectory']}" if "subdirectory" in recorded else url
 

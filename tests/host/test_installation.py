@@ -52,6 +52,11 @@ def test_git_install_is_extended_at_its_commit(prefix: Path, installer: str, com
     assert shlex.split(advise_packages("torch")) == [*command, "torch"]
 
 
+def test_local_git_url_gets_the_host_that_older_pip_requires(prefix: Path) -> None:
+    install(prefix, "pip", GIT | {"url": prefix.as_uri()})
+    assert shlex.split(advise_extra("s3")) == [*PIP, f"glasslog[s3] @ git+file://localhost{prefix}@{COMMIT}"]
+
+
 def test_wheel_is_named_while_it_exists_and_then_the_requirements_are(prefix: Path) -> None:
     wheel = prefix / "a folder" / "glasslog-0.3.0-py3-none-any.whl"
     wheel.parent.mkdir()
