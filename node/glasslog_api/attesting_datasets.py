@@ -196,7 +196,7 @@ def attest_dataset(  # noqa: PLR0913  keyword arguments, one for each option of 
 
 
 def index_dataset(  # noqa: PLR0913  optional keyword arguments
-    dataset: StrPath | None,
+    dataset: StrPath | Location | None,
     *,
     index: Path | None = None,
     secret: Path | None = None,

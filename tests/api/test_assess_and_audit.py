@@ -135,7 +135,7 @@ def test_command_names_its_trust_policy(command: str) -> None:
 
 
 def test_lineage_shows_releases_and_pinned_bases() -> None:
-    assert run_command(f"lineage {TUNED} --log replica --policy policy")[1].startswith("release pkg:")
+    assert "\nrelease pkg:" in run_command(f"lineage {TUNED} --log replica --policy policy")[1]
     status, output, _ = run_command("lineage model --log replica --policy policy")
     assert (status, "no statement" in output) == (0, False)
     assert f"pinned to lab/public@{COMMIT[:12]}" in output

@@ -70,7 +70,8 @@ def test_release_is_followed_to_its_run_and_data(tmp_path: Path) -> None:
     glasslog("attest", "model", tmp_path / "released", "--run", tmp_path / "run", "--license", "MIT", "-o", model)
 
     log = log_of(tmp_path / "whole", data, run, model)
-    lines = glasslog("lineage", tmp_path / "released", *log).stdout.splitlines()
+    *lines, policy = glasslog("lineage", tmp_path / "released", *log).stdout.splitlines()
+    assert policy.startswith("Trust policy: ")
     assert [line.strip().split(" (")[0].split(" ")[0] for line in lines] == ["model", "trained", "trained"]
     assert "training run run" in lines[1]
     assert "data set data.csv" in lines[2]

@@ -71,10 +71,10 @@ def describe(details: AssessDetails, search: str) -> list[str]:
 def describe_lineage(
     lineage: Lineage, terms: Mapping[bytes, Terms], examinations: Iterable[Examination], date: DateOf
 ) -> list[str]:
-    """Return the releases, the tree, the links that tests found (specs/findings.md, Z8), withdrawals and gaps."""
+    """Return the tree, the releases, the links that tests found (specs/findings.md, Z8), withdrawals and gaps."""
     return [
-        *describe_releases(lineage, date),
         *draw_text(lineage, terms, date),
+        *describe_releases(lineage, date),
         *(f"{tell_link(link)}{show_places([link.index])}" for link in list_links(lineage, examinations)),
         *describe_withdrawn(lineage),
         *(f"missing: {fact}" for fact, _ in lineage.missing),
