@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from copy import copy
 from dataclasses import dataclass
 from hashlib import sha256
 from itertools import islice
@@ -203,8 +202,9 @@ class Claims(Listener):
             if withdrawal.said.reason == "error"
             for target in list_targets(withdrawal.said, withdrawal.subjects)
         }
-        view = copy(self)
-        view._logged, view._errors = self, errors  # noqa: SLF001 - a copy of this object
+        view = Claims(self.shelf, self._up_to)
+        view.tenures = self.tenures
+        view._logged, view._errors = self, errors
         return view
 
     @property

@@ -43,7 +43,7 @@ def parent_mismatch(case: Case) -> Iterator[Judged]:
         elif 2 * path.new_parameters > (path.parameters or 0):
             yield unable(f"the initial weights may be mostly not the parent's: {path.describe_new()}", run.index)
         else:
-            note = f"run {run.said.name} starts from a derivation of its parent: {path.describe_new()}"
+            note = f"“{run.said.name}” starts from a derivation of its parent: {path.describe_new()}"
             yield passed(run.index, note=note if path.new_parameters else "")
 
 
