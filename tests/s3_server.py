@@ -76,7 +76,7 @@ def serve_s3(folder: Path) -> Generator[S3Server]:
         "AWS_ENDPOINT_URL": f"http://127.0.0.1:{ports[0]}", "AWS_EC2_METADATA_DISABLED": "true",
         "AWS_CONFIG_FILE": os.devnull, "AWS_SHARED_CREDENTIALS_FILE": os.devnull, "NO_PROXY": "127.0.0.1",
     }  # fmt: skip
-    one_volume = {"WEED_MASTER_VOLUME_GROWTH_COPY_1": "1"}  # a new server waits 15 s before it creates a second
+    one_volume = {"WEED_MASTER_VOLUME_GROWTH_COPY_1": "1"}  # the default is seven volumes for each bucket
     s3fs: Any = import_module("s3fs")
     with (
         (folder / "log").open("wb") as log,

@@ -14,12 +14,12 @@ LOCATION_HELP = "A path, hf://ORG/NAME[@REVISION], or a URL such as s3://BUCKET/
 DATASET_LOCATION_HELP = "A path, hf://datasets/ORG/NAME[@REVISION], or a URL such as s3://BUCKET/PREFIX."
 
 
-def location_argument(about: str, *, dataset: bool = False, metavar: str | None = None) -> Any:  # noqa: ANN401 - as Typer's
+def location_argument(about: str, *, dataset: bool = False, metavar: str | None = None) -> Any:  # noqa: ANN401 - Typer returns Any too
     """Return the declaration of an argument that takes a location; ``about`` is the start of its help."""
     return typer.Argument(help=_describe(about, dataset=dataset), metavar=metavar)
 
 
-def location_option(about: str, *names: str, dataset: bool = False, metavar: str = "LOCATION") -> Any:  # noqa: ANN401 - as Typer's
+def location_option(about: str, *names: str, dataset: bool = False, metavar: str = "LOCATION") -> Any:  # noqa: ANN401 - Typer returns Any too
     """Return the declaration of an option that takes a location."""
     return typer.Option(*names, help=_describe(about, dataset=dataset), metavar=metavar)
 

@@ -58,7 +58,7 @@ def download(url: str, kind: Kind, *, weights_only: bool) -> tuple[HubPin, Path,
     return pin, Path(snapshot), below
 
 
-def _choose_files(hub: Any, pin: HubPin, below: str, *, weights_only: bool) -> list[str] | None:  # noqa: ANN401  a module
+def _choose_files(hub: Any, pin: HubPin, below: str, *, weights_only: bool) -> list[str] | None:  # noqa: ANN401  the lazily imported module
     """Return patterns for the files to download; None for all."""
     try:
         names = [
@@ -89,13 +89,13 @@ def _choose_files(hub: Any, pin: HubPin, below: str, *, weights_only: bool) -> l
     return None
 
 
-def _explain(hub: Any, error: Exception, url: str, *, is_other_kind: bool) -> OperatingError:  # noqa: ANN401  a module
+def _explain(hub: Any, error: Exception, url: str, *, is_other_kind: bool) -> OperatingError:  # noqa: ANN401  the lazily imported module
     """Return the client's exception as an error that names the cause."""
     errors: Any = import_module("huggingface_hub.errors")
     cause: BaseException = error
     while isinstance(cause, errors.LocalEntryNotFoundError | errors.RevisionResolutionError) and cause.__cause__:
         cause = cause.__cause__
-    status = cause.response.status_code if isinstance(cause, errors.HfHubHTTPError) else None
+    status: int | None = getattr(getattr(cause, "response", None), "status_code", None)
     if isinstance(cause, errors.HFValidationError):
         code, fact, step = "LOCATION-01", f"{url} is not a valid repository name: {cause}", None
     elif isinstance(cause, errors.GatedRepoError):

@@ -242,7 +242,7 @@ def _find_snapshot(folder: Path) -> Path | None:
     for candidate in (folder, *folder.parents) if "snapshots" in folder.parts else ():
         repository = candidate.parent.parent
         if candidate.parent.name == "snapshots" and (
-            _read_pin(candidate) is not None or (candidate == folder and os.path.isdir(repository / "blobs"))  # noqa: PTH112  raises nothing
+            _read_pin(candidate) is not None or (candidate == folder and os.path.isdir(repository / "blobs"))  # noqa: PTH112  it raises nothing
         ):
             return candidate
     return None
@@ -256,7 +256,7 @@ def _read_pin(folder: Path) -> HubPin | None:
 
 
 def _real_folder(path: Path) -> Path:
-    return Path(os.path.realpath(path if os.path.isdir(path) else path.parent))  # noqa: PTH112  raises nothing
+    return Path(os.path.realpath(path if os.path.isdir(path) else path.parent))  # noqa: PTH112  it raises nothing
 
 
 def _resolve_path(path: Path) -> Location:
@@ -264,6 +264,6 @@ def _resolve_path(path: Path) -> Location:
     if _COLLAPSED_URL.match(text) and not os.path.lexists(path):
         fact = f"{quote(mask_credentials(text))} is a URL with one slash, as pathlib.Path leaves it"
         refuse("LOCATION-01", fact, "write SCHEME:// with two slashes; in Python, pass the URL as a str")
-    is_folder = os.path.isdir(path)  # noqa: PTH112  raises nothing
+    is_folder = os.path.isdir(path)  # noqa: PTH112  it raises nothing
     pin = _read_pin(_real_folder(path)) if is_folder else None
     return Location(text, path.name or path.resolve().name, path, is_folder, pin)

@@ -178,7 +178,7 @@ def preload(objects: Sequence[StoredObject]) -> list[StoredObject]:
         return [stored._replace(content=content) for stored, content in zip(objects, contents, strict=True)]
 
 
-async def _read_body(body: Any) -> bytes:  # noqa: ANN401  aiobotocore's
+async def _read_body(body: Any) -> bytes:  # noqa: ANN401  aiobotocore has no types
     try:
         data: bytes = await body.read()
     finally:

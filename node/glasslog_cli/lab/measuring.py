@@ -76,9 +76,9 @@ def measure(  # noqa: PLR0913 - a command's options
     check_destination(to, output)
     if log:
         _check_named(coins, examiner)
-    shown = mask_credentials(suspect) if is_url(suspect) else suspect
-    name, table = model or Path(shown).name, _read_table(Path(suspect))
-    root, name = (None, name) if of is None else _find_model(of, shown, is_table=table is not None)
+    masked = mask_credentials(suspect) if is_url(suspect) else suspect
+    name, table = model or Path(masked).name, _read_table(Path(suspect))
+    root, name = (None, name) if of is None else _find_model(of, masked, is_table=table is not None)
     if table is not None:
         name = "suspect"  # a table knows it by digest alone
     else:
