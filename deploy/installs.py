@@ -109,7 +109,7 @@ def main(words: list[str]) -> int:
     failed = list[str]()
     with tempfile.TemporaryDirectory(prefix="glasslog-") as scratch:
         dist, tools = Path(scratch, "dist"), make_tools(Path(scratch))
-        release.main(dist)
+        release.main(dist, with_kernel=False)
         for case in cases:
             say(f"{case}:")
             begun = monotonic()

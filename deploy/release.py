@@ -34,7 +34,7 @@ _PIN = re.compile(r"^\S+==.*\n(?:    --hash.*\n)+", re.MULTILINE)
 _SHARED = ("packaging==",)  # listed among the tools that build, and needed to run as well
 
 
-def main(folder: Path) -> None:
+def main(folder: Path, *, with_kernel: bool = True) -> None:
     """Write a release into a folder; the program ends with git's or the builder's own words where one cannot."""
     with tempfile.TemporaryDirectory() as scratch:
         with tarfile.open(fileobj=io.BytesIO(_ask_git("archive", "HEAD"))) as archive:
@@ -42,7 +42,7 @@ def main(folder: Path) -> None:
         time = int(_ask_git("log", "-1", "--format=%ct"))
         wheel = build_wheel(Path(scratch), folder, time)
         lock = write_list(wheel, Path(scratch) / "deploy")
-        kernel = write_kernel(Path(scratch), folder, time)
+        kernel = write_kernel(Path(scratch), folder, time) if with_kernel else ""
     sums = "".join(map(_write_sum, (wheel, lock, write_page(wheel))))
     (folder / "SHA256SUMS").write_text(sums)
     sys.stdout.write(f"{folder}, of commit {_ask_git('rev-parse', 'HEAD').decode().strip()}:\n{sums}{kernel}")
