@@ -22,8 +22,10 @@ COMMANDS = commands(README)
 
 
 @pytest.mark.skipif(not (ROOT / ".venv").exists(), reason="the README's commands use the checkout's own .venv")
-def test_every_command_of_the_readme_does_what_it_says(tmp_path: Path) -> None:
-    write_tensors(tmp_path / "model.safetensors", Perceptron.initial(1).parameters)
+def test_every_command_of_the_readme_does_what_it_says(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("XDG_CONFIG_HOME", str(tmp_path / "config"))
+    (tmp_path / "model").mkdir()
+    write_tensors(tmp_path / "model" / "model.safetensors", Perceptron.initial(1).parameters)
     ran: list[str] = []
     network: subprocess.Popen[bytes] | None = None
     try:
@@ -37,7 +39,7 @@ def test_every_command_of_the_readme_does_what_it_says(tmp_path: Path) -> None:
                 run(command, tmp_path)
             ran.append(command)
         (example,) = blocks(README, "python")
-        assert "lab-1.example {" in run(f".venv/bin/python -c {shlex.quote(example)}", tmp_path)
+        assert "my-model model" in run(f".venv/bin/python -c {shlex.quote(example)}", tmp_path)
     finally:
         if network is not None:
             os.killpg(network.pid, signal.SIGINT)

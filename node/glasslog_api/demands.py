@@ -45,10 +45,10 @@ class Demands:
         required = frozenset(word.strip() for words in require for word in words.split(","))
         if unknown := sorted(required.difference(REQUIREMENTS)):
             refuse("VERIFY-06", f"{quote(unknown[0])} cannot be required", f"use any of {','.join(REQUIREMENTS)}")
-        parts = (None, None) if name is None else split_name(name)
-        if "" in parts:
+        short, version = (None, None) if name is None else split_name(name)
+        if "" in (short, version):
             refuse("VERIFY-06", f"{quote(name)} is not NAME or NAME@VERSION", "correct --name")
-        return cls(publisher, *parts, tuple(map(_check_license, licenses)), required)
+        return cls(publisher, short, version, tuple(map(_check_license, licenses)), required)
 
     @property
     def needs_run(self) -> bool:

@@ -18,7 +18,7 @@ from glasslog_api.releases import Released, read_digest
 from glasslog_api.verdict import Reason
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.texts import quote
-from glasslog_lab.locations import Location, is_metadata
+from glasslog_lab.locations import STANDARD_WEIGHTS, Location, is_metadata
 from glasslog_lab.progress import READING_BYTES, count_steps
 from glasslog_lab.weights.files import list_entries
 from glasslog_lab.weights.hashing import Digest
@@ -94,7 +94,17 @@ class ModelFiles:
         if released.root is None:
             fact = f"{released.title} was published without readable tensors, so there are no weights to compare"
             refuse("VERIFY-08", fact, "leave out --weights-only")
-        return self._compare_tensors(released, proof, _Reading(self.read_weights(released)))
+        measured = self.read_weights(released)
+        contents = {tensor.content for tensor in (*measured.tensors, *measured.optimizer)}
+        attested = _list_attested(released.model, proof) or {}
+        added = [  # such as an adapter, which from_pretrained would apply
+            Reason(
+                "file-added", f"{quote(file.name)} holds further weights", "do not load it; remove the file", file.name
+            )
+            for file in measured.files
+            if file.name not in attested and any(held.tensor.content not in contents for held in file.tensors)
+        ]
+        return self._compare_tensors(released, proof, _Reading(measured)) or added
 
     def read_weights(self, released: Released) -> ModelMeasured:
         """Return the tensors here, taken from the release's main file if it names one."""
@@ -168,10 +178,19 @@ class ModelFiles:
         def run(**options: Any) -> ModelMeasured:  # noqa: ANN401  passed to measure
             return measure(self.location, skip=lambda name: name not in wanted, on_read=self._count(wanted), **options)
 
+        def run_for_tensors() -> ModelMeasured:
+            try:
+                return run(digests=algorithms, main=main)
+            except OperatingError as error:
+                standard = next((name for name in STANDARD_WEIGHTS if name in wanted), None)
+                if error.code != "MODEL-01" or main is not None or standard is None:
+                    raise
+                return run(digests=algorithms, main=standard)  # of several models, the one that was chosen on the Hub
+
         try:
-            reading = _Reading(run(digests=algorithms, main=main))
+            reading = _Reading(run_for_tensors())
         except OperatingError as error:
-            if algorithms == {"tensors"} or error.code.startswith(("FILE-01", "FILE-05", "LOCATION-", "EXTRA-")):
+            if set(algorithms) == {"tensors"} or error.code.startswith(("FILE-01", "FILE-05", "LOCATION-", "EXTRA-")):
                 raise
             reading = _Reading(run(digests=algorithms, as_files=True), error)  # a damaged file still has a digest
         self._readings.append((wanted, algorithms, main, reading))

@@ -63,7 +63,8 @@ class Project:
         wanted = {self._normalize(location)}
         if location.startswith("hf://"):  # a run pins the commit, and the file need not
             wanted.add(location.partition("@")[0])
-        found = dict(next((facts for key, facts in self.datasets.items() if self._normalize(key) in wanted), {}))
+        tables = [dict(facts) for key, facts in self.datasets.items() if self._normalize(key) in wanted]
+        found = tables[0] if tables else dict[str, str]()
         return found | ({"facts": str(self.path.parent / found["facts"])} if "facts" in found else {})
 
     def remember_dataset(self, location: str, facts: Mapping[str, str]) -> bool:

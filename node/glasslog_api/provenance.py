@@ -136,7 +136,8 @@ class ProvenanceFinder:
         return Provenance(
             journal=read_journal(path), records=path.absolute().parent, inputs=inputs,
             base_reference=None if base is None else _cite(*base), start=None if start is None else start.statement,
-            fields=dict(link.fields), recipes=tuple(filter(None, (start and start.recipe, link.recipe))),
+            fields=dict(link.fields),
+            recipes=tuple(filter(None, (None if start is None else start.recipe, link.recipe))),
         )  # fmt: skip
 
     def _without_run(self, named: str | None, adapters: Sequence[Path]) -> Provenance:

@@ -150,7 +150,7 @@ def publish(  # noqa: PLR0913  keyword arguments, one for each option of the com
     data: OneOrMany | None = None, data_source: str | None = None, data_license: str | None = None,
     fingerprint: bool = True, main: str | None = None, proof: StrPath | None = None,
     node: StrPath | None = None, token_file: StrPath | None = None, policy: StrPath | None = None,
-    dry_run: bool = False, as_is: bool = False, timeout: float = TIMEOUT_SECONDS,
+    log: StrPath | None = None, dry_run: bool = False, as_is: bool = False, timeout: float = TIMEOUT_SECONDS,
     ask: Ask | None = None, on_progress: OnProgress | None = None, on_note: OnNote | None = None,
 ) -> Publication:  # fmt: skip
     """Publish a model: attest its datasets, run, weights, fingerprint, evaluations and release, and write its proof.
@@ -176,6 +176,7 @@ def publish(  # noqa: PLR0913  keyword arguments, one for each option of the com
         node: Your node: its address or configuration file. Default: ``GLASSLOG_NODE``, then the context's.
         token_file: The node's token, if ``node`` is an address.
         policy: A trust policy that the proof must satisfy. Default: ``GLASSLOG_POLICY``, then the context's.
+        log: Where to read the log, such as the node's data folder. Default: the node.
         dry_run: Send nothing and write no proof; return what would become public.
         as_is: Send even what the pre-submission check takes for a secret or a typo.
         timeout: How many seconds to wait for the validators.
@@ -201,7 +202,8 @@ def publish(  # noqa: PLR0913  keyword arguments, one for each option of the com
         if target is None and not dry_run:
             refuse("CLIENT-03", "no node is named", "add --node with your node's config.toml, or add a context")
         token = resolve_token_file(token_file, target)
-        client = None if target is None else stack.enter_context(Client(target.value, token_file=token and token.path))
+        token_path = None if token is None else token.path
+        client = None if target is None else stack.enter_context(Client(target.value, token_file=token_path))
         author = "publisher" if client is None else read_author(client)
         request = _Request(
             location=resolve(model), **facts, results=results, harness=harness,
@@ -212,11 +214,9 @@ def publish(  # noqa: PLR0913  keyword arguments, one for each option of the com
             on_note=notes,
         )  # fmt: skip
         proof_path = _place_proof(request, proof)
-        location = request.location
-        _check_no_records(location)
-        measured = measure(location, skip=is_metadata, main=main, on_read=request.count_bytes(location))
-        trusted = _choose_policy(policy, target)
-        lookup = None if target is None else stack.enter_context(open_lookup(target.value, trusted, at_least=1))
+        location, measured = request.location, _measure(request)
+        trusted, source = _choose_policy(policy, target), os.fspath(log or (target.value if target else ""))
+        lookup = None if target is None else stack.enter_context(open_lookup(source, trusted, at_least=1))
         own = OwnEntries(author, lookup)
         given = {key: text for key, text in (("source", data_source), ("license", data_license)) if text is not None}
         plan = _plan(request, measured, own, ReleaseDatasets(project, given, own.find, ask, notes))
@@ -224,7 +224,7 @@ def publish(  # noqa: PLR0913  keyword arguments, one for each option of the com
         gaps, new = _check(planned, own, as_is=as_is), {each.id for each in planned if each.logged is None}
         if client is not None and target is not None and not dry_run:
             size = send(client, [each for each in planned if each.id in new], timeout, as_is=as_is)
-            own = OwnEntries(author, stack.enter_context(open_lookup(target.value, trusted, at_least=size)))
+            own = OwnEntries(author, stack.enter_context(open_lookup(source, trusted, at_least=size)))
             planned = _write_proof(plan, own, request, proof_path)
     return Publication(
         name=request.name, version=request.version, publisher=None if client is None else author,
@@ -254,12 +254,17 @@ def _check_facts(project: Project, name: str | None, licence: str | None, descri
     return facts
 
 
-def _check_no_records(location: Location) -> None:
-    """Refuse a model folder that contains recorder files: whoever uploads the folder would leak their secrets."""
+def _measure(request: _Request) -> ModelMeasured:
+    """Hash the model. Recorder files in its folder are refused: whoever uploads it would leak their secrets."""
+    location = request.location
     for entry in list_entries(location, skip=is_metadata):
         if RECORDS_FOLDER in entry.name.split("/") or entry.name.endswith((".records.secret", ".inputs")):
             fact = f"{location} contains {quote(entry.name)}, a private file of the recorder or of a dataset"
             refuse("PUBLISH-01", fact, "save the model into a folder of its own, and publish that")
+    measured = measure(location, skip=is_metadata, main=request.main, on_read=request.count_bytes(location))
+    if not location.is_folder and len(measured.files) > 1:
+        refuse("PUBLISH-01", f"{location} keeps its tensors in other files", "publish the folder that has them all")
+    return measured
 
 
 def _choose_policy(given: StrPath | None, node: Setting | None) -> Path | None:

@@ -150,8 +150,8 @@ def make_proof(
         fact = f"the lineage has {len(by_index):,} attestations, and a proof file holds {BUNDLES_MAX:,}"
         refuse("PUBLISH-08", fact, "have the model verified with --log")
     models = [model for _, model in select(by_index.values(), Model)]
-    references = [each for model in models for each in (model.manifest, model.derivation and model.derivation.recipe)]
-    cited = {read_digest(reference, "sha256") for reference in references}
+    cited = {read_digest(model.manifest, "sha256") for model in models}
+    cited |= {read_digest(model.derivation.recipe, "sha256") for model in models if model.derivation is not None}
     return ModelProof(
         release=release.id,
         bundles=tuple(Bundle.decode(lookup.bundle(index)) for index in sorted(by_index)),

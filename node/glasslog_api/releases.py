@@ -81,7 +81,8 @@ class Released:
 
     def list_runs(self, entries: Sequence[Entry]) -> list[tuple[Entry, TrainingRun]]:
         """Return the publisher's runs that the release or its model cites, without those withdrawn as errors."""
-        heads = {read_digest(cited, HEAD) for cited in (*self.release.runs, *(s.run for s in self.model.recorded))}
+        heads = {read_digest(run, HEAD) for run in self.release.runs}
+        heads |= {read_digest(state.run, HEAD) for state in self.model.recorded}
         return [
             (entry, run)
             for entry, run in select(entries, TrainingRun, self.entry.author)

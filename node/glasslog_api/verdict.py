@@ -103,7 +103,7 @@ class VerifiedModel:
 
     def to_dict(self) -> dict[str, Any]:
         """Return the verdict as JSON values, as ``glasslog verify --json`` prints it."""
-        head = {"verified": True, "status": 0, "verdict": "verified", "reasons": []}
+        head: dict[str, Any] = {"verified": True, "status": 0, "verdict": "verified", "reasons": []}
         return head | asdict(self) | {"path": str(self.path)}
 
 

@@ -28,7 +28,7 @@ from glasslog_api.demands import Demands
 from glasslog_api.model_files import DOWNLOAD_AGAIN, ModelFiles
 from glasslog_api.releases import Released, find_withdrawals, list_releases, list_subject_digests, read_digest, select
 from glasslog_api.verdict import REFUSED, UNDETERMINED, Reason, VerificationError, VerifiedModel
-from glasslog_host.contexts import describe_policy, resolve_policy
+from glasslog_host.contexts import Setting, describe_policy, find_selected, resolve_explicit, resolve_policy
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.files import read_small
 from glasslog_host.texts import quote
@@ -56,20 +56,22 @@ class _Evidence:
 
 def verify(  # noqa: PLR0913  keyword arguments, one for each option of the command
     model: StrPath, *, publisher: str, policy: StrPath | None = None, log: StrPath | None = None,
-    name: str | None = None,
+    offline: bool = False, name: str | None = None,
     license: OneOrMany | None = None,  # noqa: A002  the field's name
     require: OneOrMany | None = None, weights_only: bool = False, proof: StrPath | None = None,
     made_from: OneOrMany | None = None, on_progress: OnProgress | None = None,
 ) -> VerifiedModel:  # fmt: skip
     """Verify that a model is, file for file, what a publisher released.
 
-    Without ``log`` this works offline, from the model's ``glasslog.proof``, and cannot see withdrawals.
+    Without a log this works offline, from the model's ``glasslog.proof``, and cannot see withdrawals.
 
     Args:
         model: A folder, a file, a Hugging Face cache snapshot, ``hf://ORG/NAME[@REVISION]`` or an object-store URL.
         publisher: The member who must have released it, such as ``lab-1.example``.
         policy: The trust policy. Default: ``GLASSLOG_POLICY``, then the context's. It may not be in the model's folder.
-        log: A node, a mirror or a copy of the log, which is searched for the release and for withdrawals.
+        log: A node, a mirror or a copy of the log, which is searched for the release and for withdrawals. Default:
+            ``GLASSLOG_LOG``, then a log that was saved in the context.
+        offline: Use no log, whatever the environment and the context say.
         name: The ``NAME`` or ``NAME@VERSION`` that the release must have.
         license: The SPDX licence, or licences, of which the release must offer one.
         require: What the lineage must have: any of ``run``, ``evaluation`` and ``replay``.
@@ -99,13 +101,14 @@ def verify(  # noqa: PLR0913  keyword arguments, one for each option of the comm
                     "VERIFY-02", "no trust policy is given", "add --policy FILE, which you get from the log's members"
                 )
                 used = describe_policy(setting).to_value()
+                log = _choose_log(log, setting, offline=offline)
                 location = resolve(model)
                 _check_policy_location(setting.path, location)
                 files = ModelFiles(location, on_progress or ignore_progress)
                 if log is None:
                     evidence = _open_proof(location, proof, setting.path, publisher)
                 else:
-                    evidence = _search_log(files, proof, os.fspath(log), setting.path, demands)
+                    evidence = _search_log(files, proof, log, setting.path, demands)
                 released = _choose(files, evidence, demands, weights_only=weights_only, is_offline=log is None)
                 redone = _redo(files, released, evidence, list_values(made_from))
         except VerificationError:
@@ -143,6 +146,18 @@ def read_proof(location: Location, given: StrPath | None) -> ModelProof | None:
         return ModelProof.decode(read_small(Path(given), PROOF_BYTES_MAX))
     data = location.read_file(proof_name(location), PROOF_BYTES_MAX)
     return None if data is None else ModelProof.decode(data)
+
+
+def _choose_log(given: StrPath | None, policy: Setting, *, offline: bool) -> str | None:
+    """Return the log to search. A context's node alone does not end offline use, nor does another policy's log."""
+    if offline:
+        return None if given is None else refuse("VERIFY-06", "--log and --offline exclude each other", "give one")
+    if (explicit := resolve_explicit("log", given)) is not None:
+        return explicit.value or refuse("VERIFY-06", "--log is empty", "give an address or a folder")
+    context = None if (selected := find_selected()) is None else selected[1]
+    if context is None or (context.policy and Path(context.policy).resolve() != policy.path.resolve()):
+        return None
+    return context.log
 
 
 def _check_policy_location(policy: Path, location: Location) -> None:
@@ -222,7 +237,8 @@ def _search_log(files: ModelFiles, given: StrPath | None, log: str, policy: Path
         roots = [released.root for released in candidates if released.root is not None]
         entries += lookup.find([*ids, *roots], types=[Withdrawal], author=publisher)
         compromised = frozenset(_list_compromised(lookup, candidates))
-        notes += filter(None, [lookup.trusted and lookup.trusted.head and lookup.trusted.head.caution])
+        if lookup.trusted is not None and lookup.trusted.head is not None and lookup.trusted.head.caution:
+            notes.append(lookup.trusted.head.caution)
         notes += [f"{sentence[0].upper()}{sentence[1:]}." for sentence in lookup.omitted]
         return _Evidence(
             _merge(entries), candidates, lookup.origin, lookup.size, lookup.time_ms, proof, notes, compromised
@@ -323,7 +339,8 @@ def _list_objections(released: Released, evidence: _Evidence) -> Iterator[Reason
 
 def _note_withdrawn_inputs(released: Released, entries: Sequence[Entry]) -> Iterator[str]:
     """Yield a note for each dataset or earlier model of the lineage that its author withdrew."""
-    for entry, said in (*select(entries, Dataset), *select(entries, Model)):
+    inputs: list[tuple[Entry, Dataset | Model]] = [*select(entries, Dataset), *select(entries, Model)]
+    for entry, said in inputs:
         if released.root not in list_subject_digests(entry, TENSORS):
             for _, withdrawal in find_withdrawals(entry, entries):
                 if withdrawal.reason != "error":

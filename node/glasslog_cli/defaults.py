@@ -142,7 +142,7 @@ DEFAULTS: Mapping[str, Decisions] = {
         "log": Default("log", lambda typed: None if _find_prover(typed) else LOG.find(typed), unless=_NOT_FOR_PROVE),
         "token_file": "reading needs no token",
     },
-    "publish": dict.fromkeys(("node", "policy", "token_file"), _RESOLVED_BY_COMMAND),
+    "publish": dict.fromkeys(("node", "log", "policy", "token_file"), _RESOLVED_BY_COMMAND),
     "verify": dict.fromkeys(("log", "policy"), _RESOLVED_BY_COMMAND),
     "receipt": {"validators": "it asks several validators, not one's own node", "policy": POLICY},
     "audit": {"target": LOG, "policy": POLICY},

@@ -301,6 +301,10 @@ def test_weights_only_accepts_another_layout(download: Path, network: Network) -
     assert ("file-added", "model.safetensors") in refusal("resaved", proof=proof)
     assert glasslog.verify("resaved", publisher=LAB, proof=proof, weights_only=True).files is None
     assert glasslog.verify("resaved", publisher=LAB, log=node_of(network), weights_only=True).release.name == "sums"
+    adapter = Path("resaved/adapter_model.safetensors")
+    adapter.write_bytes(make_safetensors({"base_model.model.layers.0.lora_A.weight": Given("F32", (1,), b"1234")}))
+    assert refusal("resaved", proof=proof, weights_only=True) == [("file-added", adapter.name)]
+    adapter.unlink()
     flip_last_byte(Path("resaved/model.safetensors"))
     assert refusal("resaved", proof=proof, weights_only=True) == [("weights-changed", None)]
 
@@ -357,6 +361,26 @@ def test_withdrawal_is_refused_with_the_log_and_only_the_publishers_counts(netwo
         return
     with pytest.raises(glasslog.OperatingError, match="PUBLISH-05 you withdrew these weights"):
         glasslog.publish(folder, name=f"renamed-{target}@1", license="MIT")
+
+
+def test_saved_log_is_searched_unless_offline(download: Path, network: Network) -> None:
+    assert (
+        run(
+            [
+                "context",
+                "add",
+                "reader",
+                "--log",
+                str(network.labs[0].config.data),
+                "--policy",
+                str(network.policy_path),
+            ]
+        )
+        == 0
+    )
+    assert run(["context", "use", "reader"]) == 0
+    assert glasslog.verify(download, publisher=LAB).withdrawals_checked
+    assert not glasslog.verify(download, publisher=LAB, offline=True).withdrawals_checked
 
 
 def test_mirror_that_is_older_than_the_proof_gives_no_verdict(network: Network) -> None:
@@ -510,6 +534,11 @@ def test_single_file_main_file_and_no_tensors(network: Network) -> None:
     assert glasslog.publish("opaque", name="opaque@1", license="MIT").content_root is None
     Path("single.safetensors").write_bytes(make_safetensors(make_tensors("single")))
     assert glasslog.publish("single.safetensors", name="single@1", license="MIT").proof == "single.safetensors.proof"
+    assert run(["verify", "single.safetensors"]) == 2
+    with pytest.raises(glasslog.OperatingError, match="publish the folder"):
+        glasslog.publish(
+            save_model(Path("sharded"), "index") / "model.safetensors.index.json", name="i@1", license="MIT"
+        )
     for model in ("several", "opaque", "single.safetensors"):
         assert glasslog.verify(model, publisher=LAB).release.name == Path(model).stem
         Path(f"{model}.proof" if "." in model else f"{model}/glasslog.proof").unlink()
@@ -533,10 +562,12 @@ def test_model_of_ten_thousand_files(network: Network) -> None:
 
 def test_model_on_the_hub(hub: Hub, network: Network) -> None:
     folder = save_model(Path("model"), "hub")
+    (folder / "export.safetensors").write_bytes(make_safetensors(make_tensors("another model beside it")))
     hub.push("lab/sums", folder)
     published = glasslog.publish("hf://lab/sums", name="hub@1", license="MIT")
-    assert glasslog.verify("hf://lab/sums", publisher=LAB, log=node_of(network)).files == 5
+    assert glasslog.verify("hf://lab/sums", publisher=LAB, log=node_of(network)).files == 6
     shutil.copy(published.proof, folder / "glasslog.proof")
+    assert glasslog.verify(folder, publisher=LAB).files == 6
     (folder / ".gitattributes").write_text("*.safetensors filter=lfs")
     commit = hub.push("lab/sums", folder)
     assert Path(glasslog.verify("hf://lab/sums", publisher=LAB).path).name == commit

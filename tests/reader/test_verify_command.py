@@ -36,7 +36,8 @@ def test_verified_bundle_is_told_in_words(files: tuple[Path, Path], capsys: pyte
     out, err = capsys.readouterr()
     assert out.startswith("VERIFIED\n")
     assert "institute-3.example (BR)" in out
-    assert "This does not show that the statement is true." in out.splitlines()[-1]
+    assert "This does not show that the statement is true." in out.splitlines()[-2]
+    assert out.splitlines()[-1].startswith("Trust policy: ")
     assert not err
 
 
@@ -69,17 +70,18 @@ def test_a_date_is_told_with_what_it_rests_on(files: tuple[Path, Path], capsys: 
         assert value["no_later_than"] == "2027-01-15T08:00:02Z"
 
 
-def test_bundle_that_fails_is_one_line(files: tuple[Path, Path], capsys: pytest.CaptureFixture[str]) -> None:
+def test_bundle_that_fails_is_one_line_and_the_policy(files: tuple[Path, Path], capsys: pytest.CaptureFixture[str]) -> None:
     bundle, policy = files
     bundle.write_bytes(flip(bundle.read_bytes(), 5_000))
     assert run(["verify", str(bundle), "--policy", str(policy)]) == 1
     out, err = capsys.readouterr()
     assert not out
-    assert err.count("\n") == 1
-    assert ". Next: " in err
+    error, used = err.splitlines()
+    assert ". Next: " in error
+    assert used.startswith(f"Trust policy: {policy} ")
     assert run(["verify", str(bundle), "--policy", str(policy), "--json"]) == 1
     value = json.loads(capsys.readouterr().out)
-    assert set(value) == {"verified", "status", "code", "fact", "next"}
+    assert set(value) == {"verified", "status", "code", "fact", "next", "trust_policy"}
 
 
 def test_policy_of_too_small_a_quorum_fails(files: tuple[Path, Path], capsys: pytest.CaptureFixture[str]) -> None:

@@ -53,6 +53,9 @@ def command(  # noqa: PLR0913  one parameter for each option
     ] = None,
     token_file: Annotated[Path | None, typer.Option(help="The node's token, if --node is an address.")] = None,
     policy: Annotated[Path | None, typer.Option(help="A trust policy that the proof must satisfy.")] = None,
+    log: Annotated[
+        str | None, typer.Option(metavar="PATH|URL", help="Where to read the log. Default: from the node.")
+    ] = None,
     dry_run: Annotated[bool, typer.Option("--dry-run", help="Show everything that would become public.")] = False,
     as_is: Annotated[bool, typer.Option("--as-is", help="Send what looks like a secret or a typo.")] = False,
     timeout: Annotated[float, typer.Option(min=1, help="Seconds to wait for the validators.")] = 600.0,
@@ -75,7 +78,7 @@ def command(  # noqa: PLR0913  one parameter for each option
             model, name=name, license=license, description=description, evaluations=evaluation, harness=harness,
             run=False if no_run else run, base=base, adapter=adapter, data=data, data_source=data_source,
             data_license=data_license, fingerprint=fingerprint, main=main, proof=proof, node=node,
-            token_file=token_file, policy=policy, dry_run=dry_run, as_is=as_is, timeout=timeout,
+            token_file=token_file, policy=policy, log=log, dry_run=dry_run, as_is=as_is, timeout=timeout,
             ask=_ask if sys.stdin is not None and sys.stdin.isatty() else None, on_progress=on_progress, on_note=_note,
         )  # fmt: skip
     if json:

@@ -33,6 +33,7 @@ Shown: TypeAlias = "tuple[dict[str, object], list[str]]"
 
 _P = ParamSpec("_P")
 _BYTES_MAX = 64 << 20  # of the largest, a report
+_WEIGHTS_SUFFIXES = (".safetensors", ".gguf", ".onnx", ".pt", ".pth", ".ckpt")
 _STRANGER = (
     "ask an institute of the log for its newest policy, or follow the log to it: `glasslog trust update POLICY LOG`. "
     "What was signed before a change needs the policy of before"
@@ -47,6 +48,7 @@ def command(  # noqa: PLR0913  one parameter for each option
     log: Annotated[
         str | None, typer.Option(metavar="PATH|URL", help="Model: search this log, also for withdrawals.")
     ] = None,
+    offline: Annotated[bool, typer.Option("--offline", help="Model: ignore the context's log.")] = False,
     name: Annotated[str | None, typer.Option(metavar="NAME[@VERSION]", help="Model: the name it must have.")] = None,
     license: Annotated[  # noqa: A002  the option's name
         list[str] | None, typer.Option(metavar="SPDX", help="Model: a licence that you accept. Repeatable.")
@@ -92,14 +94,13 @@ def command(  # noqa: PLR0913  one parameter for each option
         "require": require or None,
     }
     demands |= {"proof": proof, "made_from": made_from or None}
-    is_model = weights_only or any(value is not None for value in demands.values())
-    if is_model or ((os.path.isdir(file) or "://" in file) and not os.path.isfile(file)):  # noqa: PTH112, PTH113  these raise nothing
+    if weights_only or any(value is not None for value in demands.values()) or _is_model(file):
         from glasslog_cli.reading.verify_model import verify_model
 
         beside = {"keys": keys, "statement": statement, "root": root, "content": content, "key": key}
         if unused := [option for option, value in beside.items() if value]:
             refuse("VERIFY-06", f"a model is not compared with --{unused[0]}", f"leave --{unused[0]} out")
-        verify_model(file, json=json, policy=policy, weights_only=weights_only, **demands)
+        verify_model(file, json=json, policy=policy, weights_only=weights_only, offline=offline, **demands)
 
     def judge() -> Shown | None:
         data = read_small(Path(file), _BYTES_MAX)
@@ -116,6 +117,13 @@ def command(  # noqa: PLR0913  one parameter for each option
 
     used: list[PolicyUsed] = []
     print_shown(judge, json=json, used=used)
+
+
+def _is_model(word: str) -> bool:
+    """Whether the argument is a folder, a URL, or a weights file with a proof beside it."""
+    if os.path.isfile(word):  # noqa: PTH113  raises nothing
+        return word.endswith(_WEIGHTS_SUFFIXES) and os.path.isfile(f"{word}.proof")  # noqa: PTH113  as above
+    return os.path.isdir(word) or "://" in word  # noqa: PTH112  as above
 
 
 def print_shown(judge: Callable[[], Shown | None], *, json: bool, used: Sequence[PolicyUsed] = ()) -> NoReturn:
@@ -136,10 +144,8 @@ def print_shown(judge: Callable[[], Shown | None], *, json: bool, used: Sequence
     if shown is not None and json:
         print_json(shown[0])
     elif shown is not None:
-        for line in shown[1]:
+        for line in (*shown[1], *(policy.line for policy in used)):
             (print_error if status else print_line)(line)
-        for policy in used:
-            print_line(policy.line)
     raise typer.Exit(status)
 
 

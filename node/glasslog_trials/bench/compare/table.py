@@ -8,13 +8,14 @@ from collections.abc import Iterator, Sequence
 import httpx
 
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_trials.bench.compare import datasets, files, ledger, long_log, sameness, start_up
+from glasslog_trials.bench.compare import datasets, files, ledger, long_log, sameness, start_up, verifying
 from glasslog_trials.bench.compare.costs import OtherWork, adopt_orphans
 from glasslog_trials.bench.compare.rows import Outcome, Result, Row, Trial, Unmeasured
 from glasslog_trials.bench.compare.setting import LackingError, Setting
 
 TRIALS: tuple[Trial, ...] = (
-    *ledger.TRIALS, *datasets.TRIALS, *sameness.TRIALS, *files.TRIALS, *start_up.TRIALS, *long_log.TRIALS,
+    *ledger.TRIALS, *datasets.TRIALS, *sameness.TRIALS, *files.TRIALS, *verifying.TRIALS, *start_up.TRIALS,
+    *long_log.TRIALS,
 )  # fmt: skip
 
 
