@@ -50,7 +50,12 @@ def fill_added(glasslog: Command, run_network: Callable[[], AbstractContextManag
     Path("passphrase").write_text(PASSPHRASE + "\n")
     Path("passphrase").chmod(0o600)
     glasslog("node", "encrypt-keys", f"{VALIDATORS[0]}/keys", "--new", "passphrase")
-    for folder in (*VALIDATORS[1:], Path(LAB).parent, f"{VALIDATORS[0]}/data.site", f"{VALIDATORS[0]}/data.index"):
+    for folder in (
+        *VALIDATORS[1:],
+        "network/lab-1.example",
+        f"{VALIDATORS[0]}/data.site",
+        f"{VALIDATORS[0]}/data.index",
+    ):
         shutil.rmtree(folder)  # other nodes, and what a node rebuilds
     Path("hello").write_bytes(Hello(b"g" * 32, "lab-1.example", b"r" * 16, software="glasslog").encode())
     _found(glasslog)
