@@ -1,8 +1,12 @@
-"""A publication early in a long, busy log, and a server that counts the bytes it sends."""
+"""A publication early in a long, busy log, and a server that counts the bytes it sends.
+
+``python -m long_log PROOF DIR [ENTRIES]`` puts the attestations of a ``glasslog.proof`` into such a log.
+"""
 
 from __future__ import annotations
 
 import socket
+import sys
 from collections.abc import Generator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field
@@ -12,6 +16,8 @@ from threading import Lock
 
 from claims_ledger import Said, Story, dataset, model, release, run, segment, withdrawal
 from explorer.indexed import write_long_mirror
+from glasslog.bundle.model_proof import ModelProof
+from glasslog.entry import StatementEntry, decode_leaf
 from glasslog.predicates.base import Subject
 from glasslog.predicates.values import TENSORS
 from glasslog.statement import encode_statement
@@ -21,12 +27,20 @@ _FIRST, _APART = 1_000, 300  # each attestation of the publication gets an entry
 _UNRELATED_EVERY = 500
 
 
+def read_statements(proof: Path) -> list[bytes]:
+    """Return the statements of a model's proof file, in log order."""
+    bundles = sorted(ModelProof.decode(proof.read_bytes()).bundles, key=lambda bundle: bundle.index)
+    entries = (decode_leaf(bundle.entry) for bundle in bundles)
+    return [entry.statement for entry in entries if isinstance(entry, StatementEntry)]
+
+
 def bury(statements: Sequence[bytes], folder: Path, entries: int = 1_000_000) -> Path:
     """Write a mirror to ``folder / "site"`` with these statements by lab-1.example early in it; return its policy.
 
     The same lab attests unrelated models, datasets, runs, segments, releases and withdrawals throughout the log, so
     no range of the index can be ruled out by author and type.
     """
+    folder.mkdir(parents=True, exist_ok=True)
     story = Story()
     placed = {number: _unrelated(story, number) for number in range(0, entries, _UNRELATED_EVERY)}
     placed |= {_FIRST + position * _APART: statement for position, statement in enumerate(statements)}
@@ -80,3 +94,7 @@ def serve_folder(folder: Path, replaced: Mapping[str, bytes | None] | None = Non
 
     with run_server(Handler) as served.url:
         yield served
+
+
+if __name__ == "__main__":
+    bury(read_statements(Path(sys.argv[1])), Path(sys.argv[2]), *map(int, sys.argv[3:]))

@@ -166,14 +166,14 @@ class Lookup:
             if label.startswith(UNIX_PREFIX):
                 step += "give the node's data folder as the log"
             else:
-                copy = spell_command("mirror", "sync", label, "log-copy", policy=self._policy)
+                copy = spell_command("mirror", "sync", label, "log-copy", site=True, policy=self._policy)
                 step += f"download the log with `{copy}` and give log-copy as the log"
             refuse("LOOKUP-01", f"{fact} ({causes or 'the index is behind the log'})", step)
         return named, unindexed
 
     def read(self, query: Query, bundles: Iterable[int]) -> list[Entry]:
         """Return the attestations in these entry bundles that match a query."""
-        found = self._log.read_bundles(sorted(bundles))
+        found = self._log.read_bundles(sorted(bundles), query.may_match)
         return [entry for number, leaves in found for entry in query.select(number * TILE_WIDTH, leaves)]
 
     def bundle(self, index: int) -> bytes:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 import shutil
 import socket
 from collections.abc import Iterator, Mapping
@@ -28,10 +29,12 @@ from glasslog.searching.reading import shard_number
 from glasslog.searching.shards import SMALL, Range
 from glasslog.statement import Statement, encode_statement
 from glasslog.tiles import entries_path, join_entries
+from glasslog_cli.__main__ import run
 from glasslog_explorer.index import update_index
 from glasslog_host.errors import OperatingError
 from glasslog_reader import lookup as lookup_module
 from glasslog_reader.lookup import Lookup, open_lookup
+from glasslog_reader.searching import proved
 from long_log import Served, serve_folder
 from stored_ledger import write_store
 from web_server import Reply, serve
@@ -317,8 +320,29 @@ def test_a_checkpoint_without_a_quorum_is_an_error(log: Log) -> None:
 
 
 @pytest.mark.usefixtures("long")
-def test_a_folder_without_an_index_is_read_whatever_its_length(log: Log, tmp_path: Path) -> None:
+def test_a_folder_without_an_index_is_read_whatever_its_length(
+    log: Log, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(proved, "_CACHED_BYTES_MAX", 0)
     shutil.copytree(log.site, tmp_path / "copy", ignore=shutil.ignore_patterns("index"))
     with open_lookup(tmp_path / "copy", log.policy) as lookup:
         assert find_withdrawals(lookup) == log.withdrawals
         assert "by reading every entry" in lookup.basis
+        assert [entry.index for entry in lookup.lineage(ROOT) if entry.author == LAB] == [log.needle, *log.withdrawals]
+        (tmp_path / "copy" / entries_path(log.withdrawals[0] // 256)).write_bytes(join_entries([b"x"] * 256))
+        with pytest.raises(OperatingError, match="LOOKUP-02"):
+            find_withdrawals(lookup)
+
+
+@pytest.mark.usefixtures("long")
+def test_the_advised_copy_of_a_log_without_an_index_is_searched_through_an_attested_one(
+    log: Log, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.chdir(tmp_path)
+    with serve_folder(log.site, unusable_index(log, "no index", tmp_path)) as served:
+        with pytest.raises(OperatingError) as raised:
+            search(served.url, log.policy)
+        assert run(shlex.split(raised.value.next_step.split("`")[1])[1:]) == 0
+    with open_lookup("log-copy", log.policy) as lookup:
+        assert find_withdrawals(lookup) == log.withdrawals
+        assert "attested by" in lookup.basis

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import cache, cached_property
+from hashlib import sha256
 from typing import TypeAlias, TypeVar
 
 from glasslog import merkle
@@ -36,6 +37,7 @@ class ProvedLog(SourceReader):
         self._fetch = fetch
         self._bundles: dict[int, list[bytes]] = {}
         self._cached_bytes = 0
+        self._proved: dict[int, bytes] = {}  # the SHA-256 of each bundle that was proved
         self._tile = cache(self._read_tile)
         self._starting_with = cache(self._scan_bundle)
         self._subtree_hash = cache(HashReader(self.checkpoint.size, self._tile).subtree_hash)
@@ -53,8 +55,12 @@ class ProvedLog(SourceReader):
         """Say whether an entry bundle can be read without a request."""
         return number in self._bundles
 
-    def read_bundles(self, numbers: Sequence[int]) -> Iterator[tuple[int, list[bytes]]]:
+    def read_bundles(
+        self, numbers: Sequence[int], may_match: Callable[[bytes], bool] = bool
+    ) -> Iterator[tuple[int, list[bytes]]]:
         """Yield each entry bundle's number and leaves.
+
+        A bundle that was proved before and has left the cache is skipped if ``may_match`` rejects its bytes.
 
         Raises:
             OperatingError: LOOKUP-02, a file is missing or does not lead to the checkpoint; or as the source.
@@ -64,7 +70,12 @@ class ProvedLog(SourceReader):
             absent = [number for number, leaves in batch.items() if leaves is None]
             fetched = iter(self._fetch(self._read_bundle, absent))
             for number, leaves in batch.items():
-                yield number, leaves or self._keep(number, next(fetched))
+                if leaves is not None:
+                    yield number, leaves
+                    continue
+                data = next(fetched)
+                if data is None or not self._is_proved(number, data) or may_match(data):
+                    yield number, self._keep(number, data)
 
     def entry(self, index: int) -> bytes | None:
         """Return a proved leaf; None beyond the checkpoint."""
@@ -106,7 +117,9 @@ class ProvedLog(SourceReader):
             leaves = split_entries(data)
             if len(leaves) != width:
                 refuse("LOOKUP-02", f"{path} of {label} has {len(leaves)} entries instead of {width}")
-            self._prove(number, leaves)
+            if not self._is_proved(number, data):
+                self._prove(number, leaves)
+                self._proved[number] = sha256(data).digest()
         except ProtocolError as error:
             refuse("LOOKUP-02", f"{path} of {label} cannot be proved against the checkpoint: {error.fact}")
         if self._cached_bytes > _CACHED_BYTES_MAX:
@@ -114,6 +127,9 @@ class ProvedLog(SourceReader):
         self._bundles[number] = leaves
         self._cached_bytes += len(data)
         return leaves
+
+    def _is_proved(self, number: int, data: bytes) -> bool:
+        return number in self._proved and self._proved[number] == sha256(data).digest()
 
     def _prove(self, number: int, leaves: list[bytes]) -> None:
         """Prove a bundle as one leaf of the tree of bundle roots, which has the same root as the log."""

@@ -70,12 +70,26 @@ class Query:
     def select(self, first: int, leaves: Sequence[bytes]) -> Iterator[Entry]:
         """Yield the matching entries among consecutive leaves, the first of which has log index ``first``."""
         start = STATEMENT_START + (b"" if self.author is None else codec.encode(self.author))
-        types = [uri.encode() for uri in self.types] or [b""]
         for index, leaf in enumerate(leaves, first):
-            if leaf.startswith(start) and any(map(leaf.__contains__, types)) and self._may_have_digest(leaf):
+            if leaf.startswith(start) and self._may_have_type(leaf) and self._may_have_digest(leaf):
                 entry = Entry.parse(index, leaf)
                 if entry is not None and self._matches(entry):
                     yield entry
+
+    def may_match(self, bundle: bytes) -> bool:
+        """Say whether an entry bundle can contain a match, from its bytes alone."""
+        is_by_content = bool(self.digests) and Role.ID not in self.roles  # an id is not in the bytes
+        return self._may_have_type(bundle) and (not is_by_content or self._contains_digest(bundle))
+
+    def _may_have_type(self, data: bytes) -> bool:
+        return not self.types or any(map(data.__contains__, self._type_bytes))
+
+    def _contains_digest(self, data: bytes) -> bool:
+        return any(map(data.__contains__, self.digests)) or any(map(data.lower().__contains__, self._hex_digests))
+
+    @cached_property
+    def _type_bytes(self) -> list[bytes]:
+        return [uri.encode() for uri in self.types]
 
     @cached_property
     def _hex_digests(self) -> list[bytes]:
@@ -83,9 +97,7 @@ class Query:
 
     def _may_have_digest(self, leaf: bytes) -> bool:
         """Rule out most leaves without decoding them."""
-        if not self.digests or any(map(leaf.__contains__, self.digests)):
-            return True
-        if any(map(leaf.lower().__contains__, self._hex_digests)):
+        if not self.digests or self._contains_digest(leaf):
             return True
         _, length, at = codec.read_head(leaf, 2)
         return sha256(leaf[codec.read_head(leaf, at + length)[2] :]).digest() in self.digests
