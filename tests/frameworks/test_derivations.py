@@ -82,12 +82,14 @@ def load_base(folder: Path, kind: str, dtype: Any = torch.float32, seed: int = 0
 
 
 def train(folder: Path, model: Any, after_step: Callable[[int], object] = lambda _step: None) -> None:
-    is_classifier = model.config.model_type == "bert"
+    kind = model.config.model_type
+    batch = {"pixel_values": torch.randn(2, 3, 16, 16)} if kind == "resnet" else {"input_ids": TOKENS}
+    batch["labels"] = torch.tensor([0, 1]) if kind in ("bert", "resnet") else TOKENS
     optimizer = torch.optim.AdamW([weight for weight in model.parameters() if weight.requires_grad], lr=1e-3)
     attached = attach(folder / "records", model)
     for step in range(1, STEPS + 1):
         optimizer.zero_grad()
-        model(input_ids=TOKENS, labels=torch.tensor([0, 1]) if is_classifier else TOKENS).loss.backward()
+        model(**batch).loss.backward()
         optimizer.step()
         after_step(step)
     attached.close()
@@ -314,6 +316,26 @@ def test_merge_that_cannot_be_redone_says_so(tmp_path: Path) -> None:
     assert checked(Chain(tmp_path).link("adapter")) == "exact"
 
 
+def test_adapter_of_another_method_links_alone_but_not_merged(tmp_path: Path) -> None:
+    model, chain = peft.get_peft_model(load_base(tmp_path / "base", "llama"), peft.IA3Config()), Chain(tmp_path)
+    train(tmp_path, model)
+    model.save_pretrained(tmp_path / "adapter")
+    model.merge_and_unload().save_pretrained(tmp_path / "merged")
+    assert chain.link("adapter").fields["operations"][0].name == "adapter"
+    assert "only merges of LoRA adapters can be redone" in chain.refuse("merged")
+    assert "which was trained up to step 2" in chain.refuse("base")
+
+
+def test_adapter_on_convolutions_with_batch_statistics(tmp_path: Path) -> None:
+    config = transformers.ResNetConfig(embedding_size=4, hidden_sizes=[4], depths=[1], layer_type="basic")
+    base, chain = transformers.ResNetForImageClassification(config), Chain(tmp_path)
+    base.save_pretrained(tmp_path / "base")
+    model = train_lora(tmp_path, base, target_modules=["convolution"])
+    model.merge_and_unload().save_pretrained(tmp_path / "merged")
+    assert chain.start().checked == "exact"
+    assert [checked(chain.link(name)) for name in ("adapter", "merged")] == ["exact", "rounding"]
+
+
 @pytest.mark.parametrize("kind", ["llama", "mixtral", "qwen3-moe", "gpt2", "t5"])
 def test_full_fine_tune_needs_no_intermediate_file(tmp_path: Path, kind: str) -> None:
     model, chain = load_base(tmp_path / "base", kind), Chain(tmp_path)
@@ -330,7 +352,8 @@ def test_full_fine_tune_needs_no_intermediate_file(tmp_path: Path, kind: str) ->
         chain.refuse(chain.nudge(name, "experts.1" if "experts" in str(saved.keys()) else ".weight"), [])
     assert "is saved as F16 and run 'run' trained in F32" in chain.refuse("float16", [])
     assert checked(chain.link("float16", ["float32"])) == "exact"
-    assert "started from, not those that it produced" in chain.refuse("base", []) or kind == "gpt2"
+    cause = "found in no recorded step" if kind == "gpt2" else "started from, not those that it produced"
+    assert cause in chain.refuse("base", [])
     cut = edit(tmp_path / "float32", tmp_path / "cut", lambda tensors: tensors.pop(sorted(tensors)[len(tensors) // 2]))
     chain.refuse(cut.name, [])
 

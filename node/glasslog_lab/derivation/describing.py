@@ -7,7 +7,7 @@ from typing import Any
 
 from glasslog.predicates.model import Operation
 from glasslog_host.texts import quote
-from glasslog_lab.derivation.names import find_common_prefix, find_shift, has_lora, is_adapter, parse_lora, plain
+from glasslog_lab.derivation.names import find_common_prefix, find_shift, has_adapter, is_adapter, parse_lora, plain
 from glasslog_lab.derivation.recipe import Node, Recipe, key_of
 from glasslog_lab.derivation.verifier import Verdict
 
@@ -29,7 +29,7 @@ def list_operations(recipe: Recipe, ties: Sequence[set[str]] = (), *, is_start: 
     nodes = [inner for node in recipe.derived.values() for inner in node.walk()]
     found = list[Operation]()
     is_merge = any(node.op in ("lora", "dora") for node in nodes)
-    if has_lora(recipe.target.tensors) or any(has_lora(tensors.tensors) for tensors in recipe.sources):
+    if is_merge or any(has_adapter(tensors.tensors) for tensors in (recipe.target, *recipe.sources)):
         found.append(Operation(name="adapter", repeated="exact"))
     found += _describe_names(recipe, nodes, is_start)
     if copies := _find_copies(recipe, ties):
@@ -99,8 +99,9 @@ def describe(label: str, source: str, verdict: Verdict, operations: Sequence[Ope
     """Return one sentence about how the model ``label`` follows from ``source``."""
     derivation, tensors = verdict.derivation, verdict.recipe.target.tensors
     names = {operation.name for operation in operations}
-    adapts = is_adapter(tensors)
-    told = [operation for operation in operations if not (adapts and operation.name == "tied")]
+    is_whole = derivation.dropped_parameters < sum(tensor.parameters for tensor in tensors)
+    adapts = "adapter" in names and (is_adapter(tensors) or not (is_whole or derivation.new_parameters))
+    told = [operation for operation in operations if not (adapts and operation.name in ("tied", "renamed"))]
     steps = [step for operation in told if (step := _describe_operation(operation))]
     relation = "is the adapter in" if adapts else "is derived from"
     parts = [f"{label} {relation} {source}", *([", ".join(steps)] if steps else []), _CHECKS[derivation.checked]]

@@ -102,11 +102,15 @@ class Matcher:
             waiting[key_of(tensor), _locate_experts(ref(b"", tensor))].append(tensor.name)
             dtypes[tensor.shape].add(tensor.dtype)
         found, first = dict[str, Node](), dict[Hashable, Node]()
+        places = {(tensor.shape, _locate_experts(ref(b"", tensor))) for tensor in wanted}
         for candidate in nodes:
+            place = _locate_experts(candidate)
+            if (candidate.shape, place) not in places and (candidate.shape, None) not in places:
+                continue
             for dtype in sorted(dtypes[candidate.shape]) if casts else [candidate.dtype]:
                 if node := self._convert(candidate, dtype):
                     content = dtype, node.shape, self.digest(node)
-                    if key := next(filter(waiting.get, [(content, _locate_experts(node)), (content, None)]), None):
+                    if key := next(filter(waiting.get, [(content, place), (content, None)]), None):
                         found[waiting[key].popleft()] = node
                         first.setdefault(key, node)
             if len(found) == len(wanted):

@@ -21,7 +21,7 @@ from glasslog_lab.derivation.recipe import FLOATS, Node, cast, find_rank, key_of
 from glasslog_lab.derivation.weights import Weights
 
 ADAPTER_CONFIG = "adapter_config.json"
-RELEASE_ADAPTER = "release the adapter itself, or attest the merge as self-reported with --operation merged-adapter"
+RELEASE_ADAPTER = "release the adapter itself, or self-report the merge with `attest model --operation merged-adapter`"
 _CONFIG_BYTES_MAX = 1 << 20
 _HALVES = ("BF16", "F16")
 _SAMPLE = 256

@@ -11,6 +11,8 @@ from typing import NamedTuple
 from glasslog.tensors import Tensor
 
 PEFT_PREFIX = "base_model.model."
+STATISTICS = ("running_mean", "running_var", "num_batches_tracked")
+"""Buffers that every forward pass changes, also in a frozen model."""
 _LORA = re.compile(
     r"(?P<module>.+)\.(?P<part>lora_(?:embedding_)?[AB]|lora_magnitude_vector)"
     r"(?:\.(?!weight$|bias$)(?P<adapter>[^.]+))?(?:\.weight|(?P<bias>\.bias))?"
@@ -39,6 +41,11 @@ def parse_lora(name: str) -> LoraName | None:
 def has_lora(tensors: Iterable[Tensor]) -> bool:
     """Return whether any of the tensors belongs to a LoRA adapter."""
     return any(parse_lora(tensor.name) for tensor in tensors)
+
+
+def has_adapter(tensors: Iterable[Tensor]) -> bool:
+    """Return whether tensors are a model with an adapter of any PEFT method attached."""
+    return any(".base_layer." in tensor.name or tensor.name.startswith("prompt_encoder.") for tensor in tensors)
 
 
 def is_adapter(tensors: Iterable[Tensor]) -> bool:

@@ -115,25 +115,23 @@ class Planner:
         ``twin`` is the recorder's bfloat16 cast of the state. With ``prefer_files`` it is used only for tensors
         that cannot be redone; otherwise it spares reading the files.
         """
-        everything, pool = [model, *files], make_pool(state)
+        is_merged, pool = has_lora(state.tensors) and not has_lora(model.listed.tensors), make_pool(state)
+        everything = [*files, model] if is_merged else [model, *files]  # a failed search reads a file several times
         sets = [state, *([twin] if twin else []), *(weights.listed for weights in files)]
         draft = Draft(model.listed, sets, Evaluator((), {}), pair_by_name(model.listed.tensors, pool))
-        is_merged = has_lora(state.tensors) and not has_lora(model.listed.tensors)
         if not is_merged:  # digests alone may do, and then no file is read
             self._match(draft, pool, draft.pairs)
-            if not draft.missing:
-                return draft
-        if twin and not is_merged and not prefer_files:
-            self._match_twin(draft, twin)
+            if twin and draft.missing and not prefer_files:
+                self._match_twin(draft, twin, ())
+                if draft.missing and any(node.root == twin.root for node in draft.derived.values()):
+                    self._match_twin(draft, twin, [model])
             if not draft.missing:
                 return draft
         draft.derived, draft.restored = {}, self.restore(state, everything)
         draft.evaluator = Evaluator(everything, draft.restored)
         self._merge_and_match(draft, pool, files if is_merged else ())
-        if twin and draft.missing:
-            draft.restored = {**draft.restored, **self.restore(twin, everything)}
-            draft.evaluator = Evaluator(everything, draft.restored)
-            self._match_twin(draft, twin)
+        if twin and draft.missing:  # a merge is redone from exact values, so only its digests can help
+            self._match_twin(draft, twin, () if is_merged else everything)
         return draft
 
     def from_files(self, target: TensorSet, base: Weights, adapter: Weights | None, model: Weights | None) -> Draft:
@@ -155,7 +153,10 @@ class Planner:
     def _match(self, draft: Draft, pool: Pool, pairs: Mapping[str, Sequence[Node]]) -> None:
         draft.derived |= Matcher(draft.evaluator, self._digests).match(draft.missing, pool, pairs, strict=True)
 
-    def _match_twin(self, draft: Draft, twin: TensorSet) -> None:
+    def _match_twin(self, draft: Draft, twin: TensorSet, files: Sequence[Weights]) -> None:
+        if files:
+            draft.restored = {**draft.restored, **self.restore(twin, files)}
+            draft.evaluator = Evaluator(files, draft.restored)
         merged = {weight.tensor.name for weight in draft.merges.weights}
         pool = make_pool(twin)
         pairs = pair_by_name(draft.target.tensors, pool)

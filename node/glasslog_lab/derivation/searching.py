@@ -11,7 +11,8 @@ from glasslog_host.errors import OperatingError
 from glasslog_host.texts import quote
 from glasslog_lab.derivation.evaluation import MismatchError
 from glasslog_lab.derivation.matching import list_namesakes
-from glasslog_lab.derivation.names import find_common_prefix, has_lora, parse_lora, plain
+from glasslog_lab.derivation.merging import RELEASE_ADAPTER
+from glasslog_lab.derivation.names import STATISTICS, find_common_prefix, has_lora, parse_lora, plain
 from glasslog_lab.derivation.planner import Draft, Planner, decide
 from glasslog_lab.derivation.runs import Run, State
 from glasslog_lab.derivation.verifier import Verdict
@@ -111,6 +112,13 @@ class Search:
                 is_known = leaves[0].dtype == tensor.dtype or draft.evaluator.can_read(leaves[0])
                 is_known = is_known or (state.twin is not None and tensor.dtype == "BF16")
                 (changed if is_known or tensor.dtype in ("F32", "F64") else unchecked).append(tensor)
+        if (
+            changed
+            and all(".base_layer." in named[tensor][0].tensor.name for tensor in changed)
+            and not has_lora(state.tensors.tensors)
+        ):
+            fact = f"{label} looks like a merge of the adapter trained by {state.run.label}"
+            raise OperatingError("MODEL-06", f"{fact}, and only merges of LoRA adapters can be redone", RELEASE_ADAPTER)
         if changed:
             count = (
                 f" and {len(changed) - 1} more of its {len(draft.target.tensors)} tensors differ"
@@ -142,6 +150,7 @@ class Search:
         used = {leaf.tensor.name for node in verdict.recipe.derived.values() for leaf in node.refs()}
         where, module = f"step {state.step} of {state.run.label}", find_common_prefix(used)
         lost = [tensor.name for tensor in verdict.dropped if tensor.name in state.trained]
+        lost = [name for name in lost if not name.endswith(STATISTICS)]  # PEFT does not save them with an adapter
         if verdict.derivation.new_parameters == 0 and not any(map(parse_lora, state.trained)):
             lost = [name for name in lost if name.startswith(module)] if state.trained & used else lost
         elif adapters := {lora.adapter for name in used if (lora := parse_lora(name))}:
@@ -192,4 +201,4 @@ def _rank(state: State, draft: Draft) -> tuple[float, bool, int, int]:
     used = {leaf.tensor.name for node in draft.derived.values() for leaf in node.refs()}
     share = len(used & state.trained) / max(1, len(state.trained))
     readable = sum(map(draft.evaluator.can_read, state.tensors.refs))
-    return share if share > 0.5 else 0, _is_last(state), readable, len(draft.derived)
+    return share if share > 0.5 and state.step else 0, _is_last(state), readable, len(draft.derived)

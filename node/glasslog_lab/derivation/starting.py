@@ -17,13 +17,12 @@ from glasslog_host.texts import quote
 from glasslog_lab.derivation.describing import describe, list_operations
 from glasslog_lab.derivation.guessing import compute_root, guess_parents
 from glasslog_lab.derivation.matching import list_namesakes
-from glasslog_lab.derivation.names import find_layer, parse_lora
+from glasslog_lab.derivation.names import STATISTICS, find_layer, parse_lora
 from glasslog_lab.derivation.planner import Draft, Planner, decide
 from glasslog_lab.derivation.recipe import FLOATS, TensorSet
 from glasslog_lab.derivation.runs import Run
 from glasslog_lab.derivation.weights import Weights
 
-_STATISTICS = ("running_mean", "running_var", "num_batches_tracked")  # the first forward pass already changes them
 _NAME_CHARACTERS = 48
 _SAME_BASE = (
     "name the model that the script loaded, at the same revision; if the script changes weights before training (as "
@@ -98,7 +97,7 @@ def _check_new(draft: Draft, refusal: str) -> str:
             spare[layer].append(leaf.tensor)
     unexplained, reshaped = 0, list[Tensor]()
     for tensor in draft.missing:
-        if parse_lora(tensor.name) or tensor.name.endswith(_STATISTICS):
+        if parse_lora(tensor.name) or tensor.name.endswith(STATISTICS):
             continue
         originals = [leaf.tensor for leaf in draft.pairs[tensor.name]]
         nearby = [] if originals else [t for t in spare[find_layer(tensor.name)] if _may_become(t, tensor)]

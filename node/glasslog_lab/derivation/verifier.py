@@ -195,7 +195,7 @@ def _list_read(recipe: Recipe, has_file: Callable[[Tensor], bool] = lambda _tens
     restored = {key_of(leaf.tensor): node for leaf, node in recipe.restored.items()}
     needed = [leaf for node in recipe.derived.values() if node.op != "ref" for leaf in node.refs()]
     needed += [leaf for leaf in recipe.target.refs if not recipe.derived.get(leaf.tensor.name, leaf).is_exact]
-    for leaf in needed:
+    for leaf in dict.fromkeys(needed):
         yield from (leaf if has_file(leaf.tensor) else restored.get(key_of(leaf.tensor), leaf)).refs()
 
 
