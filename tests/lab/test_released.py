@@ -16,7 +16,10 @@ from glasslog.predicates.values import HEAD, TENSORS
 from glasslog.statement import from_json
 from glasslog.tensors import content_root
 from glasslog_cli.app import build_app
+from glasslog_host.errors import OperatingError
+from glasslog_lab.derivation.linking import Weights, link_start, redo
 from glasslog_lab.recorder.journal import BOUNDARY, MAGIC, RECORD, START, frame
+from glasslog_lab.weights.measuring import measure
 from weights_files import Given, make_given, make_safetensors, tensors_of
 
 STEPS = 7
@@ -112,6 +115,19 @@ def test_a_file_without_one_of_two_tied_tensors_is_the_end_of_its_run(
     assert "at its end, after step 7 of 7" in origin["line"]
     assert [(one.name, one.repeated) for one in said.operations] == [("tied", "exact")]
     assert said.recorded[0].params_root.digest == {TENSORS: root(STEPS)}
+
+
+def test_a_first_state_without_a_list_is_linked_to_base_files_but_not_to_a_root(tmp_path: Path) -> None:
+    write_run(tmp_path / "run.journal", "lm_head.weight=model.embed.weight")
+    path = save(tmp_path / "base.safetensors", state(0), "lm_head.weight")
+    base = Weights(path, measure(path))
+    start = link_start(tmp_path / "run.journal", base)
+    assert start.statement is not None
+    assert start.recipe is not None
+    assert Model.read(start.statement).derivation == redo(start.recipe, None, [])
+    assert link_start(tmp_path / "run.journal", root(0)).statement is None
+    with pytest.raises(OperatingError, match=r"MODEL-12 .* only the content root"):
+        link_start(tmp_path / "run.journal", base.listed.root)
 
 
 def test_a_step_that_was_done_again_is_no_part_of_what_followed(tmp_path: Path) -> None:

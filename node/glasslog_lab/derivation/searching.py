@@ -19,8 +19,9 @@ from glasslog_lab.derivation.verifier import Verdict
 from glasslog_lab.derivation.weights import Weights
 
 _SAVE_ADAPTER = (
-    "save the adapter before merging it (trainer.save_model, or save_pretrained before merge_and_unload), and keep "
-    "that folder; a Trainer checkpoint of that step also has it"
+    "name the saved adapter or a Trainer checkpoint of that step (`publish --adapter`; for `attest model`, --made-from "
+    "for it and for the base model); if the script saves none, make it call save_pretrained before merge_and_unload "
+    "and train again"
 )
 _NAME_BASE = "name the base model that the run loaded (`publish --base`, `attest model --made-from`)"
 _OTHER_RUN = "name the run that produced this model, or save the model again without changing it after training"
@@ -83,7 +84,7 @@ class Search:
         if model.listed.root == state.tensors.root:
             return Found(state, draft, None)
         try:
-            self._check_complete(state, draft, files)
+            self._check_complete(state, draft)
             verdict = decide(draft.list_recipes(), model, files)
             self._check_dropped(state, verdict)
         except OperatingError as error:
@@ -98,7 +99,7 @@ class Search:
         if self._failure is None or failure.rank > self._failure.rank:
             self._failure = failure
 
-    def _check_complete(self, state: State, draft: Draft, files: Sequence[Weights]) -> None:
+    def _check_complete(self, state: State, draft: Draft) -> None:
         """Raise the cause if a tensor of the model has no expression, or a merge cannot be computed."""
         label, missing, where = self._model.label, draft.missing, f"step {state.step} of {state.run.label}"
         is_merged = has_lora(state.tensors.tensors) and not has_lora(draft.target.tensors)
@@ -133,7 +134,7 @@ class Search:
             raise OperatingError("MODEL-06", f"{fact} as {state.run.label} loaded it", _NAME_BASE)
         if is_merged and missing and not draft.merges.weights:
             fact = f"{label} looks like a merge of the adapter trained by {state.run.label}, which cannot be redone"
-            searched = f"no saved adapter of step {state.step} was found" + ("" if files else ", and no base model")
+            searched = f"no saved adapter of step {state.step} was found"
             raise OperatingError("MODEL-06", f"{fact}: {searched}", _SAVE_ADAPTER)
         if unchecked:
             before, after = named[unchecked[0]][0].dtype, unchecked[0].dtype

@@ -56,6 +56,8 @@ def link_start(journal: Path, base: Weights | bytes) -> Start:
         refuse("MODEL-12", f"no tensors could be read from {label}")
     states = () if run.first else run.list_states(files, planner.match_files(files))
     first = run.first or next((state for state in states if state.tensors.root == run.start.initial_params), None)
+    if first is None and not files:
+        refuse("MODEL-12", f"{run.label} has no tensor lists, and only the content root of {label} is known")
     if first is None:
         fact = f"{run.label} has no tensor list of its first state, and that state is not {label} as it was saved"
         refuse("MODEL-12", fact, "keep the .states folder beside the journal; glasslog before 0.3.0 wrote none")
