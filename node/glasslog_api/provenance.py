@@ -14,7 +14,9 @@ from glasslog.statement import Statement
 from glasslog_api.calling import OnNote
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.texts import TextError, parse_table, quote
-from glasslog_lab.derivation.linking import link_model, link_start
+from glasslog_lab.derivation.linking import link_files, link_model, link_start
+from glasslog_lab.derivation.names import is_adapter
+from glasslog_lab.derivation.planner import Planner
 from glasslog_lab.derivation.weights import Weights
 from glasslog_lab.locations import Location, resolve
 from glasslog_lab.recorder.environment import DATASETS, SAME_RUN
@@ -149,16 +151,15 @@ class ProvenanceFinder:
         reference = _cite(location, measured)
         if measured.content_root == self.measured.content_root:
             refuse("PUBLISH-01", f"{self.location} has exactly the tensors of its base {location}", "leave out --base")
-        candidates = adapters or list(self._list_candidates(RunInputs()))
-        try:
-            link = link_model(Weights(self.location, self.measured), [], Weights(location, measured), candidates)
-        except OperatingError as error:
-            if adapters or not error.code.startswith("MODEL-"):
-                raise
-            link = None  # a fine-tune that was not recorded
-        if link is None:
+        model, base = Weights(self.location, self.measured), Weights(location, measured)
+        link = link_model(model, [], base, adapters or list(self._list_candidates(RunInputs())))
+        if link is None and adapters:  # this raises with the tensor that differs
+            adapter = resolve(adapters[0])
+            link = link_files(model, base, Weights(adapter, self.read(adapter)), Planner())
+        if link is None:  # a fine-tune or an adapter whose training was not recorded
+            fields = {"base_model_relation": "adapter"} if is_adapter(self.measured.tensors) else {}
             self.on_note(f"That the model comes from {location} is published as self-reported: it cannot be checked.")
-            return Provenance(base_reference=reference)
+            return Provenance(base_reference=reference, fields=fields)
         for line in link.lines:
             self.on_note(line)
         recipes = () if link.recipe is None else (link.recipe,)

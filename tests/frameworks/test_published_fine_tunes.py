@@ -141,3 +141,14 @@ def test_weights_that_the_run_did_not_give_are_not_published_as_its_output(lab: 
     glasslog.publish(changed, name="changed@1", license="MIT", run=False, base="hf://maker/llama")
     with pytest.raises(glasslog.VerificationError, match="no recorded training run"):
         glasslog.verify(changed, publisher=LAB, require="run")
+
+
+def test_without_a_run_a_merge_is_checked_and_an_adapter_names_its_base(lab: Lab) -> None:
+    options: dict[str, Any] = {"name": "unrecorded@1", "license": "MIT", "run": False, "dry_run": True}
+    merged = glasslog.publish("lora/release", base="hf://maker/llama", **options).attestations[0]
+    assert merged.statement["predicate"]["derivation"]["checked"] == "rounding"
+    with pytest.raises(glasslog.OperatingError, match=r"MODEL-08 .* is not the merge"):
+        glasslog.publish("lora/release", base="hf://maker/llama", adapter="lora/checkpoints/checkpoint-2", **options)
+    adapter = glasslog.publish("lora/adapter", **options).attestations[0].statement["predicate"]
+    assert adapter["baseModelRelation"] == "adapter"
+    assert adapter["baseModel"][0]["uri"] == f"pkg:huggingface/maker/llama@{lab.commits['llama']}"
