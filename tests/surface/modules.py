@@ -21,6 +21,7 @@ MODULES = (
 # Modules of which only the documented names are promised.
 NAMES = {
     "glasslog": ("publish", "verify", "attest_model", "attest_dataset", "assess", "audit"),
+    "glasslog_lab.datasets.options": ("ReadOptions",),
     "glasslog_lab.coins.huggingface": ("CoinsProcessor",),
     "glasslog_lab.coins.vllm": ("CoinsProcessor",),
     "glasslog_lab.coins.picking": ("pick_candidate",),

@@ -37,7 +37,7 @@ def find_fault(words: Sequence[str], *, whole: bool) -> str | None:
         is_group = any(name.startswith(f"{words[0]} ") for name in commands())
         return None if is_group and (not whole or "--help" in words) else "there is no such command"
     takes = commands()[" ".join(words[:taken])]
-    given = {word for word in words[taken:] if word.startswith("-")} - {"--help"}
+    given = {word for word in words[taken:] if word.startswith("-")} - {"--help", "--"}
     if unknown := given - takes["options"].keys():
         return f"it has no {unknown.pop()}"
     if not whole or "--help" in words:
