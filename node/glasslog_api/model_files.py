@@ -96,20 +96,20 @@ class ModelFiles:
             refuse("VERIFY-08", fact, "leave out --weights-only")
         measured = self.read_weights(released)
         contents = {tensor.content for tensor in (*measured.tensors, *measured.optimizer)}
-        attested = _list_attested(released.model, proof) or {}
+        attested = {file.digest.get("blake3") for file in (_list_attested(released.model, proof) or {}).values()}
         added = [  # such as an adapter, which from_pretrained would apply
             Reason(
                 "file-added", f"{quote(file.name)} holds further weights", "do not load it; remove the file", file.name
             )
             for file in measured.files
-            if file.name not in attested and any(held.tensor.content not in contents for held in file.tensors)
+            if file.blake3 not in attested and any(held.tensor.content not in contents for held in file.tensors)
         ]
         return self._compare_tensors(released, proof, _Reading(measured)) or added
 
     def read_weights(self, released: Released) -> ModelMeasured:
         """Return the tensors here, taken from the release's main file if it names one."""
         main = _find_main(released.model)
-        reading = self._read(self.entries, {"tensors"}, main if main in self.entries else None)
+        reading = self._read(self.entries, {"blake3", "tensors"}, main if main in self.entries else None)
         if reading.error is not None:
             raise reading.error
         return reading.measured
@@ -190,7 +190,7 @@ class ModelFiles:
         try:
             reading = _Reading(run_for_tensors())
         except OperatingError as error:
-            if set(algorithms) == {"tensors"} or error.code.startswith(("FILE-01", "FILE-05", "LOCATION-", "EXTRA-")):
+            if error.code.startswith(("FILE-01", "FILE-05", "LOCATION-", "EXTRA-")):
                 raise
             reading = _Reading(run(digests=algorithms, as_files=True), error)  # a damaged file still has a digest
         self._readings.append((wanted, algorithms, main, reading))

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import json
 import os
-from collections.abc import Sequence
-from contextlib import ExitStack, suppress
-from dataclasses import asdict, dataclass, field, replace
+from collections.abc import Generator, Sequence
+from contextlib import ExitStack, contextmanager, suppress
+from dataclasses import asdict, dataclass, field
 from pathlib import Path
 from typing import Any
 
@@ -17,7 +17,6 @@ from glasslog.predicates.base import list_subjects
 from glasslog.predicates.evaluation import Evaluation
 from glasslog.predicates.licences import judge_licence
 from glasslog.predicates.release import Release
-from glasslog.predicates.values import STATEMENT
 from glasslog.predicates.vocabulary import read_statement
 from glasslog.rules import NEWEST
 from glasslog.statement import Statement, encode_statement, to_json
@@ -36,10 +35,10 @@ from glasslog_api.demands import split_name
 from glasslog_api.model_files import cite_main
 from glasslog_api.project import PROJECT_NAME, Project
 from glasslog_api.provenance import RECORDS_FOLDER, Provenance, ProvenanceFinder
-from glasslog_api.release_datasets import Ask, ReleaseDatasets
+from glasslog_api.release_datasets import Ask, ReleaseDatasets, find_same_records
 from glasslog_api.release_plan import OwnEntries, ReleasePlan, Result
-from glasslog_api.release_sending import Planned, compare_with_log, make_proof, read_author, send
-from glasslog_api.releases import describe_evaluation, read_digest, select
+from glasslog_api.release_sending import LogSession, Planned, compare_with_log, make_proof
+from glasslog_api.releases import describe_evaluation
 from glasslog_api.run_inputs import index_input
 from glasslog_api.verifying import proof_name, read_proof
 from glasslog_host.contexts import Setting, resolve_node, resolve_policy, resolve_token_file
@@ -52,10 +51,13 @@ from glasslog_lab.progress import READING_BYTES, count_steps
 from glasslog_lab.weights.files import Progress, list_entries
 from glasslog_lab.weights.measuring import ModelMeasured, measure
 from glasslog_lab.weights.statement import check_facts
-from glasslog_reader.lookup import open_lookup
 from glasslog_reader.precheck import precheck
 
 TIMEOUT_SECONDS = 600.0
+_NEXT_STEPS = {
+    "CLIENT-01": "start the node or name another with --node, then run the same command again",
+    "HTTP-02": "give --node the node's config.toml, or name its token with --token-file",
+}
 _KINDS = {"imprint": "fingerprint", "training-run": "run", "training-segment": "segment"}
 
 
@@ -195,16 +197,17 @@ def publish(  # noqa: PLR0913  keyword arguments, one for each option of the com
         'out/merged/glasslog.proof'
     """
     notes = NoteCollector(on_note)
-    with translate_errors(), as_operating(), ExitStack() as stack:
+    with _advising(), translate_errors(), as_operating(), ExitStack() as stack:
         project, target = Project.find(), resolve_node(node)
         facts = _check_facts(project, name, license, description)
         results = [Result.parse(text) for text in list_values(evaluations)]
-        if target is None and not dry_run:
+        session = None
+        if target is not None:
+            token = resolve_token_file(token_file, target)
+            client = stack.enter_context(Client(target.value, token_file=None if token is None else token.path))
+            session = LogSession(client, os.fspath(log or target.value), _choose_policy(policy, target), timeout, stack)
+        elif not dry_run:
             refuse("CLIENT-03", "no node is named", "add --node with your node's config.toml, or add a context")
-        token = resolve_token_file(token_file, target)
-        token_path = None if token is None else token.path
-        client = None if target is None else stack.enter_context(Client(target.value, token_file=token_path))
-        author = "publisher" if client is None else read_author(client)
         request = _Request(
             location=resolve(model), **facts, results=results, harness=harness,
             run=None if run is True else run if run is None or run is False else Path(run),
@@ -214,25 +217,41 @@ def publish(  # noqa: PLR0913  keyword arguments, one for each option of the com
             on_note=notes,
         )  # fmt: skip
         proof_path = _place_proof(request, proof)
-        location, measured = request.location, _measure(request)
-        trusted, source = _choose_policy(policy, target), os.fspath(log or (target.value if target else ""))
-        lookup = None if target is None else stack.enter_context(open_lookup(source, trusted, at_least=1))
-        own = OwnEntries(author, lookup)
+        measured = _measure(request)
+        history = [] if session is None else session.read_history(request.name, request.version)
+        own = OwnEntries("publisher", None) if session is None else session.own
         given = {key: text for key, text in (("source", data_source), ("license", data_license)) if text is not None}
-        plan = _plan(request, measured, own, ReleaseDatasets(project, given, own.find, ask, notes))
+        plan = ReleasePlan(request.name, request.version, request.license, measured, own, notes, history)
+        _fill(plan, request, ReleaseDatasets(project, given, own.find, ask, notes))
         planned = compare_with_log(plan.statements, own)
-        gaps, new = _check(planned, own, as_is=as_is), {each.id for each in planned if each.logged is None}
-        if client is not None and target is not None and not dry_run:
-            size = send(client, [each for each in planned if each.id in new], timeout, as_is=as_is)
-            own = OwnEntries(author, stack.enter_context(open_lookup(source, trusted, at_least=size)))
-            planned = _write_proof(plan, own, request, proof_path)
+        plan.check_is_corrected(any(each.logged is None and not each.retracted for each in planned[:-1]))
+        pending = [each for each in planned if each.logged is None]
+        gaps = _check([each.statement for each in pending], own, as_is=as_is)
+        if session is not None and not dry_run:
+            session.send(pending, as_is=as_is)
+            planned = _write_proof(plan, session.own, request.location, proof_path)
+    new = {each.id for each in pending}
     return Publication(
-        name=request.name, version=request.version, publisher=None if client is None else author,
+        name=request.name, version=request.version, publisher=None if session is None else session.author,
         content_root=None if measured.content_root is None else measured.content_root.hex(),
         files=tuple(file.name for file in measured.files), dry_run=dry_run, gaps=gaps, notes=tuple(notes.lines),
-        proof=_name_proof(location) if proof_path is None else str(proof_path),
+        proof=_name_proof(request.location) if proof_path is None else str(proof_path),
         attestations=tuple(_describe(each, is_new=each.id in new) for each in planned),
     )  # fmt: skip
+
+
+@contextmanager
+def _advising() -> Generator[None]:
+    """Replace next steps that name options of other commands."""
+    try:
+        yield
+    except OperatingError as error:
+        step = _NEXT_STEPS.get(error.code)
+        if error.code.startswith("DATA-") and "--" in error.next_step:
+            step = "name other data, or convert it to JSONL: publish reads datasets with the default options"
+        if step is None:
+            raise
+        raise OperatingError(error.code, error.fact, step) from error
 
 
 def _check_facts(project: Project, name: str | None, licence: str | None, description: str | None) -> dict[str, Any]:
@@ -267,10 +286,10 @@ def _measure(request: _Request) -> ModelMeasured:
     return measured
 
 
-def _choose_policy(given: StrPath | None, node: Setting | None) -> Path | None:
+def _choose_policy(given: StrPath | None, node: Setting) -> Path | None:
     """Return the policy for the node's log. A context's policy says nothing about another node's network."""
     policy = resolve_policy(given)
-    if policy is None or node is None or (policy.source.startswith("context") and policy.source != node.source):
+    if policy is None or (policy.source.startswith("context") and policy.source != node.source):
         return None
     return policy.path
 
@@ -286,6 +305,10 @@ def _place_proof(request: _Request, given: StrPath | None) -> Path | None:
     folder = location.path.resolve() if location.path is not None and location.is_folder else None
     if folder is not None and path.resolve().is_relative_to(folder) and path.resolve() != folder / proof_name(location):
         refuse("PUBLISH-01", f"{path} would add a file to the model", "give --proof a place outside its folder")
+    if path.exists():
+        with path.open("rb") as file:
+            if b"glasslog/model-proof/" not in file.read(64):
+                refuse("PUBLISH-01", f"{path} exists and is not a proof file", "give --proof another name")
     if given is None:
         request.on_note(f"{location} is read-only: upload {path} to it as {proof_name(location)}.")
     return path
@@ -295,11 +318,11 @@ def _name_proof(location: Location) -> str:
     return f"{location.text.rstrip('/')}/{proof_name(location)}" if location.is_folder else f"{location.text}.proof"
 
 
-def _plan(request: _Request, measured: ModelMeasured, own: OwnEntries, datasets: ReleaseDatasets) -> ReleasePlan:
-    """Return all attestations of the release."""
-    plan = ReleasePlan(request.name, request.version, request.license, measured, own, request.on_note)
+def _fill(plan: ReleasePlan, request: _Request, datasets: ReleaseDatasets) -> None:
+    """Add all attestations of the release to the plan."""
+    measured = plan.measured
     plan.check_not_withdrawn()
-    plan.check_version()
+    plan.check_version(request.description)
     provenance = _find_provenance(request, measured, is_optional=plan.earlier is not None)
     if request.data and provenance.journal is None:
         fact = "datasets are attested as inputs of a run, and this model has no recorded run"
@@ -311,24 +334,22 @@ def _plan(request: _Request, measured: ModelMeasured, own: OwnEntries, datasets:
     if (request.data or request.results) and folder is not None and records.resolve().is_relative_to(folder.resolve()):
         fact = f"the datasets' secrets would be stored in {records}, inside the model's folder"
         refuse("PUBLISH-01", fact, "run the command from outside the model's folder")
-    indexed = {
-        where: index_input(where, records, request.on_progress, ignore_note)
-        for where in dict.fromkeys([*request.data, *(result.dataset for result in request.results)])
-    }
-    trained_on = [
-        datasets.cite(each) for each in (*provenance.inputs.datasets, *map(indexed.__getitem__, request.data))
-    ]
-    parent = plan.add_run(provenance, trained_on if request.data else ())
+    trained_on = [*provenance.inputs.datasets]
+    trained_on += [index_input(where, records, request.on_progress, ignore_note) for where in request.data]
+    cited = [datasets.cite(dataset) for dataset in trained_on]
+    parent = plan.add_run(provenance, cited if request.data else ())
     facts: dict[str, Any] = {"description": request.description}
     facts |= {} if request.main is None else {"evidence": (cite_main(measured, request.main),)}
     plan.add_model(provenance, parent, facts, is_named=request.names_lineage)
     if request.fingerprint and measured.tensors and (statement := _take_fingerprint(request, measured)) is not None:
         plan.statements.append(statement)
     for result in request.results:
-        plan.add_evaluation(result, datasets.cite(indexed[result.dataset]), request.harness)
+        tested_on = index_input(result.dataset, records, request.on_progress, ignore_note)
+        if not plan.has_result(result, datasets.name(tested_on)):
+            same = find_same_records(result.dataset, trained_on)  # then the custody rules see the contamination
+            plan.add_evaluation(result, datasets.cite(same or tested_on), request.harness)
     plan.add_release()
     plan.statements[:0] = datasets.statements
-    return plan
 
 
 def _find_provenance(request: _Request, measured: ModelMeasured, *, is_optional: bool) -> Provenance:
@@ -363,13 +384,8 @@ def _take_fingerprint(request: _Request, measured: ModelMeasured) -> Statement |
     return state_imprint(taken, request.name)
 
 
-def _check(planned: Sequence[Planned], own: OwnEntries, *, as_is: bool) -> tuple[str, ...]:
+def _check(statements: Sequence[Statement], own: OwnEntries, *, as_is: bool) -> tuple[str, ...]:
     """Run the pre-submission check and the custody rules, and return the gaps that remain."""
-    pending = [each for each in planned if each.logged is None]
-    if pending and all(each.retracted for each in pending) and planned[-1].retracted:
-        fact = f"you withdrew exactly this release as an error (log index {planned[-1].retracted[-1]})"
-        refuse("PUBLISH-05", fact, "correct what was wrong, or publish it under a new version")
-    statements = [each.statement for each in pending]
     if not as_is:
         GATE.hold([encode_statement(statement, NEWEST) for statement in statements])
     problems = precheck(statements, own.author, own.lookup)
@@ -379,16 +395,12 @@ def _check(planned: Sequence[Planned], own: OwnEntries, *, as_is: bool) -> tuple
     return tuple(dict.fromkeys(f"{problem.rule}: {problem.fact}" for problem in problems))
 
 
-def _write_proof(plan: ReleasePlan, own: OwnEntries, request: _Request, path: Path | None) -> list[Planned]:
+def _write_proof(plan: ReleasePlan, own: OwnEntries, location: Location, path: Path | None) -> list[Planned]:
     """Write the proof file, and return the attestations with their entries."""
     assert own.lookup is not None, "only a dry run has no log"
-    location, root = request.location, plan.measured.content_root
-    release = Release.read(plan.statements[-1])
-    cited = own.find([read_digest(release.model, STATEMENT) or b""], [Release])
-    same = [entry for entry, logged in select(cited, Release) if replace(logged, placed=release.placed) == release]
-    planned = compare_with_log([*plan.statements[:-1], *(entry.statement for entry in same[-1:])], own)
+    root, planned = plan.measured.content_root, compare_with_log(plan.statements, own)
     entries = [each.logged for each in planned if each.logged is not None]
-    if not same or len(entries) < len(planned):
+    if len(entries) < len(planned):
         refuse("PUBLISH-08", "the node reports the attestations as published, but its log does not have them all")
     lineage = [] if root is None else own.lookup.lineage(root, author=own.author)
     earlier: ModelProof | None = None

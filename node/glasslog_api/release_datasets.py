@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
+from tempfile import TemporaryDirectory
 from typing import TypeAlias, get_args
 
 from glasslog.predicates.dataset import Dataset, SourceCategory
@@ -12,13 +13,14 @@ from glasslog.predicates.licences import judge_licence
 from glasslog.predicates.values import RECORDS, Resource
 from glasslog.predicates.withdrawal import Withdrawal
 from glasslog.statement import Statement
-from glasslog_api.attesting_datasets import attest_dataset
+from glasslog_api.attesting_datasets import attest_dataset, index_dataset
 from glasslog_api.calling import OnNote
 from glasslog_api.project import PROJECT_NAME, Project
 from glasslog_api.releases import is_retracted, list_subject_digests, select
 from glasslog_host.errors import refuse
 from glasslog_host.texts import quote
 from glasslog_lab.datasets.facts import read_facts
+from glasslog_lab.datasets.measure import read_measured
 from glasslog_lab.recorder.inputs import DatasetInput
 from glasslog_reader.searching.query import Entry
 
@@ -44,6 +46,16 @@ _QUESTIONS = {
     "source": (f"Where does {{}} come from ({', '.join(SOURCES)})", check_source),
     "license": (f"Under which licence is {{}} (an SPDX expression, or {UNKNOWN_LICENSE})", check_license),
 }
+
+
+def find_same_records(where: str, datasets: Sequence[DatasetInput]) -> DatasetInput | None:
+    """Return the dataset that has the same records as a location. Each is keyed by its own secret, so each is tried."""
+    for dataset in datasets:
+        with TemporaryDirectory() as folder:
+            indexed = index_dataset(where, index=Path(folder, "index"), secret=dataset.secret, cache=False)
+            if indexed.records_root == dataset.root:
+                return dataset
+    return None
 
 
 @dataclass(slots=True)
@@ -75,6 +87,12 @@ class ReleaseDatasets:
             name = self._find_logged(dataset) or self._attest(dataset)
             self._cited[dataset.root] = Resource(name=name, digest={RECORDS: dataset.root})
         return self._cited[dataset.root]
+
+    def name(self, dataset: DatasetInput) -> str:
+        """Return the name under which a dataset would be attested."""
+        assert dataset.index is not None, "it was just indexed"
+        assert dataset.secret is not None, "it was just indexed"
+        return self._list_declared(dataset).get("name") or read_measured(dataset.index, dataset.secret)[0].name
 
     def _find_logged(self, dataset: DatasetInput) -> str | None:
         entries = self.find_own([dataset.root], [Dataset])

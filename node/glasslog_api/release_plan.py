@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import os
 import re
 from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
 from decimal import Decimal
-from hashlib import sha256
+from hashlib import file_digest, sha256
+from pathlib import Path, PureWindowsPath
 from typing import TYPE_CHECKING, Any, NamedTuple
 from urllib.parse import quote as quote_url
 
@@ -89,23 +91,17 @@ class OwnEntries:
         keys = [key for entry in entries for name in (TENSORS, HEAD) for key in list_subject_digests(entry, name)]
         return [*entries, *self.find([*keys, *(entry.id for entry in entries)], [Withdrawal])]
 
-    def find_release(self, name: str, version: str) -> Released | None:
-        """Return the latest release of this name and version that was not withdrawn as an error.
-
-        Raises:
-            OperatingError: PUBLISH-05 it was withdrawn for another reason.
-        """
+    def list_releases(self, name: str, version: str) -> list[tuple[Released, set[str]]]:
+        """Return the releases of this name and version in log order, each with the reasons of its withdrawals."""
         named = [] if self.lookup is None else self.lookup.find_named(name, types=[Release], author=self.author)
         releases = [(entry, release) for entry, release in select(named, Release) if release.version == version]
         ids = [digest for _, release in releases if (digest := read_digest(release.model, STATEMENT)) is not None]
         entries = self.with_withdrawals([*(entry for entry, _ in releases), *self.find(ids, [Model])])
-        for released in reversed(list_releases(entries)):
-            reasons = {withdrawal.reason for _, withdrawal in released.list_withdrawals(entries)}
-            if released.model.name == name and reasons - {"error"}:
-                refuse("PUBLISH-05", f"{released.title} was withdrawn ({min(reasons - {'error'})})", _NEW_VERSION)
-            if released.model.name == name and not reasons:
-                return released
-        return None
+        return [
+            (released, {withdrawal.reason for _, withdrawal in released.list_withdrawals(entries)})
+            for released in list_releases(entries)
+            if released.model.name == name
+        ]
 
 
 @dataclass(slots=True)
@@ -113,7 +109,7 @@ class ReleasePlan:
     """The attestations of one release, in the order in which they enter the log.
 
     Attributes:
-        earlier: The logged release of the same name and version, if there is one.
+        history: The logged releases of the same name and version, each with the reasons of its withdrawals.
         attachments: The file manifest and the recipes, for the proof file.
     """
 
@@ -123,7 +119,7 @@ class ReleasePlan:
     measured: ModelMeasured
     own: OwnEntries
     on_note: OnNote
-    earlier: Released | None = None
+    history: Sequence[tuple[Released, set[str]]]
     statements: list[Statement] = field(default_factory=list[Statement])
     attachments: list[bytes] = field(default_factory=list[bytes])
     _subjects: Sequence[Subject] = ()
@@ -131,14 +127,21 @@ class ReleasePlan:
     _runs: tuple[Resource, ...] = ()
     _evaluations: list[Resource] = field(default_factory=list[Resource])
 
-    def check_version(self) -> None:
-        """Find the earlier release of this version, and refuse to give its name to other files.
+    @property
+    def earlier(self) -> Released | None:
+        """The latest release of this name and version that was not withdrawn."""
+        return next((released for released, reasons in reversed(self.history) if not reasons), None)
+
+    def check_version(self, description: str | None) -> None:
+        """Refuse a version that was withdrawn, or that is released with other files or facts.
 
         Raises:
             OperatingError: PUBLISH-05.
         """
-        self.earlier = earlier = self.own.find_release(self.name, self.version)
-        if earlier is None:
+        for released, reasons in self.history:
+            if reasons - {"error"}:
+                refuse("PUBLISH-05", f"{released.title} was withdrawn ({min(reasons - {'error'})})", _NEW_VERSION)
+        if (earlier := self.earlier) is None:
             return
         files = make_model(self.measured).files
         manifest = state_model(make_model(self.measured), manifest=True)[1]
@@ -149,6 +152,8 @@ class ReleasePlan:
             self._refuse_change("other files")
         if earlier.release.license != self.license:
             self._refuse_change(f"the licence {earlier.release.license}")
+        if description not in (None, earlier.model.description):
+            self._refuse_change("another description")
 
     def add_run(self, provenance: Provenance, datasets: Sequence[Resource]) -> Resource | None:
         """Add the run, its first state and its segments; return the parent that the run's attestation names."""
@@ -183,17 +188,24 @@ class ReleasePlan:
         statement, manifest = state_model(model, manifest=True)
         if self.earlier is not None and statement_id(statement) != self.earlier.model_entry.id:
             if is_named:
-                self._refuse_change("another lineage or description")
+                self._refuse_change("another lineage")
             self.on_note(f"{self.earlier.title} is already released with these files; its lineage stays as logged.")
             statement, self.statements, self._runs = self.earlier.model_entry.statement, [], self.earlier.release.runs
         self.statements.append(statement)
         self.attachments += [*filter(None, [manifest]), *provenance.recipes]
         self._subjects, self._model_id = list_subjects(statement), statement_id(statement)
 
+    def has_result(self, result: Result, dataset_name: str) -> bool:
+        """Whether the earlier release cites this result. Its dataset's root may have been keyed on another machine."""
+        cited = () if self.earlier is None else self.earlier.release.evaluations
+        entries = self.own.find([read_digest(reference, STATEMENT) or b"" for reference in cited], [Evaluation])
+        wanted = (result.metric, result.value, dataset_name)
+        return any((said.metric, said.value, said.dataset.name) == wanted for _, said in select(entries, Evaluation))
+
     def add_evaluation(self, result: Result, dataset: Resource, harness: str | None) -> None:
         """Add a self-reported result."""
         statement = Evaluation(
-            metric=result.metric, value=result.value, dataset=dataset, harness=Resource(name=harness or "unspecified"),
+            metric=result.metric, value=result.value, dataset=dataset, harness=_cite_harness(harness),
             assurance_level="self-reported",
         ).statement(self._subjects[0])  # fmt: skip
         self.statements.append(statement)
@@ -214,6 +226,18 @@ class ReleasePlan:
         else:
             self.statements.append(replace(release, evaluations=tuple(cited.values())).statement(*self._subjects))
 
+    def check_is_corrected(self, has_new_content: bool) -> None:
+        """Refuse to repeat a release that was withdrawn as an error: a pipeline's retry must not undo a withdrawal.
+
+        Raises:
+            OperatingError: PUBLISH-05.
+        """
+        release = Release.read(self.statements[-1])
+        for released, _ in () if has_new_content or self.earlier is not None else self.history:
+            if replace(released.release, placed=release.placed) == release:
+                fact = f"you withdrew exactly this release as an error (log index {released.entry.index})"
+                refuse("PUBLISH-05", fact, f"correct what was wrong, or {_NEW_VERSION}")
+
     def check_not_withdrawn(self) -> None:
         """Refuse weights that their author withdrew: ``verify --log`` would refuse the new release too.
 
@@ -233,5 +257,16 @@ class ReleasePlan:
     def _refuse_change(self, what: str) -> None:
         assert self.earlier is not None, "only an earlier release can differ"
         fact = f"{self.earlier.title} is already released with {what} (log index {self.earlier.entry.index})"
-        step = f"{_NEW_VERSION}, or first withdraw attestation {self.earlier.entry.id.hex()} as an error"
-        refuse("PUBLISH-05", fact, step)
+        ids = " and ".join(released.entry.id.hex() for released, reasons in self.history if not reasons)
+        refuse(
+            "PUBLISH-05", fact, f"{_NEW_VERSION}, or first withdraw {ids} as an error (`glasslog attest withdrawal`)"
+        )
+
+
+def _cite_harness(harness: str | None) -> Resource:
+    """Return the reference to an evaluation program. Of a path, only the file's name and digest are published."""
+    if harness and os.path.isfile(harness):  # noqa: PTH113  raises nothing
+        with Path(harness).open("rb") as file:
+            return Resource(name=Path(harness).name, digest={"sha256": file_digest(file, "sha256").digest()})
+    is_path = harness is not None and (harness.startswith(("/", "~", ".")) or PureWindowsPath(harness).drive)
+    return Resource(name=(PureWindowsPath(harness or "").name if is_path else harness) or "unspecified")

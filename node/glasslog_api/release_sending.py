@@ -6,13 +6,15 @@ import json
 import time
 from collections import defaultdict
 from collections.abc import Iterable, Sequence
+from contextlib import ExitStack
 from dataclasses import dataclass, replace
 from hashlib import sha256
+from pathlib import Path
 from typing import Any
 
 from glasslog.bundle.form import Bundle
 from glasslog.bundle.model_proof import BUNDLES_MAX, ModelProof
-from glasslog.predicates.base import read_subjects, statement_id
+from glasslog.predicates.base import statement_id
 from glasslog.predicates.model import Model
 from glasslog.predicates.release import Release
 from glasslog.predicates.training_segment import TrainingSegment
@@ -20,12 +22,12 @@ from glasslog.predicates.values import HEAD
 from glasslog.statement import Statement
 from glasslog.tensors import encode_list
 from glasslog_api.release_plan import OwnEntries
-from glasslog_api.releases import is_retracted, read_digest, select
-from glasslog_host.errors import refuse
+from glasslog_api.releases import Released, is_retracted, read_digest, select
+from glasslog_host.errors import OperatingError, refuse
 from glasslog_lab.client import Client, ClientError
-from glasslog_lab.spool import Waiting, pack
+from glasslog_lab.spool import pack
 from glasslog_lab.weights.measuring import ModelMeasured
-from glasslog_reader.lookup import Lookup
+from glasslog_reader.lookup import Lookup, open_lookup
 from glasslog_reader.searching.query import Entry
 
 _POLL_SECONDS = 10
@@ -44,16 +46,6 @@ class Planned:
     id: bytes
     logged: Entry | None
     retracted: tuple[int, ...]
-
-
-def read_author(client: Client) -> str:
-    """Return the member name under which a node signs.
-
-    Raises:
-        OperatingError: CLIENT-nn it does not answer, or not as a node does.
-    """
-    name = _ask(client, "/v1/status").get("name")
-    return name if isinstance(name, str) else refuse("CLIENT-02", "the node's status has no member name")
 
 
 def compare_with_log(statements: Sequence[Statement], own: OwnEntries) -> list[Planned]:
@@ -76,48 +68,76 @@ def compare_with_log(statements: Sequence[Statement], own: OwnEntries) -> list[P
     ]  # fmt: skip
 
 
-def send(client: Client, pending: Sequence[Planned], timeout: float, *, as_is: bool) -> int:
-    """Submit attestations in order, and return the size of a checkpoint that covers them all.
+class LogSession:
+    """A lab's node, and the log behind it. ``own`` searches the newest checkpoint that this session has waited for."""
 
-    Raises:
-        OperatingError: PUBLISH-08 they were not published in time; CLIENT-nn.
-    """
-    items = client.encode([planned.statement for planned in pending])
-    submissions = [_pack(planned, item, as_is=as_is) for planned, item in zip(pending, items, strict=True)]
-    for planned, submission in zip(pending, submissions, strict=True):
-        if not (_is_release(planned.statement) and _is_known(client, submission.key)):
-            client.submit_packed(submission)
-    deadline, size = time.monotonic() + timeout, 0
-    for submission in submissions:
+    def __init__(self, client: Client, log: str, policy: Path | None, timeout: float, stack: ExitStack) -> None:
+        self._client, self._log, self._policy, self._timeout, self._stack = client, log, policy, timeout, stack
+        self._release_key = ""
+        name = _ask(client, "/v1/status").get("name")
+        self.author = name if isinstance(name, str) else refuse("CLIENT-02", "the node's status has no member name")
+        self.own = OwnEntries(self.author, None)
+
+    def read_history(self, name: str, version: str) -> list[tuple[Released, set[str]]]:
+        """Return the releases of a version, after waiting for one that the node holds and has not yet published.
+
+        The idempotency key of a release depends on its name, its version and the releases before it, not on its
+        content. So the node accepts one next release of a version, whoever sends it and on whatever day.
+
+        Raises:
+            OperatingError: PUBLISH-08 a pending release was not published in time; CLIENT-nn; as ``open_lookup``.
+        """
+        self._open(1)
         while True:
-            seconds = max(1, min(_POLL_SECONDS, int(deadline - time.monotonic())))
-            state = _ask(client, f"/v1/submissions/{submission.key}?wait=published&timeout={seconds}")
-            if state.get("state") == "published":
-                size = max(size, int(state["checkpoint"]))
-                break
-            if time.monotonic() >= deadline:
-                fact = f"the node has stored the attestations, but no checkpoint covered them within {timeout:g} s"
-                refuse("PUBLISH-08", fact, "see why with `glasslog status --why`, then run the same command again")
-    return size
+            history = self.own.list_releases(name, version)
+            identity = json.dumps(["release", name, version, [released.entry.index for released, _ in history]])
+            key = sha256(identity.encode()).hexdigest()
+            if key == self._release_key:
+                refuse("PUBLISH-08", f"the node has published a release of {name}@{version} that {self._log} lacks")
+            self._release_key = key
+            if not _is_known(self._client, key):
+                return history
+            self._wait([key])
 
+    def send(self, pending: Sequence[Planned], *, as_is: bool) -> None:
+        """Submit attestations in order, and wait until a checkpoint covers them all.
 
-def _is_release(statement: Statement) -> bool:
-    return statement["predicateType"] == Release.type_uri()
+        Raises:
+            OperatingError: PUBLISH-05 another release came first; PUBLISH-08 not published in time; CLIENT-nn.
+        """
+        items, keys = self._client.encode([planned.statement for planned in pending]), list[str]()
+        for planned, item in zip(pending, items, strict=True):
+            # An attestation that corrects its own withdrawn entry needs a new key, or it would be taken for a retry.
+            key = sha256(item + b"".join(index.to_bytes(8, "big") for index in planned.retracted)).hexdigest()
+            keys.append(self._release_key if planned.statement["predicateType"] == Release.type_uri() else key)
+            try:
+                self._client.submit_packed(replace(next(pack([item])), key=keys[-1], as_is=as_is))
+            except ClientError as error:
+                if error.code != "SUBMIT-09":
+                    raise
+                fact = "another release of this name and version reached the node first"
+                raise OperatingError("PUBLISH-05", fact) from error
+        self._wait(keys)
 
+    def _wait(self, keys: Sequence[str]) -> None:
+        deadline, size = time.monotonic() + self._timeout, 1
+        for key in keys:
+            while True:
+                seconds = max(1, min(_POLL_SECONDS, int(deadline - time.monotonic())))
+                state = _ask(self._client, f"/v1/submissions/{key}?wait=published&timeout={seconds}")
+                if state.get("state") == "published":
+                    size = max(size, int(state["checkpoint"]))
+                    break
+                if time.monotonic() >= deadline:
+                    fact = (
+                        f"the node holds this version's attestations, but after {self._timeout:g} s no checkpoint does"
+                    )
+                    refuse("PUBLISH-08", fact, "see why with `glasslog status --why`, then run the same command again")
+        self._open(size)
 
-def _pack(planned: Planned, item: bytes, *, as_is: bool) -> Waiting:
-    """Return a submission whose idempotency key is the same in every attempt.
-
-    A release's key leaves out its date, which changes at midnight. An attestation that corrects its own withdrawn
-    entry needs a new key, or the node would take it for a retry.
-    """
-    (submission,) = pack([item])
-    identity = item
-    if _is_release(planned.statement):
-        undated = replace(Release.read(planned.statement), placed="1970-01-01")
-        identity = statement_id(undated.statement(*read_subjects(planned.statement)))
-    suffix = b"".join(index.to_bytes(8, "big") for index in planned.retracted)
-    return replace(submission, key=sha256(identity + suffix).hexdigest(), as_is=as_is)
+    def _open(self, at_least: int) -> None:
+        lookup = self._stack.enter_context(open_lookup(self._log, self._policy, at_least=at_least))
+        self.own = OwnEntries(self.author, lookup)
 
 
 def _is_known(client: Client, key: str) -> bool:

@@ -72,8 +72,11 @@ class Released:
         return f"{self.model.name}@{self.release.version}"
 
     def list_withdrawals(self, entries: Sequence[Entry]) -> list[tuple[Entry, Withdrawal]]:
-        """Return the publisher's withdrawals of the release, of its model attestation, or of its weights."""
+        """Return the publisher's withdrawals of this version, of its model attestation, or of its weights."""
         found = [*find_withdrawals(self.entry, entries), *find_withdrawals(self.model_entry, entries)]
+        for entry, release in select(entries, Release, self.entry.author):
+            if (release.version, release.model) == (self.release.version, self.release.model):  # with other results
+                found += [pair for pair in find_withdrawals(entry, entries) if pair[1].reason != "error"]
         for entry, _ in select(entries, Model, self.entry.author):
             if self.root in list_subject_digests(entry, TENSORS):  # another name for the same weights
                 found += [pair for pair in find_withdrawals(entry, entries) if pair[1].reason not in ATTESTATION_ONLY]

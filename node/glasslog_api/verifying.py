@@ -26,7 +26,15 @@ from glasslog.statement import to_json
 from glasslog_api.calling import OneOrMany, OnProgress, StrPath, ignore_progress, list_values, translate_errors
 from glasslog_api.demands import Demands
 from glasslog_api.model_files import DOWNLOAD_AGAIN, ModelFiles
-from glasslog_api.releases import Released, find_withdrawals, list_releases, list_subject_digests, read_digest, select
+from glasslog_api.releases import (
+    ATTESTATION_ONLY,
+    Released,
+    find_withdrawals,
+    list_releases,
+    list_subject_digests,
+    read_digest,
+    select,
+)
 from glasslog_api.verdict import REFUSED, UNDETERMINED, Reason, VerificationError, VerifiedModel
 from glasslog_host.contexts import Setting, describe_policy, find_selected, resolve_explicit, resolve_policy
 from glasslog_host.errors import OperatingError, refuse
@@ -230,12 +238,12 @@ def _search_log(files: ModelFiles, given: StrPath | None, log: str, policy: Path
         if not candidates:
             _reject_unreleased(lookup, files, publisher, entries, proof)
         candidates.sort(key=lambda released: (released.entry.id in cited, released.entry.index), reverse=True)
-        matching = [released for released in candidates if released.root == root] or candidates[:1]
-        for found in {released.root for released in matching} - {None}:
-            entries += lookup.lineage(found or b"", author=publisher, segments=demands.needs_run)
+        root = root if any(released.root == root for released in candidates) else candidates[0].root
+        candidates = [released for released in candidates if released.root == root]
+        if root is not None:
+            entries += lookup.lineage(root, author=publisher, segments=demands.needs_run)
         ids = [entry.id for released in candidates for entry in (released.entry, released.model_entry)]
-        roots = [released.root for released in candidates if released.root is not None]
-        entries += lookup.find([*ids, *roots], types=[Withdrawal], author=publisher)
+        entries += lookup.find([*ids, *filter(None, [root])], types=[Withdrawal], author=publisher)
         compromised = frozenset(_list_compromised(lookup, candidates))
         if lookup.trusted is not None and lookup.trusted.head is not None and lookup.trusted.head.caution:
             notes.append(lookup.trusted.head.caution)
@@ -303,10 +311,19 @@ def _choose(
 ) -> Released:
     """Return a release that passes every check; otherwise refuse with the reasons for the closest one."""
     compare = files.compare_weights if weights_only else files.compare
+    compared = [(released, compare(released, evidence.proof)) for released in evidence.candidates]
+    # A withdrawal for cause is about the files, also where an earlier release has them under another name.
+    for_cause = [
+        pair
+        for released, differences in compared
+        for pair in (() if differences or weights_only else released.list_withdrawals(evidence.entries))
+        if pair[1].reason not in ATTESTATION_ONLY
+    ]
     refused: list[tuple[list[Reason], list[Reason], Released]] = []
-    for released in evidence.candidates:
-        differences = compare(released, evidence.proof)
-        objections = [*_list_objections(released, evidence), *demands.check(released, evidence.entries, is_offline)]
+    for released, differences in compared:
+        later = [pair for pair in for_cause if pair[0].index > released.entry.index]
+        objections = list(_list_objections(released, evidence, later))
+        objections += demands.check(released, evidence.entries, is_offline)
         if not differences and not objections:
             return released
         refused.append((differences, objections, released))
@@ -324,9 +341,11 @@ def _redo(files: ModelFiles, released: Released, evidence: _Evidence, made_from:
     return redo_derivations(model, released, evidence.entries, evidence.proof, made_from)
 
 
-def _list_objections(released: Released, evidence: _Evidence) -> Iterator[Reason]:
+def _list_objections(
+    released: Released, evidence: _Evidence, further: Sequence[tuple[Entry, Withdrawal]]
+) -> Iterator[Reason]:
     publisher = released.entry.author
-    for entry, withdrawal in released.list_withdrawals(evidence.entries):
+    for entry, withdrawal in dict([*released.list_withdrawals(evidence.entries), *further]).items():
         fact = (
             f"{publisher} withdrew it as of {withdrawal.since} (log index {entry.index}), reason: {withdrawal.reason}"
         )

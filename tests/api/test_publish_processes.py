@@ -5,17 +5,16 @@ from __future__ import annotations
 import json
 import os
 import pty
-import random
 import shutil
 import subprocess
 import sys
-from array import array
 from collections.abc import Callable, Iterator
 from dataclasses import replace
 from hashlib import sha256
 from pathlib import Path
 from typing import Any
 
+import psutil  # type: ignore[import-untyped]  # publishes no types
 import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
@@ -30,24 +29,29 @@ from glasslog.predicates.keys import CompromiseNotice
 from glasslog.predicates.model import Model
 from glasslog.predicates.release import Release
 from glasslog.predicates.values import HEAD, STATEMENT, TENSORS, Commitment, Resource
-from glasslog.predicates.withdrawal import Withdrawal
 from glasslog.statement import Statement, from_json
 from glasslog_api import release_plan
 from glasslog_cli.__main__ import run
-from glasslog_lab.client import Client
-from glasslog_lab.recorder import Memory, Recorder
-from glasslog_reader.lookup import open_lookup
-from glasslog_reader.searching.query import Query
 from glasslog_trials.testnet import Testnet as Network
 from glasslog_trials.testnet import new_testnet
 from hub_server import Hub, serve_hub
+from published_models import (
+    DATA,
+    LAB,
+    OTHER,
+    SHARDS,
+    count_entries,
+    make_tensors,
+    node_of,
+    refusal,
+    save_model,
+    submit,
+    train,
+    withdraw,
+)
 from running_testnet import run_testnet
 from s3_server import S3Server, serve_s3
 from weights_files import Given, make_safetensors
-
-LAB, OTHER = "lab-1.example", "lab-2.example"
-DATA: dict[str, Any] = {"data_source": "synthetic", "data_license": "CC0-1.0"}
-SHARDS = [f"model-0000{number}-of-00002.safetensors" for number in (1, 2)]
 
 
 @pytest.fixture(scope="module")
@@ -74,72 +78,6 @@ def hub(tmp_path: Path) -> Iterator[Hub]:
 @pytest.fixture
 def s3(tmp_path_factory: pytest.TempPathFactory) -> Iterator[S3Server]:
     yield from serve_s3(tmp_path_factory.mktemp("s3"))
-
-
-def node_of(network: Network, lab: int = 0) -> str:
-    return str(network.labs[lab].config_path)
-
-
-def make_tensors(seed: str) -> dict[str, Given]:
-    numbers = random.Random(seed)
-    return {
-        f"layers.{layer}.weight": Given("F32", (64, 64), array("f", [numbers.gauss() for _ in range(4096)]).tobytes())
-        for layer in range(4)
-    }
-
-
-def save_model(folder: Path, seed: str) -> Path:
-    """Write a sharded model, as `save_pretrained` does. Each seed gives other weights."""
-    folder.mkdir(parents=True)
-    tensors = make_tensors(seed)
-    places = {name: SHARDS[number // 2] for number, name in enumerate(tensors)}
-    for shard in SHARDS:
-        (folder / shard).write_bytes(
-            make_safetensors({name: tensors[name] for name in places if places[name] == shard})
-        )
-    (folder / "model.safetensors.index.json").write_text(json.dumps({"weight_map": places}))
-    (folder / "config.json").write_text('{"model_type": "llama"}')
-    (folder / "chat_template.jinja").write_text("{{ messages }}")
-    return folder
-
-
-def train(seed: str) -> Path:
-    """Record a run of three steps, and save its weights."""
-    weights = array("f", random.Random(seed).choices(range(1000), k=4))
-    recorder = Recorder("glasslog-records", seed).begin([Memory("w", "F32", (4,), weights)])
-    for _ in range(3):
-        weights[0] += 1
-        recorder.step([Memory("w", "F32", (4,), weights)])
-    recorder.close()
-    Path(seed).mkdir()
-    Path(seed, "model.safetensors").write_bytes(make_safetensors({"w": Given("F32", (4,), weights.tobytes())}))
-    return Path(seed)
-
-
-def count_entries(network: Network, author: str = LAB) -> int:
-    with open_lookup(node_of(network), network.policy_path) as lookup:
-        return len(lookup.search(Query(author=author)))
-
-
-def submit(network: Network, *statements: Statement, lab: int = 0) -> None:
-    with Client(node_of(network, lab)) as client:
-        (receipt,) = client.submit(statements, wait=True)
-    with open_lookup(node_of(network), network.policy_path, at_least=receipt.checkpoint or 0):
-        pass  # the first lab's node, which the tests read, has it too
-
-
-def withdraw(network: Network, algorithm: str, digest: str | None, reason: Any, lab: int = 0) -> None:
-    named = {algorithm: bytes.fromhex(digest or "")}
-    said = Withdrawal(target=Resource(digest=named), reason=reason, since="2026-01-01")
-    submit(network, said.statement(Subject("model", named)), lab=lab)
-
-
-def refusal(model: str | Path, status: int = 1, publisher: str = LAB, **options: Any) -> list[tuple[str, str | None]]:
-    with pytest.raises(glasslog.VerificationError) as raised:
-        glasslog.verify(model, publisher=publisher, **options)
-    assert raised.value.status == status, raised.value
-    json.dumps(raised.value.to_dict())
-    return [(reason.code, reason.file) for reason in raised.value.reasons]
 
 
 @pytest.fixture(scope="module")
@@ -363,6 +301,19 @@ def test_withdrawal_is_refused_with_the_log_and_only_the_publishers_counts(netwo
         glasslog.publish(folder, name=f"renamed-{target}@1", license="MIT")
 
 
+def test_withdrawal_covers_the_version_and_earlier_releases_of_the_same_files(network: Network) -> None:
+    folder, node = save_model(Path("model"), "twice"), node_of(network)
+    glasslog.publish(folder, name="twice@1", license="MIT")
+    glasslog.publish(folder, name="twice@2", license="MIT")
+    glasslog.publish(folder, name="twice@2", license="MIT", evaluations="loss=1@test.jsonl", **DATA)
+    target = glasslog.verify(folder, publisher=LAB).release.attestation
+    words = ["--target", target, "--reason", "safety", "--since", "2026-01-01", "--node", node, "--wait"]
+    assert run(["attest", "withdrawal", *words]) == 0
+    for name in (None, "twice@1", "twice@2"):
+        assert refusal(folder, log=node, name=name) == [("withdrawn", None)]
+    assert refusal(folder, log=node, name="twice@2", weights_only=True) == [("withdrawn", None)]
+
+
 def test_saved_log_is_searched_unless_offline(download: Path, network: Network) -> None:
     assert (
         run(
@@ -449,18 +400,53 @@ def test_killed_publish_is_completed_without_duplicates(network: Network, sent: 
     glasslog.verify(folder, publisher=LAB, require="run,evaluation")
 
 
+def test_version_that_the_node_still_holds_is_not_given_to_other_files(network: Network) -> None:
+    first, second = (save_model(Path(name), f"pending {name}") for name in ("first", "second"))
+    configs = {str(node.config_path) for node in network.validators[:2]}
+    validators = [child for child in psutil.Process().children(recursive=True) if configs & {*child.cmdline()}]
+    assert len(validators) == 2
+    try:
+        for process in validators:
+            process.suspend()
+        for folder in (first, second):
+            with pytest.raises(glasslog.OperatingError, match="PUBLISH-08"):
+                glasslog.publish(folder, name="pending@1", license="MIT", timeout=1)
+    finally:
+        for process in validators:
+            process.resume()
+    with pytest.raises(glasslog.OperatingError, match=r"PUBLISH-05 .* other files"):
+        glasslog.publish(second, name="pending@1", license="MIT")
+    assert not any(each.is_new for each in glasslog.publish(first, name="pending@1", license="MIT").attestations)
+
+
+def test_rerun_from_a_fresh_checkout_sends_nothing_and_no_path_is_public(tmp_path: Path) -> None:
+    folder = save_model(Path("model"), "checkout")
+    Path("score.py").write_text("print(1)")
+    options: dict[str, Any] = {"name": "checkout@1", "license": "MIT", "evaluations": "loss=1@test.jsonl", **DATA}
+    published = glasslog.publish(folder, harness=str(tmp_path / "score.py"), **options)
+    assert published.attestations[-2].statement["predicate"]["harness"]["name"] == "score.py"
+    assert str(tmp_path).encode() not in (folder / "glasslog.proof").read_bytes()
+    shutil.rmtree("glasslog-records")
+    assert not any(each.is_new for each in glasslog.publish(folder, **options).attestations)
+    with pytest.raises(glasslog.OperatingError, match=r"PUBLISH-05 .* another description"):
+        glasslog.publish(folder, description="Changed.", **options)
+    with pytest.raises(glasslog.OperatingError, match="is not a proof file"):
+        glasslog.publish(folder, proof="score.py", **options)
+
+
 def test_contradiction_sends_nothing(network: Network) -> None:
     folder, before = train("contaminated"), count_entries(network)
+    shutil.copy("train.jsonl", "copy.jsonl")
     with pytest.raises(glasslog.OperatingError, match=r"PUBLISH-04 .* contamination"):
         glasslog.publish(
-            folder, name="contaminated@1", license="MIT", data="train.jsonl", evaluations="loss=1@train.jsonl", **DATA
+            folder, name="contaminated@1", license="MIT", data="train.jsonl", evaluations="loss=1@copy.jsonl", **DATA
         )
     with pytest.raises(glasslog.OperatingError, match="GATE-05"):
         glasslog.publish(folder, name="secret@1", license="MIT", description="hf_" + "aB3dE5gH7jK9mN1pQ2" * 2)
     assert count_entries(network) == before
 
 
-def test_version_is_not_reused_until_the_error_is_withdrawn(network: Network) -> None:
+def test_version_is_not_reused_until_the_error_is_withdrawn(network: Network, monkeypatch: pytest.MonkeyPatch) -> None:
     folder = save_model(Path("model"), "corrected")
     first = glasslog.publish(folder, name="corrected@1", license="MIT")
     with pytest.raises(glasslog.OperatingError, match=r"PUBLISH-05 .* the licence MIT"):
@@ -470,6 +456,7 @@ def test_version_is_not_reused_until_the_error_is_withdrawn(network: Network) ->
     with pytest.raises(glasslog.OperatingError, match=r"PUBLISH-05 .* other files"):
         glasslog.publish(folder, name="corrected@1", license="MIT")
     withdraw(network, STATEMENT, first.attestations[-1].id, "error")
+    monkeypatch.setattr(release_plan, "today", lambda: "2999-01-01")
     with pytest.raises(glasslog.OperatingError, match=r"PUBLISH-05 you withdrew exactly this release"):
         glasslog.publish("old", name="corrected@1", license="MIT")
     glasslog.publish(folder, name="corrected@1", license="MIT")
@@ -529,6 +516,10 @@ def test_single_file_main_file_and_no_tensors(network: Network) -> None:
     for name in ("a", "b"):
         Path(f"several/{name}.safetensors").write_bytes(make_safetensors(make_tensors(f"several {name}")))
     glasslog.publish("several", name="several@1", license="MIT", main="b.safetensors")
+    replaced = Path(shutil.copytree("several", "replaced"))
+    glasslog.verify(replaced, publisher=LAB, weights_only=True)
+    flip_last_byte(replaced / "a.safetensors")
+    assert refusal(replaced, weights_only=True) == [("file-added", "a.safetensors")]
     Path("opaque").mkdir()
     Path("opaque/model.cbm").write_bytes(b"trees")
     assert glasslog.publish("opaque", name="opaque@1", license="MIT").content_root is None

@@ -13,7 +13,7 @@ from typing import Annotated, Any
 
 import typer
 
-from glasslog.predicates.base import Predicate
+from glasslog.predicates.base import Predicate, Subject
 from glasslog.predicates.referring import REFERENCES
 from glasslog.predicates.schema import (
     BoolKind,
@@ -28,6 +28,7 @@ from glasslog.predicates.schema import (
 )
 from glasslog.predicates.values import Commitment, Organisation, Resource
 from glasslog.predicates.vocabulary import PREDICATES
+from glasslog.predicates.withdrawal import Withdrawal
 from glasslog_api.references import References, may_be_taken
 from glasslog_cli.lab.emit import Destination, emit, with_destination
 from glasslog_cli.lab.facts import explain_kind, print_template, read_facts, read_subjects, state
@@ -85,7 +86,11 @@ def make_command(predicate: type[Predicate]) -> Callable[..., None]:
                 own[member.name] = _say(member, given)
         subjects, said_before = references.read_about(predicate, [str(one) for one in about or []])
         subjects = [*read_subjects(subject or []), *subjects]
-        statement = state(predicate, subjects, {**said_before, **references.complete(predicate, own)})
+        fields = {**said_before, **references.complete(predicate, own)}
+        if not subjects and predicate is Withdrawal and (target := members["member_target"]):
+            digest = references.refer(Withdrawal, "target", target)[0].digest
+            subjects = [] if digest is None else [Subject("withdrawn", digest)]
+        statement = state(predicate, subjects, fields)
         if taken := said_before.keys() - own.keys():
             typer.echo(f"taken from {(about or [])[0]}: {', '.join(sorted(taken))}", err=True)
         for word in references.list_strangers(predicate, subjects):

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import json as json_text
 import sys
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Generator, Iterator
+from contextlib import contextmanager
 from itertools import groupby
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
@@ -14,7 +15,8 @@ import typer
 from glasslog_cli.location_parameters import location_argument, location_option
 from glasslog_cli.output import print_error, print_json, print_line, wrap
 from glasslog_host.commands import spell_command
-from glasslog_host.errors import refuse
+from glasslog_host.contexts import resolve_policy
+from glasslog_host.errors import OperatingError, refuse
 
 if TYPE_CHECKING:
     from glasslog_api.publishing import Publication
@@ -31,7 +33,9 @@ def command(  # noqa: PLR0913  one parameter for each option
     evaluation: Annotated[
         list[str] | None, typer.Option("--eval", metavar="METRIC=VALUE@DATASET", help="A result. Repeatable.")
     ] = None,
-    harness: Annotated[str | None, typer.Option(help="The program that measured the results.")] = None,
+    harness: Annotated[
+        str | None, typer.Option(help="The program that measured the results: its name or file.")
+    ] = None,
     run: Annotated[
         Path | None, typer.Option(help="The run's journal or records folder. Default: search for glasslog-records.")
     ] = None,
@@ -73,7 +77,7 @@ def command(  # noqa: PLR0913  one parameter for each option
 
     if no_run and run is not None:
         refuse("PUBLISH-01", "--run and --no-run exclude each other", "leave out one of them")
-    with show_stages() as on_progress:
+    with _reporting(json=json), show_stages() as on_progress:
         publication = publish(
             model, name=name, license=license, description=description, evaluations=evaluation, harness=harness,
             run=False if no_run else run, base=base, adapter=adapter, data=data, data_source=data_source,
@@ -86,8 +90,19 @@ def command(  # noqa: PLR0913  one parameter for each option
         return
     for line in _describe_public(publication) if dry_run else ():
         print_line(line)
-    for line in _describe(publication, model, names_proof=proof is not None or model.startswith("hf://")):
+    for line in _describe(publication, model, policy, names_proof=proof is not None or model.startswith("hf://")):
         print_line(line)
+
+
+@contextmanager
+def _reporting(*, json: bool) -> Generator[None]:
+    """With ``--json``, print an error as an object too."""
+    try:
+        yield
+    except OperatingError as error:
+        if json:
+            print_json({"code": error.code, "fact": error.fact, "next": error.next_step})
+        raise
 
 
 def _note(text: str) -> None:
@@ -118,7 +133,7 @@ def _describe_public(publication: Publication) -> Iterator[str]:
     yield ""
 
 
-def _describe(publication: Publication, model: str, *, names_proof: bool) -> Iterator[str]:
+def _describe(publication: Publication, model: str, policy: Path | None, *, names_proof: bool) -> Iterator[str]:
     from glasslog_lab.locations import mask_credentials
 
     title, new = f"{publication.name}@{publication.version}", sum(each.is_new for each in publication.attestations)
@@ -143,4 +158,8 @@ def _describe(publication: Publication, model: str, *, names_proof: bool) -> Ite
         shown = mask_credentials(model) if "://" in model else Path(model)
         options = {"publisher": publication.publisher, "proof": publication.proof if names_proof else None}
         yield f"Wrote {publication.proof}"
-        yield f"Next: {spell_command('verify', shown, **options)}"
+        if policy is None and resolve_policy() is None:
+            command = spell_command("verify", shown, **options, policy="POLICY")
+            yield f"Next: {command}, where POLICY is the log's trust policy"
+        else:
+            yield f"Next: {spell_command('verify', shown, **options, policy=policy)}"
