@@ -175,10 +175,10 @@ def _say_wanted(word: str, wanted: Wanted, field: str, places: Places) -> Resour
         raise OperatingError("ATTEST-07", fact, "copy it whole, or say which digest it is: ALGORITHM:HEX")
     if Model in wanted.kinds and _read_digest(word) is None:
         is_hub_model = word.lower().startswith("hf://") and not word[5:].startswith("datasets/")
-        if is_hub_model or path.is_dir() or _is_weights_file(path):
+        if is_hub_model or (Dataset not in wanted.kinds and word.lower().startswith(_OBJECT_STORES)):
+            return _cite_remote_model(word, field, places)
+        if path.is_dir() or _is_weights_file(path):
             return _cite_model(word, field, places)
-        if Dataset not in wanted.kinds and word.lower().startswith(_OBJECT_STORES):
-            return _cite_stored_model(word, field, places)
     if Dataset in wanted.kinds and path.is_dir():
         step = f"attest it, and name its statement: {spell_command('attest', 'dataset', path, output='dataset.json')}"
         raise OperatingError("ATTEST-02", f"{word} is a folder, which no digest names", step)
@@ -204,12 +204,13 @@ def _cite_model(word: str, field: str, places: Places) -> Resource:
     return Resource(name=pin.repository, digest=digests)
 
 
-def _cite_stored_model(word: str, field: str, places: Places) -> Resource:
-    """Cite a model in an object store by its URL, which needs no access, and by its digests if it can be read."""
+def _cite_remote_model(word: str, field: str, places: Places) -> Resource:
+    """Cite a remote model by its URL, which needs no access, and by its digests if it can be read."""
     shown = mask_credentials(word)
     uri = word if shown == word and _URI.fullmatch(word) else None
     try:
-        return replace(_cite_model(word, field, places), uri=uri)
+        cited = _cite_model(word, field, places)
+        return replace(cited, uri=cited.uri or uri)
     except OperatingError as error:
         if uri is None:
             raise

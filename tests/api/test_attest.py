@@ -136,8 +136,9 @@ def test_base_model_from_the_hub_or_its_cache_is_pinned(hub: Hub) -> None:
     }
     for base in ("hf://lab/base", str(resolve("hf://lab/base").path)):
         assert attest_model("tuned", base_model=base).statement["predicate"]["baseModel"] == [pinned]
-    with pytest.raises(OperatingError, match="LOCATION-02"):
-        attest_model("tuned", base_model="hf://lab/mistyped")
+    unread = attest_model("tuned", base_model="hf://lab/mistyped")  # as 0.2.0 recorded it
+    assert unread.statement["predicate"]["baseModel"] == [{"uri": "hf://lab/mistyped"}]
+    assert any("cited by its URL only" in note and "LOCATION-02" in note for note in unread.notes)
 
 
 def test_commands_take_hub_locations(hub: Hub) -> None:

@@ -234,13 +234,14 @@ def attest_run(
         journals = {file: read_journal(file) for file in list_journals(path)}
         if not to.as_json:
             _tell(path, journals)
-        statements = list[Statement]()
+        statements, starts = list[Statement](), list[Statement]()
         for file, journal in journals.items():
             if not path.is_dir() or _is_stated(journal):
-                statements += [*_link_start(file, base), *journal_statements(journal, facts)]
+                statements += journal_statements(journal, facts)
+                starts += _link_start(file, base)
         if not statements:
             raise OperatingError("RECORD-12", f"no run in {path} has a step")
-        emit(statements, to, apart=True)
+        emit([*statements, *starts], to, apart=True)  # last, because programs address the others by position
         return
     if to.spool is None or to.show_public or to.output is not None:
         raise OperatingError("RECORD-09", "--follow sends through a spool alone")
