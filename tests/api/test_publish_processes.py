@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import os
 import pty
+import select
 import shutil
 import subprocess
 import sys
@@ -464,18 +465,27 @@ def test_version_is_not_reused_until_the_error_is_withdrawn(network: Network, mo
     assert refusal("old", log=node_of(network)) == [("withdrawn", None)]
 
 
-def test_dataset_is_asked_about_once_on_a_terminal() -> None:
+def test_dataset_is_asked_about_once_on_a_terminal(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("TERM", "xterm")
     folder = save_model(Path("model"), "asked")
     words = ["publish", str(folder), "--name", "asked@1", "--license", "MIT", "--eval", "loss=1@test.jsonl"]
     with pytest.raises(glasslog.OperatingError, match=r"PUBLISH-03 .* test\.jsonl .* --data-source .* --data-license"):
         glasslog.publish(folder, name="asked@1", license="MIT", evaluations="loss=1@test.jsonl")
     keyboard, terminal = pty.openpty()
     os.write(keyboard, b"made up\nsynthetic\nCC0-1.0\n")
-    command = [sys.executable, "-m", "glasslog_cli", *words, "--dry-run"]
-    asked = subprocess.run(command, stdin=terminal, capture_output=True, text=True, check=True, timeout=120)
+    program = (
+        "from glasslog_lab import progress as p; from glasslog_cli.__main__ import main; p.BAR_SECONDS = 0; main()"
+    )
+    command = [sys.executable, "-c", program, *words, "--dry-run"]
+    asked = subprocess.run(command, stdin=terminal, stdout=subprocess.PIPE, stderr=terminal, text=True, check=True)
+    screen = b""
+    while select.select([keyboard], [], [], 0.5)[0]:
+        screen += os.read(keyboard, 1 << 16)
     os.close(keyboard)
     os.close(terminal)
-    assert "'made up' is not one of" in asked.stderr
+    assert b"'made up' is not one of" in screen
+    before = screen.partition(b"Where does test.jsonl come from")[0]
+    assert before.count(b"\x1b[?25l") == before.count(b"\x1b[?25h") > 0, "a progress bar would hide the question"
     assert '"license": "CC0-1.0"' in asked.stdout
     assert Path("glasslog.toml").read_text() == '[datasets."test.jsonl"]\nsource = "synthetic"\nlicense = "CC0-1.0"\n'
     assert run(words) == 0

@@ -70,7 +70,9 @@ def test_a_date_is_told_with_what_it_rests_on(files: tuple[Path, Path], capsys: 
         assert value["no_later_than"] == "2027-01-15T08:00:02Z"
 
 
-def test_bundle_that_fails_is_one_line_and_the_policy(files: tuple[Path, Path], capsys: pytest.CaptureFixture[str]) -> None:
+def test_bundle_that_fails_is_one_line_and_the_policy(
+    files: tuple[Path, Path], capsys: pytest.CaptureFixture[str]
+) -> None:
     bundle, policy = files
     bundle.write_bytes(flip(bundle.read_bytes(), 5_000))
     assert run(["verify", str(bundle), "--policy", str(policy)]) == 1

@@ -200,7 +200,7 @@ def test_a_screen_wraps_what_a_terminal_is_too_narrow_for(monkeypatch: pytest.Mo
 
 def test_a_model_that_is_not_there_is_refused_before_anything_starts(tmp_path: Path) -> None:
     with pytest.raises(OperatingError, match=r"^FILE-01 there is no .* Next: "):
-        demo_command.command(tmp_path / "none")
+        demo_command.command(str(tmp_path / "none"))
 
 
 @pytest.mark.processes

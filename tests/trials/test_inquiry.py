@@ -95,7 +95,7 @@ def test_what_it_cannot_do_is_refused_before_anything_starts(tmp_path: Path, mon
     with pytest.raises(OperatingError, match=r"^DEMO-10 --tamper .* Next: "):
         demo_command.command(taken=True, tamper=True, keep=kept)
     with pytest.raises(OperatingError, match=r"^DEMO-10 --model .* Next: "):
-        demo_command.command(taken=True, model=tmp_path, keep=kept)
+        demo_command.command(taken=True, model=str(tmp_path), keep=kept)
     for name in [one for one in sys.modules if one.startswith("glasslog_trials.inquiry.")]:
         monkeypatch.delitem(sys.modules, name)
     monkeypatch.setitem(sys.modules, "numpy", None)

@@ -5,9 +5,10 @@ from __future__ import annotations
 import json as json_text
 import sys
 from collections.abc import Callable, Generator, Iterator
-from contextlib import contextmanager
+from contextlib import ExitStack, closing, contextmanager
 from itertools import groupby
 from pathlib import Path
+from threading import Lock
 from typing import TYPE_CHECKING, Annotated
 
 import typer
@@ -17,6 +18,7 @@ from glasslog_cli.output import print_error, print_json, print_line, wrap
 from glasslog_host.commands import spell_command
 from glasslog_host.contexts import resolve_policy
 from glasslog_host.errors import OperatingError, refuse
+from glasslog_lab.progress import Steps, show_stages
 
 if TYPE_CHECKING:
     from glasslog_api.publishing import Publication
@@ -73,17 +75,17 @@ def command(  # noqa: PLR0913  one parameter for each option
     again enters nothing twice. It writes glasslog.proof into the folder, for `glasslog verify`.
     """
     from glasslog_api.publishing import publish
-    from glasslog_lab.progress import show_stages
 
     if no_run and run is not None:
         refuse("PUBLISH-01", "--run and --no-run exclude each other", "leave out one of them")
-    with _reporting(json=json), show_stages() as on_progress:
+    with _reporting(json=json), closing(_Terminal()) as terminal:
         publication = publish(
             model, name=name, license=license, description=description, evaluations=evaluation, harness=harness,
             run=False if no_run else run, base=base, adapter=adapter, data=data, data_source=data_source,
             data_license=data_license, fingerprint=fingerprint, main=main, proof=proof, node=node,
             token_file=token_file, policy=policy, log=log, dry_run=dry_run, as_is=as_is, timeout=timeout,
-            ask=_ask if sys.stdin is not None and sys.stdin.isatty() else None, on_progress=on_progress, on_note=_note,
+            ask=terminal.ask if sys.stdin is not None and sys.stdin.isatty() else None,
+            on_progress=terminal.show_progress, on_note=terminal.note,
         )  # fmt: skip
     if json:
         print_json(publication.to_dict())
@@ -105,21 +107,38 @@ def _reporting(*, json: bool) -> Generator[None]:
         raise
 
 
-def _note(text: str) -> None:
-    for line in wrap(text, "", "  "):
-        print_error(line)
+class _Terminal:
+    """Shares standard error between progress, notes and questions. A bar is removed first, or it would hide them."""
 
+    def __init__(self) -> None:
+        self._bar, self._lock = ExitStack(), Lock()
+        self._show: Steps | None = None
 
-def _ask(question: str, check: Callable[[str], str | None]) -> str:
-    while True:
-        sys.stderr.write("\n".join(wrap(f"{question}?", "", "  ")) + " ")
-        sys.stderr.flush()
-        answer = sys.stdin.readline()
-        if not answer:
-            refuse("PUBLISH-03", "the question was not answered, and nothing was sent")
-        if (objection := check(answer.strip())) is None:
-            return answer.strip()
-        _note(objection)
+    def close(self) -> None:
+        self._bar.close()
+        self._show = None
+
+    def show_progress(self, stage: str, done: int, total: int) -> None:
+        with self._lock:  # files are read by several threads
+            self._show = self._show or self._bar.enter_context(show_stages())
+            self._show(stage, done, total)
+
+    def note(self, text: str) -> None:
+        self.close()
+        for line in wrap(text, "", "  "):
+            print_error(line)
+
+    def ask(self, question: str, check: Callable[[str], str | None]) -> str:
+        self.close()
+        while True:
+            sys.stderr.write("\n".join(wrap(f"{question}?", "", "  ")) + " ")
+            sys.stderr.flush()
+            answer = sys.stdin.readline()
+            if not answer:
+                refuse("PUBLISH-03", "the question was not answered, and nothing was sent")
+            if (objection := check(answer.strip())) is None:
+                return answer.strip()
+            self.note(objection)
 
 
 def _describe_public(publication: Publication) -> Iterator[str]:

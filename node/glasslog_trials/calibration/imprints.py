@@ -304,5 +304,5 @@ def measure_cost(folder: Path, rounds: int = 3) -> tuple[float, float]:
     return (time(lambda: take_imprint(path)) - alone) / hashing, traced / hashing
 
 
-def _show_nothing(_path: Path) -> nullcontext[Progress]:
+def _show_nothing(_where: object) -> nullcontext[Progress]:
     return nullcontext(lambda _count: None)
