@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Callable, Collection, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from hashlib import sha256
 from typing import Any
@@ -76,18 +77,20 @@ class ModelFiles:
         reasons = self._compare_listing(attested)
         differing = {reason.file for reason in reasons}
         names = [name for name in attested if name not in differing]
-        if not names:
-            return reasons
         algorithm: Digest = "blake3" if all("blake3" in file.digest for file in attested.values()) else "sha256"
-        reading = self._read(names, {algorithm, "tensors"}, _find_main(released.model))
-        for file in reading.measured.files:
+        reading = self._read(names, {algorithm, "tensors"}, _find_main(released.model)) if names else None
+        for file in () if reading is None else reading.measured.files:
             if file.digest[algorithm] != attested[file.name].digest.get(algorithm):
                 fact = f"{quote(file.name)} was changed: its {algorithm} digest is not the published one"
                 reasons.append(Reason("file-changed", fact, DOWNLOAD_AGAIN, file.name))
-        if reasons and reading.measured.content_root is None:
-            return reasons
-        # Also when all files match: the lineage is about the content root, so that must be the root of these files.
-        return reasons + self._compare_tensors(released, proof, reading)
+        if reading is not None and not (reasons and reading.measured.content_root is None):
+            # Also when all files match: the lineage is about the content root, so it must be the root of these files.
+            reasons += self._compare_tensors(released, proof, reading)
+        else:
+            with suppress(OperatingError):  # refused already; the tensors may show that the proof is another model's
+                found = self._compare_tensors(released, proof, _Reading(self.read_weights(released)))
+                reasons += [reason for reason in found if reason.code == "other-model"]
+        return sorted(reasons, key=lambda reason: reason.code != "other-model")
 
     def compare_weights(self, released: Released, proof: ModelProof | None) -> list[Reason]:
         """Return a reason if the tensors are not those of a release, however they are stored."""
@@ -167,7 +170,10 @@ class ModelFiles:
             return [Reason("other-model", f"the proof is for {released.title}, and no tensor here matches it", step)]
         count = len({tensor.name for tensor in (*published, *measured.tensors)})
         fact = f"{len(names):,} of {count:,} tensors differ from {released.title}, first {quote(names[0])}"
-        return [Reason("weights-changed", fact.replace("differ", "differs", len(names) == 1), step)]
+        fact += "; the proof may be for a related model"
+        if len(names) == 1:
+            fact = f"1 of {count:,} tensors differs from {released.title}: {quote(names[0])}"
+        return [Reason("weights-changed", fact, step)]
 
     def _read(self, names: Collection[str], digests: Collection[Digest], main: str | None) -> _Reading:
         wanted, algorithms = frozenset(names), frozenset(digests)

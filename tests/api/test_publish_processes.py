@@ -160,7 +160,7 @@ def test_changed_weight_is_named_and_exits_1(download: Path, capsys: pytest.Capt
     flip_last_byte(download / SHARDS[1])
     assert run(["verify", "download", "--publisher", LAB]) == 1
     printed = capsys.readouterr().err
-    assert "1 of 4 tensors differs from sums@1, first 'layers.3.weight'" in printed
+    assert "1 of 4 tensors differs from sums@1: 'layers.3.weight'" in printed
     assert "Trust policy: " in printed
 
 
@@ -168,7 +168,8 @@ def test_other_publisher_and_other_proof_are_refused(download: Path, released: P
     assert refusal(download, publisher=OTHER) == [("wrong-publisher", None)]
     assert refusal(download, publisher=OTHER, log=node_of(network)) == [("wrong-publisher", None)]
     shutil.copy(released / "unrelated" / "glasslog.proof", download)
-    assert refusal(download)[-1] == ("other-model", None)
+    assert refusal(download)[0] == ("other-model", None)
+    assert refusal(train("smaller"), proof=download / "glasslog.proof")[0] == ("other-model", None)
     assert glasslog.verify(download, publisher=LAB, log=node_of(network)).release.name == "sums"
 
 
