@@ -217,7 +217,7 @@ def index_dataset(  # noqa: PLR0913  optional keyword arguments
         OperatingError: DATA-nn, FILE-nn, CLUSTER-nn.
     """
     if dataset is None:
-        refuse("DATA-34", "nothing says which data set is meant", "name its file or folder, or --from-index")
+        refuse("DATA-34", "no dataset is named", "name its file or folder, or --from-index")
     location = as_location(dataset, "dataset")
     is_local = not is_url(location.text)
     index = index or Path(f"{Path(location.text).resolve().name if is_local else location.name}.records")
@@ -279,7 +279,7 @@ def _plan_overlap(
             refuse("DATA-34", "--case and --one-in say how to make an index of sequences", "add --overlap")
         return None
     if from_index is not None:
-        refuse("DATA-34", "--overlap needs the texts, and --from-index reads none", "name the data set itself")
+        refuse("DATA-34", "--overlap needs the texts, and --from-index reads none", "name the dataset itself")
     from glasslog.detection.overlap.case import PUBLIC_EPOCH  # lazy: it loads the bundle verifier
 
     if folder is None:
@@ -288,7 +288,7 @@ def _plan_overlap(
     with as_operating():
         drawn = case.draw_epoch()
     if drawn.beacon is None:
-        fact = f"{folder} proves no random bytes that an institute drew after both data sets were in the log"
+        fact = f"{folder} proves no random bytes that an institute drew after both datasets were in the log"
         step = "add the dated bundles of its first `beacon` drawn after them, and of the one before, and --policy"
         refuse("OVERLAP-04", fact, step)
     return _OverlapPlan(one_in, drawn.value, case)

@@ -1,4 +1,4 @@
-"""A case of two data sets as a folder: bundles, or mere statements, under any names (specs/overlap.md, H6)."""
+"""A case of two datasets as a folder: bundles, or mere statements, under any names (specs/overlap.md, H6)."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ def read_case(folder: Path, policy: Path | None, on_note: OnNote) -> Case:
     """Return the case that a folder holds. Without a policy nothing in it is proved, which leaves leads.
 
     Raises:
-        OperatingError: OVERLAP-04, it is not of two data sets; FILE-01; NOTE-nn, POLICY-nn, BUNDLE-nn, a bundle does
+        OperatingError: OVERLAP-04, it is not of two datasets; FILE-01; NOTE-nn, POLICY-nn, BUNDLE-nn, a bundle does
             not verify; EXPORT-nn or IMPORT-nn, a file of statements has a fault.
     """
     from glasslog.detection.overlap.case import Case
