@@ -48,7 +48,8 @@ def test_members_that_know_only_link_1_link_in_it_whoever_dials(dials: str) -> N
 def test_second_process_is_refused_and_told_while_the_first_one_answers() -> None:
     async def test() -> None:
         town = Town("a", "b")
-        a, second = town.transport("a"), second_process(town, "b")
+        # Only b dials: of two simultaneous connections one is replaced, which is reported as a lost peer.
+        a, second = town.transport("a", unknown=("b",)), second_process(town, "b")
         async with running(a):
             async with running(first := town.transport("b")):
                 await next_event(a, PeerConnected, peer="b")
