@@ -36,6 +36,12 @@ async def serve_connections(
     wrapped = wrap_app(app, config.wsgi_max_body_size, "asgi")  # type: ignore[arg-type]  # Starlette's types are wider
 
     async def serve_one(stream: trio.SocketStream) -> None:
+        try:
+            await converse(stream)
+        except Exception:  # noqa: BLE001 - the boundary: an error in one connection ends only that connection
+            structlog.get_logger().exception("connection failed")
+
+    async def converse(stream: trio.SocketStream) -> None:
         if await _Connection(stream, app, config, context).serve_plain():
             async with trio.open_nursery() as nursery:
                 nursery.start_soon(_close_when_cancelled, stream)
