@@ -1,9 +1,9 @@
 """What earlier runs found in files that have not changed since: a cache that says nothing rather than something false.
 
 A record is used only for files whose device, inode, size, modification and change times are those it was made for
-(K9). A user cannot set the change time. A file written to within two seconds before it was measured is never
-recorded, since a second write could leave the same times. A record carries the digest of its own bytes; one that is
-torn, altered, another user's or of another version is passed over. What it cannot know is said in specs/weights.md.
+(K9). That is evidence only if every later write changes the change time: see ``is_reusable`` and ``flush_writes``.
+A record carries the digest of its own bytes; one that is torn, altered, another user's or of another version is
+ignored. specs/weights.md lists what the cache cannot detect.
 """
 
 from __future__ import annotations
@@ -11,7 +11,9 @@ from __future__ import annotations
 import os
 import stat
 import sys
+from collections.abc import Callable, Container, Iterable
 from contextlib import suppress
+from functools import cache
 from pathlib import Path
 from threading import Lock, get_ident
 from typing import Any
@@ -19,14 +21,15 @@ from typing import Any
 from blake3 import blake3
 
 from glasslog_host.files import HAS_MODES, NOFOLLOW, PLAIN
-from glasslog_lab.walking import PlainKey
+from glasslog_lab.walking import READ_ONLY, PlainKey
 
-MAGIC = b"glasslog weights cache 2\n"  # another number whenever a reader would find something else in a file
+MAGIC = b"glasslog weights cache 3\n"  # another number whenever a reader would find something else in a file
 SETTLED_NS = 2_000_000_000  # the coarsest times that a file system in use keeps (FAT)
 RECORDS_MAX = 4_096
 RECORD_BYTES_MAX = 256 << 20
 BYTES_MAX = 1 << 30  # of all records
 _SUFFIX = ".digests"
+_WRITE_AND_WAIT = 7  # SYNC_FILE_RANGE_WAIT_BEFORE | _WRITE | _WAIT_AFTER
 
 
 def find_cache_folder() -> Path:
@@ -42,6 +45,42 @@ def is_settled(key: PlainKey, started_ns: int) -> bool:
     """Whether every write to a file after ``started_ns``, by the clock of its times, gives it another key."""
     _, _, _, mtime_ns, ctime_ns = key
     return started_ns - mtime_ns >= SETTLED_NS and started_ns - ctime_ns >= SETTLED_NS
+
+
+def is_reusable(key: PlainKey, started_ns: int, trusted: Container[int]) -> bool:
+    """Whether an equal key later proves that the file is unchanged, provided ``flush_writes`` preceded the reading.
+
+    ``trusted`` is ``list_trusted_devices()``. A change time of whole seconds comes from an image builder.
+    """
+    return key[0] in trusted and key[4] % 1_000_000_000 != 0 and is_settled(key, started_ns)
+
+
+def flush_writes(places: Iterable[str | Path]) -> bool:
+    """Write back the dirty pages of files that are about to be read; return whether that succeeded for all.
+
+    A write through a shared mapping updates the change time only if its page was clean. Unlike ``fdatasync``,
+    ``sync_file_range`` costs no disk access for a clean file.
+    """
+    try:
+        for place in places:
+            descriptor = os.open(place, READ_ONLY)
+            try:
+                if _load_sync_file_range()(descriptor, 0, 0, _WRITE_AND_WAIT):
+                    return False
+            finally:
+                os.close(descriptor)
+    except (OSError, AttributeError, ImportError, TypeError):  # the last three: no ctypes, or not Linux
+        return False
+    return True
+
+
+@cache
+def _load_sync_file_range() -> Callable[[int, int, int, int], int]:
+    import ctypes
+
+    function = ctypes.CDLL(None).sync_file_range
+    function.argtypes = (ctypes.c_int, ctypes.c_int64, ctypes.c_int64, ctypes.c_uint)
+    return function
 
 
 class Cache:

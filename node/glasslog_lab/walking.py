@@ -26,7 +26,9 @@ _PATH_CHARACTERS_MAX = 250  # every system takes such a path, however many bytes
 _BATCH_FILES = 4_096
 _IS_POSIX = os.name == "posix"
 _MOUNTS = Path("/proc/self/mountinfo")
-_LOCAL = {b"btrfs", b"ext2", b"ext3", b"ext4", b"f2fs", b"tmpfs", b"xfs", b"zfs"}  # these have no server to ask
+_TRUSTED = {b"btrfs", b"ext3", b"ext4", b"f2fs", b"xfs"}  # a write to a clean page updates the change time
+_LOCAL = _TRUSTED | {b"ext2", b"tmpfs", b"zfs"}  # these have no server to ask
+_IMAGE_MAJORS = {7, 43}  # loop and network block devices, whose numbers are reused for the next image
 _ALL_READ = stat.S_IRUSR | stat.S_IRGRP | stat.S_IROTH
 
 Place: TypeAlias = "str | Path | StoredObject"  # where a listed file is: its real path, or an object in a store
@@ -235,15 +237,32 @@ def glance_at_all(places: Iterable[str | Path]) -> list[PlainKey | None]:
 
 def list_local_devices() -> set[int]:
     """Return the devices whose files are this machine's own, as far as Linux says so."""
-    found = set[int]()
+    return {device for device, kind, _ in _list_mounts() if kind in _LOCAL}
+
+
+def list_trusted_devices() -> set[int]:
+    """Return the devices on which a file cannot change without a new change time (K9); none outside Linux.
+
+    A read-only file system is left out because it may be an image, whose times are whatever its builder chose.
+    """
+    return {
+        device
+        for device, kind, options in _list_mounts()
+        if kind in _TRUSTED and b"rw" in options and os.major(device) not in _IMAGE_MAJORS
+    }
+
+
+def _list_mounts() -> list[tuple[int, bytes, list[bytes]]]:
+    """Return the device, file system type and superblock options of each mount."""
+    mounts = list[tuple[int, bytes, list[bytes]]]()
     with suppress(OSError, ValueError):
         for line in _MOUNTS.read_bytes().splitlines():
             mount, _, system = line.partition(b" - ")
-            if system.partition(b" ")[0] in _LOCAL:
-                _, _, device, *_ = mount.split()
-                major, minor = map(int, device.split(b":"))
-                found.add(os.makedev(major, minor))
-    return found
+            _, _, device, *_ = mount.split()
+            kind, *_, options = system.split()
+            major, minor = map(int, device.split(b":"))
+            mounts.append((os.makedev(major, minor), kind, options.split(b",")))
+    return mounts
 
 
 def find_size(place: Place) -> int:
