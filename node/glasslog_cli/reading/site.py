@@ -34,7 +34,7 @@ def check(
     copies: Annotated[Path | None, typer.Option(metavar="FILE", help=_COPIES_HELP)] = None,
     json: Annotated[bool, typer.Option("--json", help="Print one JSON object.")] = False,
 ) -> None:
-    """Make a copy's page, policy and search index again from its verified leaves, and say what differs.
+    """Check a copy's page, policy, search index, dates and epoch proofs against its verified leaves.
 
     Status: 0 sound, 1 a file or a validator's statement is false, 2 something is missing, 3 nobody vouches for it.
     """

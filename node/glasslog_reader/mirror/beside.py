@@ -38,9 +38,10 @@ def copy_dates(
     listed = upstream.dates() or DateList()
     notes = dict(old.notes)
     for day, size in listed.notes.items():
-        note = upstream.note_of_day(day) if day not in notes and 0 < size <= trusted.size else None
+        is_kept = day in notes and folder.read(note_path(day), NOTE_BYTES_MAX) is not None
+        note = upstream.note_of_day(day) if not is_kept and 0 < size <= trusted.size else None
         if note is not None:
-            _check_note(note, size, origin, trusted, None if choose is None else choose(size), day)
+            check_note(note_path(day), size, origin, trusted, None if choose is None else choose(size), note)
             folder.write(note_path(day), note)
             notes[day] = size
     votes = (*old.votes, *_look_through(folder, old.size, trusted.size))
@@ -51,12 +52,22 @@ def copy_dates(
         folder.settle(DATES)
 
 
-def _check_note(data: bytes, size: int, origin: str, trusted: TrustedTiles, policy: Policy | None, day: str) -> None:
-    note, stated = read_checkpoint(data, note_path(day))
+def check_note(
+    path: str,
+    size: int,
+    origin: str,
+    trusted: TrustedTiles,
+    policy: Policy | None,
+    data: bytes,
+    *,
+    strict: bool = False,
+) -> None:
+    """Require a signed checkpoint of the mirrored log at ``size``; if ``strict``, with no keys but the policy's."""
+    note, stated = read_checkpoint(data, path)
     if stated != Checkpoint(origin, size, trusted.prefix(size).root()):
-        raise ProofError("MIRROR-01", f"{note_path(day)} is not of the log that is served beside it")
+        raise ProofError("MIRROR-01", f"{path} is not of the log that is served beside it")
     if policy is not None:
-        policy.check(note)
+        policy.check(note, strict=strict)
 
 
 def _look_through(folder: LogFolder, start: int, size: int) -> list[int]:

@@ -5,9 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from hashlib import sha256
-from typing import Literal, NamedTuple
+from typing import Literal
 
 from glasslog.change.tenure import Tenure, Tenures
+from glasslog.dating import DATE_LIST_BYTES_MAX, DATES
 from glasslog.entry import Genesis, StatementEntry, decode_leaf
 from glasslog.errors import ProtocolError
 from glasslog.policy import POLICY_BYTES_MAX, Policy, make_policy, select_validators
@@ -19,6 +20,8 @@ from glasslog_explorer.page import PAGE_BYTES_MAX, Copy, find_network
 from glasslog_explorer.site import PAGE, POLICY, choose_tenure, make_front, names_page
 from glasslog_host.errors import refuse
 from glasslog_host.texts import plain_lines
+from glasslog_reader.mirror.epochs import Epochs
+from glasslog_reader.mirror.side_files import Fault, VoteFinder, judge_dates, judge_epochs, judge_witnessed
 from glasslog_reader.mirror.site import list_stated
 from glasslog_reader.mirror.verified import VerifiedCopy
 from glasslog_reader.sources import open_source
@@ -30,13 +33,6 @@ _VERDICTS: dict[str, Verdict] = {
     "SITE-03": "broken", "SITE-05": "broken", "SITE-04": "incomplete", "SITE-06": "unconfirmed",
 }  # fmt: skip
 _FALSE = "is not what the log's leaves make"
-
-
-class Fault(NamedTuple):
-    """What is the matter with a file, or with a validator's statement."""
-
-    code: str
-    fact: str
 
 
 @dataclass(frozen=True, slots=True)
@@ -84,17 +80,19 @@ def check_site(
         if not isinstance(source, TlogSource):
             refuse("SITE-04", f"{target} is a store, which has no page", "name a mirror's folder or a node's address")
         head = source.read(HEAD_PATH, size_max=HEAD_BYTES_MAX)
-    with open_source(target) as source:  # anew: a checkpoint that is read after the head is not older than that
+        dates = source.read(DATES, size_max=DATE_LIST_BYTES_MAX)
+    with open_source(target) as source:  # again: a checkpoint that is read after these files is not older
         assert isinstance(source, TlogSource), "it was a moment ago"
         copy = VerifiedCopy(source)
         if policy is not None:
             policy.check(copy.parsed)
-        return _check(copy, head, copies, progress, is_confirmed=policy is not None)
+        return _check(copy, head, dates, copies, progress, is_confirmed=policy is not None)
 
 
 def _check(
     copy: VerifiedCopy,
     head: bytes | None,
+    dates: bytes | None,
     copies: tuple[Copy, ...] | None,
     progress: Progress | None,
     *,
@@ -111,11 +109,13 @@ def _check(
     def read(path: str, most: int) -> bytes | None:
         return head if path == HEAD_PATH else copy.read(path, size_max=most)
 
-    index = check_index(read, copy.size, copy.leaves, progress)
+    votes, epochs = VoteFinder(copy), Epochs(genesis, tenures)
+    index = check_index(read, copy.size, votes.leaves, progress)
     digest = None if page is None or network is None else sha256(page).digest()
     stated_by = () if digest is None else _list_vouching(copy, index.true_statements, digest, tenure)
     is_this_release = page == make_front(genesis, tenure, copies).page
     faults = [*_judge_index(index, head, copy.size), *_judge_policy(POLICY, policy, genesis, tenures, tenure)]
+    faults += [*judge_dates(copy, epochs, dates, votes.finish()), *judge_epochs(copy, epochs), *judge_witnessed(copy)]
     if network is None:
         faults.append(Fault("SITE-04", f"{PAGE} is {'missing' if page is None else 'no explorer, or a damaged one'}"))
     elif (network.origin, network.genesis) != (genesis.origin, tenure.members.genesis_hash):

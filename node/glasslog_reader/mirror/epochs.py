@@ -63,8 +63,14 @@ def copy_epochs(upstream: Upstream, folder: LogFolder, trusted: TrustedTiles) ->
 def _copy_change(upstream: Upstream, folder: LogFolder, before: Tenure, after: Tenure) -> None:
     name = change_path(before.epoch)
     data = None if folder.read(name, MESSAGE_BYTES_MAX) is not None else upstream.approved(before.epoch)
-    if data is None:
-        return
+    if data is not None:
+        check_change(before, after, data)
+        folder.put(name, data)
+
+
+def check_change(before: Tenure, after: Tenure, data: bytes) -> None:
+    """Require the approved change that ended an epoch. Raises ``ProofError`` MIRROR-01."""
+    name = change_path(before.epoch)
     try:
         approved = decode_decision(data)
         check_approvals(approved.change, approved.approvals, before.members)
@@ -72,7 +78,6 @@ def _copy_change(upstream: Upstream, folder: LogFolder, before: Tenure, after: T
         raise _refuse(name, error) from error
     if approved.change != after.change:
         raise _refuse(name)
-    folder.put(name, data)
 
 
 def _copy_hand_over(
@@ -83,8 +88,14 @@ def _copy_hand_over(
     name = hand_over_path(before.epoch)
     known = folder.read(name, HANDOVER_BYTES_MAX)
     data = None if known is not None and HandOver.decode(known).closing else upstream.hand_over(before.epoch)
-    if data is None or data == known:
-        return
+    if data is not None and data != known:
+        check_hand_over(trusted, epochs, before, after, data)
+        folder.put(name, data)
+
+
+def check_hand_over(trusted: TrustedTiles, epochs: Epochs, before: Tenure, after: Tenure, data: bytes) -> None:
+    """Require the proof of the transition between two epochs. Raises ``ProofError`` MIRROR-01."""
+    name = hand_over_path(before.epoch)
     try:
         given = HandOver.decode(data)
         if given.closing:
@@ -95,7 +106,6 @@ def _copy_hand_over(
     root = trusted.prefix(after.begins).root()
     if (stated.size, stated.root, given.members) != (after.begins, root, after.members.leaves()):
         raise _refuse(name)
-    folder.put(name, data)
 
 
 def _refuse(name: str, error: ProtocolError | None = None) -> ProofError:

@@ -53,7 +53,7 @@ class VerifiedCopy(TlogSource):
         self.label = source.label
         self.note, self.parsed, self.stated = read_published(source)
         self._source = source
-        self._trusted = TrustedTiles(self.stated.size, self.stated.root, SourceReader(source).tile)
+        self.trusted = TrustedTiles(self.stated.size, self.stated.root, SourceReader(source).tile)
         self.leaves = lru_cache(_KEPT)(self._split)
 
     def read(self, path: str, *, size_max: int) -> bytes | None:
@@ -63,7 +63,7 @@ class VerifiedCopy(TlogSource):
     def entries(self, index: int, width: int) -> bytes:
         """Return an entry bundle, as wide as the checkpoint makes it."""
         found = self._source.entries(index, width)
-        return require_entries(found, entries_path(index, width), self._trusted.tile(0, index))
+        return require_entries(found, entries_path(index, width), self.trusted.tile(0, index))
 
     def _split(self, bundle: int) -> list[bytes]:
         return split_entries(self.entries(bundle, tile_width(self.size, 0, bundle)))

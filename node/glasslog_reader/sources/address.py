@@ -9,7 +9,7 @@ from glasslog.light.epochs import HANDOVER_BYTES_MAX
 from glasslog.limits import MESSAGE_BYTES_MAX
 from glasslog_host.errors import OperatingError
 from glasslog_host.web import Answer, KeptConnections, UnansweredError, ask
-from glasslog_reader.sources.tlog import TlogSource
+from glasslog_reader.sources.tlog import TlogSource, find_compression
 
 _NEXT = "check the address and repeat this, or audit a copy of the replica"
 _MISSING = (403, 404, 410)  # 403: what buckets answer where a file is not there and may not be listed
@@ -49,7 +49,7 @@ class LogAddress(TlogSource):
         """Return what is served at a path; None where nothing is.
 
         Raises:
-            OperatingError: SOURCE-02, it cannot be had; SOURCE-05, not in time.
+            OperatingError: SOURCE-02, it cannot be had; SOURCE-05, not in time; SOURCE-06, it is compressed.
         """
         url = f"{self.label}/{path}"
         request = partial(ask, url) if self._connections is None else partial(self._connections.ask, path)
@@ -64,6 +64,9 @@ class LogAddress(TlogSource):
             return None
         if answer.status != 200:
             raise _refuse(f"{url} answered {answer.status}{_say_when(answer)}", answer.proxy, _NEXT)
+        if compression := find_compression(path, answer.body):
+            fact = f"{url} is compressed with {compression}, and its Content-Encoding header does not say so"
+            raise OperatingError("SOURCE-06", fact)
         if answer.page is None or path == _EXPLORER:
             return answer.body
         if _may_miss(path):

@@ -5,6 +5,7 @@ Below a folder they are a static mirror as it would be served; an address has th
 
 from __future__ import annotations
 
+import re
 from abc import ABC, abstractmethod
 from collections.abc import Iterator
 from functools import cached_property
@@ -18,9 +19,22 @@ from glasslog.light.epochs import HANDOVER_BYTES_MAX, change_path, hand_over_pat
 from glasslog.limits import MESSAGE_BYTES_MAX
 from glasslog.note import NOTE_BYTES_MAX, Note
 from glasslog.tiles import TILE_BYTES, TILE_WIDTH, entries_path, join_entries, split_entries, tile_path, tile_width
+from glasslog_host.errors import refuse
 from glasslog_host.files import cannot_read
 
 BUNDLE_BYTES_MAX = TILE_WIDTH * (2 + 65_535)
+_COMPRESSIONS = {b"\x1f\x8b\x08": "gzip", b"\x28\xb5\x2f\xfd": "zstd"}
+_HASH_TILE = re.compile(r"tile/[0-9]+/")
+
+
+def find_compression(path: str, data: bytes) -> str | None:
+    """Return the compression that was applied to a file of a log, if any (specs/mirror.md, P7).
+
+    Only a tile of hashes can begin with these bytes by chance, so it is judged by its length as well.
+    """
+    if _HASH_TILE.match(path) and len(data) % 32 == 0:
+        return None
+    return next((name for magic, name in _COMPRESSIONS.items() if data.startswith(magic)), None)
 
 
 class TlogSource(ABC):
@@ -125,11 +139,15 @@ class TilesFolder(TlogSource):
         return super().dates() or DateList()
 
     def read(self, path: str, *, size_max: int) -> bytes | None:
-        """Return a file's bytes. Raises ``OperatingError`` FILE-01 where the system says no."""
+        """Return a file's bytes. Raises ``OperatingError``: FILE-01 unreadable, SOURCE-06 compressed."""
         try:
             with (self._path / path).open("rb") as file:
-                return file.read(size_max + 1)
+                data = file.read(size_max + 1)
         except FileNotFoundError:
             return None
         except OSError as error:
             raise cannot_read(self._path / path, error) from error
+        if compression := find_compression(path, data):
+            step = "decompress the copy's files, or copy the log again with `glasslog mirror sync`"
+            refuse("SOURCE-06", f"{self._path / path} is compressed with {compression}", step)
+        return data
