@@ -450,7 +450,7 @@ def test_description_is_given_whole_to_whoever_has_the_files() -> None:
         (described({"@type": "cr:FileObject", "@id": "a", "contentUrl": "../up"}), "IMPORT-11"),
         (described({"@type": "cr:FileObject", "@id": "a", "contentUrl": "/etc/passwd"}), "IMPORT-11"),
         (described({"@type": "cr:FileObject", "@id": "a", "contentUrl": "file:///etc/passwd"}), "IMPORT-11"),
-        (described({"@type": "cr:FileObject", "@id": "a", "contentUrl": "a\\b"}), "IMPORT-11"),
+        (described({"@type": "cr:FileObject", "@id": "a", "contentUrl": "..\\b"}), "IMPORT-11"),
         (described({"@type": "cr:FileSet", "@id": "a", "includes": "../*"}), "IMPORT-11"),
         (described(*[{"@type": "cr:FileObject", "@id": "a"}] * 2), "IMPORT-12"),
         (described({"@type": "cr:FileObject", "@id": "a", "containedIn": {"@id": "a"}}), "IMPORT-15"),

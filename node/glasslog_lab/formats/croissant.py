@@ -146,6 +146,8 @@ def _read_file(one: Cursor, notes: list[str]) -> DescribedFile:
 def _read_set(one: Cursor) -> DescribedSet:
     includes, inside = _texts(one, "includes"), _references(one, "containedIn")
     for pattern in includes:
+        if "\\" in pattern:
+            raise one.refuse(f"the pattern {pattern[:80]!r} has a backslash: separate folders with /", "IMPORT-11")
         _local_path(one, pattern)
     return DescribedSet(identifier=_identifier(one), includes=includes, excludes=_texts(one, "excludes"), inside=inside)
 
@@ -154,9 +156,8 @@ def _local_path(one: Cursor, address: str) -> str | None:
     """Return an address as a path below the description, None where it is one of the network."""
     if _OF_NETWORK.match(address):
         return None
-    plain = _decode(address)
-    path = PurePosixPath(plain)
-    if address.lower().startswith("file:") or path.is_absolute() or ".." in path.parts or "\\" in plain:
+    path = PurePosixPath(_decode(address).replace("\\", "/"))  # tools on Windows write their own separator
+    if re.match(r"file:|[a-z]:/", path.as_posix(), re.IGNORECASE) or path.is_absolute() or ".." in path.parts:
         raise one.refuse(f"{address[:80]!r} is not below the description's folder", "IMPORT-11")
     return path.as_posix()
 

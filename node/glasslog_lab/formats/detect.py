@@ -34,6 +34,7 @@ from glasslog_lab.unfetched import recognise
 from glasslog_lab.weights.windows import MemoryWindow
 
 _COMPARE_THEMSELVES = ("oms", "lfs", "sigstore")
+_BILLS = ("cyclonedx", "spdx")
 _INSIDE = {"slsa", "vsa"}  # these stand in those around
 _AROUND = {"intoto", "dsse", "sigstore"}
 _LINES_MAX = 10_000
@@ -92,6 +93,9 @@ def import_data(data: bytes, where: str, options: ImportOptions, name: str | Non
         shown = known if told.next_step else f"of the format {known}"
         raise refusal("IMPORT-04", where, f"is {shown}, not {name}", told.next_step or f"say --as {known}")
     imported = FORMATS[name](data, where, options)
+    if name in _BILLS and not imported.models and not imported.datasets:
+        note = "it describes no model and no dataset, so only the document's digest is attested"
+        imported = replace(imported, notes=(*imported.notes, note))
     return imported if name in _COMPARE_THEMSELVES else check_folder(imported, options.folder)
 
 

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import hashlib
 import os
-from collections.abc import Callable, Collection, Iterable, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, BinaryIO, NamedTuple, Protocol, TypeVar, cast
 
 from glasslog_host.errors import OperatingError
 from glasslog_host.files import cannot_read, open_plain
-from glasslog_lab.formats.facts import DatasetFacts, FileFact, Imported, ModelFacts
+from glasslog_lab.formats.facts import DatasetFacts, Digests, FileFact, Imported, ModelFacts
 from glasslog_lab.formats.reading import DIGEST_HEX, WEAK_DIGESTS, check_name, find_inside, refusal
 from glasslog_lab.locations import Location, Where, as_location, list_link_targets
 from glasslog_lab.names import Spellings, locate
@@ -52,17 +52,20 @@ def check_folder(imported: Imported, folder: Where | None) -> Imported:
         OperatingError: IMPORT-13 a file is another than stated, IMPORT-11 a name or link out of the folder, FILE-01
             not readable.
     """
-    if not any(one.files for one in imported.models) and not any(one.files for one in imported.datasets):
-        unused = ("the folder was not used: no file is named",) if folder is not None else ()
-        return replace(imported, notes=(*imported.notes, *unused))
+    described = (*imported.models, *imported.datasets)
     if folder is None:
-        return replace(imported, unchecked=(*imported.unchecked, "the files themselves: no folder was given"))
+        unchecked = ("the files themselves: no folder was given",) if any(facts.files for facts in described) else ()
+        return replace(imported, unchecked=(*imported.unchecked, *unchecked))
+    if not any(facts.files or _strong(facts.digests) for facts in described):
+        return replace(imported, notes=(*imported.notes, "the folder was not used: no file is named"))
     folder = as_location(folder)
-    if not folder.is_folder:
+    if not folder.is_folder and any(facts.files for facts in described):
         raise refusal("FILE-01", str(folder), "is no folder", "give the folder of the files it describes")
+    algorithms = {name for facts in described if not facts.files for name in _strong(facts.digests)}
+    present = _describe_files(folder, algorithms) if algorithms else []
     left = list[str]()
-    models = tuple(_check_files(one, folder, left) for one in imported.models)
-    datasets = tuple(_check_files(one, folder, left) for one in imported.datasets)
+    models = tuple(_check_files(one, folder, present, left) for one in imported.models)
+    datasets = tuple(_check_files(one, folder, present, left) for one in imported.datasets)
     unchecked, notes = imported.unchecked, imported.notes
     if left:
         # What was not checked is entered; names that nothing ties to a file are not.
@@ -71,13 +74,34 @@ def check_folder(imported: Imported, folder: Where | None) -> Imported:
     return replace(imported, models=models, datasets=datasets, unchecked=unchecked, notes=notes)
 
 
-def _check_files(facts: _F, folder: Location, left: list[str]) -> _F:
-    return replace(facts, files=tuple(_check_file(one, folder, left) for one in facts.files))
+def _check_files(facts: _F, folder: Location, present: Sequence[FileFact], left: list[str]) -> _F:
+    """Compare the named files. A model or dataset with a digest and no file names is looked for by that digest."""
+    if facts.files or not (stated := _strong(facts.digests)):
+        return replace(facts, files=tuple(_check_file(file, folder, left) for file in facts.files))
+    found = [file for file in present if stated.items() <= file.digests.items()]
+    if not found:
+        left.append(f"{facts.name[:40]} (no file in the folder has its digest)")
+    return replace(facts, files=tuple(found[:1]))
+
+
+def _strong(digests: Digests) -> dict[str, str]:
+    return {name: value for name, value in digests.items() if name not in WEAK_DIGESTS and name in DIGEST_HEX}
+
+
+def _describe_files(folder: Location, algorithms: Collection[str]) -> list[FileFact]:
+    files = dict(_list_files(folder))
+    digests = hash_files([_whole(place) for place in files.values()], {*algorithms, "sha256"})
+    return [
+        FileFact(name=name, digests=found, size=find_size(place), is_rehashed=True)
+        for (name, place), found in zip(files.items(), digests, strict=True)
+    ]
 
 
 def _check_file(fact: FileFact, folder: Location, left: list[str]) -> FileFact:
-    stated = {name: value for name, value in fact.digests.items() if name not in WEAK_DIGESTS and name in DIGEST_HEX}
+    stated = _strong(fact.digests)
     place = _find_named(folder, check_name(fact.name, str(folder)))
+    if place is None and "\\" in fact.name:  # written on Windows
+        place = _find_named(folder, check_name(fact.name.replace("\\", "/"), str(folder)))
     if not stated or place is None:
         left.append(fact.name)
         return fact
@@ -103,24 +127,33 @@ def find_file(files: Where, algorithm: str, digest: str, document: Path) -> Path
         OperatingError: IMPORT-13 it is not there, IMPORT-03 there are too many to look at, FILE-01 not readable.
     """
     files = as_location(files)
-    found: Iterable[Path | StoredObject]
-    if not isinstance(storage := files.storage, Path):
-        found = (stored for stored in storage.list_objects().values() if stored.is_regular)
-    elif files.is_folder:
-        paths = (path for path in sorted(storage.rglob("*")) if path.is_file() and path != document)
-        found = (path for path in paths if not path.is_symlink() or is_blob_link(storage, path))
-    else:
-        found = [storage]
-    for number, file in enumerate(found):
-        if number >= _FILES_MAX:
-            raise refusal("IMPORT-03", str(files), f"has over {_FILES_MAX} files", "give the file alone")
-        if (
-            hash_files([FileRange(file.resolve() if isinstance(file, Path) else file)], [algorithm])[0][algorithm]
-            == digest
-        ):
+    for _, file in _list_files(files):
+        is_document = files.is_folder and file == document
+        if not is_document and hash_files([_whole(file)], [algorithm])[0][algorithm] == digest:
             return file
     what = "has no file" if files.is_folder else "is not the file"
     raise refusal("IMPORT-13", str(files), f"{what} that {document.name} is about, whose {algorithm} is {digest}")
+
+
+def _list_files(files: Location) -> Iterator[tuple[str, Path | StoredObject]]:
+    """Yield the regular files at a location by relative name. Of links, only those of the Hugging Face cache count."""
+    found: Iterable[tuple[str, Path | StoredObject]]
+    if not isinstance(storage := files.storage, Path):
+        found = ((name, stored) for name, stored in storage.list_objects().items() if stored.is_regular)
+    elif files.is_folder:
+        paths = (path for path in sorted(storage.rglob("*")) if path.is_file())
+        paths = (path for path in paths if not path.is_symlink() or is_blob_link(storage, path))
+        found = ((path.relative_to(storage).as_posix(), path) for path in paths)
+    else:
+        found = [(storage.name, storage)]
+    for number, file in enumerate(found):
+        if number >= _FILES_MAX:
+            raise refusal("IMPORT-03", str(files), f"has over {_FILES_MAX} files", "give the file alone")
+        yield file
+
+
+def _whole(file: Path | StoredObject) -> FileRange:
+    return FileRange(file.resolve() if isinstance(file, Path) else file)
 
 
 def is_blob_link(folder: Path, link: Path) -> bool:
