@@ -18,6 +18,7 @@ from web_server import PAGE, Reply, serve
 
 HTML = {"content-type": "text/html"}
 FILE = b"0123456789"
+LIKE_GZIP = bytes.fromhex("1f8b08") + bytes(29)  # a hash can begin with anything
 QUICK = {"pause": 1}
 
 
@@ -40,6 +41,10 @@ def test_each_answer_means_what_it_does_to_an_audit() -> None:
         "cut": ([Reply(body=FILE, sent=4)] * 2, "unreadable"),
         "long": ([Reply(body=bytes(101))], "unreadable"),
         "packed": ([Reply(body=gzip.compress(bytes(20 << 20), 1), headers={"content-encoding": "gzip"})], "unreadable"),
+        "tile/entries/000": ([Reply(body=gzip.compress(FILE))], "unreadable"),
+        "tile/1/000.p/1": ([Reply(body=bytes.fromhex("28b52ffd") + FILE)], "unreadable"),
+        "tile/2/000.p/1": ([Reply(body=LIKE_GZIP)], LIKE_GZIP),
+        "index/4096/0/1": ([Reply(body=LIKE_GZIP + FILE)], LIKE_GZIP + FILE),
         "tile/0/001": ([Reply(body=PAGE, headers=HTML)], "unreadable"),
         "tile/0/002.p/3": ([Reply(body=PAGE, headers=HTML)], None),
         "witnessed/checkpoint": ([Reply(body=PAGE * 9, headers=HTML)], None),

@@ -1,12 +1,13 @@
 /** Where a copy's files come from: an address (specs/auditing.md, Over HTTP; specs/mirror.md, P7), or chosen files. */
 
-import { join } from "./bytes.ts";
+import { join, toHex } from "./bytes.ts";
 import { Refusal } from "./refusal.ts";
 import type { Source } from "./types.ts";
 
 const PASSING = [429, 502, 503, 504];
 /** What a whole copy may lack. Servers that answer every unknown path with a web page say so by that page. */
 const OPTIONAL = /^(dates|handover|v1|witnessed)\/|^index\/head$|\.p\/\d+$/;
+const COMPRESSIONS = { gzip: "1f8b08", Zstandard: "28b52ffd" };
 
 export interface WebLimits {
   /** Milliseconds without a byte after which a request is given up. */
@@ -76,7 +77,7 @@ async function request(base: string, path: string, most: number, cache: RequestC
       if (OPTIONAL.test(path)) return null;
       throw new Refusal("unreadable", "a web page stands in the file's place, perhaps one to sign in", path);
     }
-    return data.length <= most ? data : refuseLength(path, most);
+    return data.length <= most ? requireUncompressed(path, data) : refuseLength(path, most);
   } catch (error) {
     if (error instanceof Refusal) throw error;
     if (signal.aborted) throw new Refusal("unreachable", "the server takes too long to answer", path);
@@ -109,6 +110,14 @@ function isWebPage(answer: Response, data: Uint8Array): boolean {
   return /html/i.test(answer.headers.get("content-type") ?? "") && /^\s*<[!?a-z][ -~\s]{12}/i.test(begins);
 }
 
+/** Files that begin with a hash can begin like a compressed file by chance: shards of the index, and tiles of hashes. */
+function requireUncompressed(path: string, data: Uint8Array): Uint8Array {
+  if (/^index\/\d/.test(path) || (/^tile\/\d/.test(path) && data.length % 32 === 0)) return data;
+  const [name] = Object.entries(COMPRESSIONS).find(([, magic]) => toHex(data.subarray(0, 4)).startsWith(magic)) ?? [];
+  if (name === undefined) return data;
+  throw new Refusal("unreadable", `the file is compressed with ${name}, and no Content-Encoding header says so`, path);
+}
+
 function refuseLength(path: string, most: number): never {
   throw new Refusal("unreadable", `the file has more than the ${most} bytes that it may have`, path);
 }
@@ -121,11 +130,10 @@ export function filesSource(name: string, files: ReadonlyMap<string, Blob>): Sou
       const file = files.get(path);
       if (file === undefined) return null;
       if (file.size > most) refuseLength(path, most);
-      try {
-        return new Uint8Array(await file.arrayBuffer());
-      } catch {
+      const data = await file.arrayBuffer().catch(() => {
         throw new Refusal("unreachable", "the file was changed or removed since it was chosen", path);
-      }
+      });
+      return requireUncompressed(path, new Uint8Array(data));
     },
   };
 }
