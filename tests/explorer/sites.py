@@ -1,4 +1,4 @@
-"""A history of two labs as a site: long enough to have a search index, for which an institute has signed."""
+"""A history of two labs as a site: long enough to have a search index, which two institutes attested."""
 
 from __future__ import annotations
 
@@ -29,10 +29,11 @@ def index(world: World, folder: Path) -> Indexed:
 
 
 def lengthen(world: World, folder: Path) -> None:
-    """Add entries that nobody looks for, and a validator's word for the index."""
+    """Add entries that nobody looks for, and two validators' attestations of the index."""
     world.add_height(world.make_blocks(OTHER_LAB, [FILLING // 2] * 2))
     folder.mkdir(parents=True, exist_ok=True)
-    world.add_height([world.say(world.membership.validators[0].name, state_index(index(world, folder)))])
+    attested = state_index(index(world, folder))
+    world.add_height([world.say(validator.name, attested) for validator in world.membership.validators[:2]])
     world.publish()
 
 

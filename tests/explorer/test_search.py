@@ -133,7 +133,7 @@ def test_every_search_equals_a_scan(long: Mirror, entries: list[Scanned]) -> Non
     whole = {"indexed": STATED, "read": STATED, "size": size, "sealed": len(entries) - len(statements)}
     whole["signed"] = sum(leaf[0] == 0xD2 for leaf in long.leaves)
     assert stated["coverage"] == {"stated": STATED, "statedBy": told[1:], **whole}
-    assert partly["coverage"] == {"stated": EARLY, "statedBy": told[:1], **whole}
+    assert partly["coverage"] == {"stated": 0, "statedBy": [], **whole}, "one validator could hide an entry"
 
 
 def test_a_copy_without_an_index_says_what_was_not_searched(long: Mirror, entries: list[Scanned]) -> None:
@@ -248,11 +248,25 @@ def test_only_validators_count_and_one_alone_halts_nothing(tmp_path: Path) -> No
     assert refusal_of(visits.pop(4)) == ("index", f"index/list/{SMALL}")
     assert [one["answers"] for one in visits] == [[expect(list(scan(tiny.leaves)), search)]] * 6
     found = [one["coverage"] for one in visits]
-    assert [(one["stated"], one["read"]) for one in found] == [(0, 0)] * 3 + [(SMALL, SMALL)] * 2 + [(0, 0)]
+    assert [(one["stated"], one["read"]) for one in found] == [(0, 0)] * 4 + [(SMALL, SMALL), (0, 0)]
     assert [one["author"] for one in (*found[4]["statedBy"], *found[4]["disputedBy"])] == [
         *INSTITUTES[:2],
         INSTITUTES[3],
     ]
+
+
+def test_one_dishonest_validator_and_the_server_hide_nothing(tmp_path: Path) -> None:
+    world = World(speak=True)
+    fill(world, SMALL + 20)
+    index_of(world, tmp_path)
+    unattested = publish(world, tmp_path)
+    hit = next(entry for entry in scan(world.leaves) if entry.statement)
+    forged = forge(unattested, SMALL, "index/4096/0", mark_of_id(world.leaves[hit.index]))
+    digest = sha256(forged[f"index/list/{SMALL}"] or b"").digest()
+    vouch(world, replace(index_of(world, tmp_path), digest=digest), INSTITUTES[0])
+    search = {"query": by_digest(hit.id, "id"), "paging": ALL}
+    (visit,) = ask("search", [publish(world, tmp_path).visit(search, files=forged)])
+    assert visit["answers"] == [{"indexes": [hit.index], "hasMore": False}]
 
 
 @pytest.mark.soak

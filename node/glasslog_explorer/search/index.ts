@@ -7,7 +7,7 @@ import { Bundles } from "./bundles.ts";
 import { type Head, IndexFolder, type Range, SMALL } from "./folder.ts";
 import { questionOf, type Role } from "./keys.ts";
 import type { Coverage, Finder, Found, Paging, Query } from "./types.ts";
-import { differ, type Voucher, type Vouchers, Vouching } from "./vouching.ts";
+import { differ, listAttesters, type Voucher, type Vouchers, Vouching } from "./vouching.ts";
 import { type Ground, Walk } from "./walk.ts";
 
 export { digestBytes } from "./keys.ts";
@@ -34,19 +34,20 @@ export async function openFinder(log: Log): Promise<Finder> {
   const vouching = new Vouching(log, folder, bundles);
   if (head?.size) log.signposts = signpostsOf(folder, head);
   const hinted = await vouching.follow(head?.hints ?? []);
-  const stated = hinted.reduce(
+  const largest = hinted.reduce(
     (most: Range[], { ranges }) => (ranges && endOf(ranges) > endOf(most) ? ranges : most),
     [],
   );
   const judge = async (unstated: readonly Range[]) =>
-    vouching.judge(stated, unstated, head ? [...hinted, ...(await vouching.search(head.size))] : []);
-  if (hinted.some(({ ranges }) => !ranges || differ(ranges, stated))) await judge([]);
+    vouching.judge(largest, unstated, head ? [...hinted, ...(await vouching.search(head.size))] : []);
+  if (hinted.some(({ ranges }) => !ranges || differ(ranges, largest))) await judge([]);
+  const stated = vouching.attested(largest, hinted);
   const unstated = head && log.size - endOf(stated) > UNSTATED_LEAVES_READ ? await folder.ranges(head.size) : [];
   const further = unstated.filter(({ end }) => endOf(stated) < end && end <= log.size);
   return new IndexFinder(log, folder, bundles, { stated, further, judge: () => judge(unstated) });
 }
 
-/** The ranges that validators stated, those behind them that nobody did, and what all statements say of the first. */
+/** The ranges that more than f validators attested, those behind them, and what all statements say of the first. */
 interface Lists {
   stated: readonly Range[];
   further: readonly Range[];
@@ -112,7 +113,7 @@ class IndexFinder implements Finder {
     const total = (kind: "sealed" | "signed") => [...this.#counted, ...whole].reduce((sum, one) => sum + one[kind], 0);
     return {
       stated: endOf(this.#lists.stated),
-      statedBy: named(agreeing),
+      statedBy: named(listAttesters(this.#lists.stated, agreeing)),
       ...(disputing.length > 0 && { disputedBy: named(disputing) }),
       indexed: endOf(this.#counted),
       read,

@@ -29,12 +29,12 @@ export interface Found {
 
 /** How far "not found" holds. */
 export interface Coverage {
-  /** Leaves below `stated` are searched by an index that these validators stated, each in the entry at `index`. */
+  /** Leaves below `stated` are searched by an index that more than f validators attested, each in the entry at `index`. */
   stated: number;
   statedBy: { author: string; index: number }[];
   /** Validators who stated another index. It is used all the same, since more stated it than may be faulty. */
   disputedBy?: { author: string; index: number }[];
-  /** Leaves from `stated` to `indexed` are searched by an index that is the server's word alone. */
+  /** Leaves from `stated` to `indexed` are searched by an index that at most f validators attested. */
   indexed: number;
   /** Leaves from `indexed` to `read` are not searched at all; those from `read` to `size` are read whole. */
   read: number;

@@ -12,7 +12,7 @@ import { type Head, type IndexFolder, lacks, listPath, type Range, SMALL } from 
 import type { Question } from "./keys.ts";
 
 const STATEMENTS: Question = { wanted: [{ roles: ["type"], value: "urn:glasslog:predicate:search-index:v1" }] };
-/** Of the head's hints below the leaves that are read anyway, so many are followed. */
+/** Of the head's hints below the leaves that are read anyway, so many are followed, or f + 1 if that is more. */
 const FAR_HINTS_MAX = 4;
 
 /** A validator's verified statement of a list. `ranges` is null where the served list is another. */
@@ -23,7 +23,7 @@ export interface Voucher {
   ranges: Range[] | null;
 }
 
-/** The statements of the list in use, and those that contradict it. */
+/** The statements that agree with the lists in use, and those that contradict it. */
 export interface Vouchers {
   agreeing: Voucher[];
   disputing: Voucher[];
@@ -35,6 +35,8 @@ export class Vouching {
   readonly #bundles: Bundles;
   /** Where the leaves begin that no index can have. */
   readonly #tail: number;
+  /** How many validators may be dishonest: f. */
+  readonly #faulty: number;
   readonly #searched = new Cache<number, Voucher[]>(1);
 
   constructor(log: Log, folder: IndexFolder, bundles: Bundles) {
@@ -42,13 +44,14 @@ export class Vouching {
     this.#folder = folder;
     this.#bundles = bundles;
     this.#tail = log.size - (log.size % SMALL);
+    this.#faulty = Math.floor((log.validators.length - 1) / 3);
   }
 
   /** Return the validators' statements that stand where the head says. */
   async follow(hints: Head["hints"]): Promise<Voucher[]> {
     const named = hints.filter(({ author }) => this.#isValidator(author));
     const near = named.filter(({ index }) => this.#tail <= index && index < this.#log.size);
-    const far = named.filter(({ index }) => index < this.#tail).slice(0, FAR_HINTS_MAX);
+    const far = named.filter(({ index }) => index < this.#tail).slice(0, Math.max(FAR_HINTS_MAX, this.#faulty + 1));
     const found = await Promise.all(
       [...near, ...far].map(async ({ index, size }) => {
         this.#folder.list(size).catch(() => {}); // on its way while the statement is verified
@@ -70,14 +73,18 @@ export class Vouching {
     return found.filter((one) => one !== null);
   }
 
+  /** Return the leading ranges of a list that more than f validators attested: at least one of them is honest. */
+  attested(ranges: readonly Range[], vouchers: readonly Voucher[]): Range[] {
+    return ranges.filter((_, at) => listAttesters(ranges.slice(0, at + 1), vouchers).length > this.#faulty);
+  }
+
   /** Sort statements by what they say of the lists in use. Refuse these if one disputes and no more than f agree. */
   judge(stated: readonly Range[], unstated: readonly Range[], vouchers: readonly Voucher[]): Vouchers {
-    const size = stated.at(-1)?.end ?? 0;
     const disputes = ({ ranges }: Voucher) => ranges === null || differ(ranges, stated) || differ(ranges, unstated);
     const disputing = lastOfEach(vouchers.filter(disputes));
-    const agreeing = lastOfEach(vouchers.filter((one) => !disputes(one) && one.size === size && size > 0));
+    const agreeing = vouchers.filter((one) => !disputes(one));
     const [first] = disputing;
-    if (first && agreeing.length <= (this.#log.validators.length - 1) / 3) {
+    if (first && listAttesters(stated, agreeing).length <= this.#faulty) {
       const fact = `the search index is not the one that ${first.author} stated in entry ${first.index}`;
       throw new Refusal("index", fact, listPath(first.size));
     }
@@ -117,6 +124,13 @@ export function differ(one: readonly Range[], other: readonly Range[]): boolean 
     if (same?.start !== range.start || same.end !== range.end) return false;
     return !equal(same.root, range.root) || same.sealed !== range.sealed || same.signed !== range.signed;
   });
+}
+
+/** Return each validator's last statement of a list that begins with these ranges. */
+export function listAttesters(ranges: readonly Range[], vouchers: readonly Voucher[]): Voucher[] {
+  const begins = (list: readonly Range[]) =>
+    ranges.every(({ end }, at) => list[at]?.end === end) && !differ(ranges, list);
+  return ranges.length ? lastOfEach(vouchers.filter((voucher) => voucher.ranges && begins(voucher.ranges))) : [];
 }
 
 function lastOfEach(vouchers: Voucher[]): Voucher[] {
