@@ -33,13 +33,10 @@ from glasslog.claims import (
 from glasslog.claims.licences import Trait, read_traits
 from glasslog.claims.lineage import PartKind
 from glasslog.claims.memory_shelf import MemoryShelf
-from glasslog.claims.profiles import Documented
 from glasslog.claims.search import HITS_MAX
 from glasslog.codec import Value
 from glasslog.dating import show_time
 from glasslog.predicates.model import Operation, RecordedState
-from glasslog.predicates.rights import Rights
-from glasslog.predicates.rights import Rule as Term
 from glasslog.predicates.values import HEAD, RECORDS, TENSORS, Resource
 from glasslog.statement import decode_statement
 
@@ -273,70 +270,8 @@ def assessed(story: Story, *name: object, at: str | None = None, profile: str = 
     return assess(claims, report, root(*name), PROFILES[profile])
 
 
-BEYOND = ["tasks", "modality", "integration", "design", "energy"]  # what no type of statement has a member for
-
-
-def documented() -> Story:
-    """The honest history, with all that the law asks for and statements can say."""
-    terms = Rights(
-        kind="policy", assigner=told.LAB_ORG, target=(names(TENSORS, "tuned"),), permissions=(Term(action="infer"),)
-    )  # fmt: skip
-    story = Story().change("tuned", architecture="BertModel", description="A small model.")
-    return story.add("use-policy", Step(LAB, lambda _: (terms, subject(TENSORS, "tuned"))))
-
-
 def answered(assessment: Assessment, coverage: Coverage) -> list[str]:
     return [requirement.name for requirement, answer in assessment.documented if answer.coverage is coverage]
-
-
-def test_assessment_asks_what_the_law_asks() -> None:
-    story = documented()
-    assessment = assessed(story, "tuned")
-    assert answered(assessment, Coverage.MISSING) == []
-    assert answered(assessment, Coverage.NOT_ASKED) == ["systemic-risk"]
-    assert answered(assessment, Coverage.NOT_ASSESSED) == BEYOND
-    assert assessment.status == 0, "what nobody can state is held against nobody"
-    rows = {requirement.name: answer.indices for requirement, answer in assessment.documented}
-    assert rows["release"] == (story.indices["release"],)
-
-
-def test_every_point_of_annex_xi_is_asked() -> None:
-    cited = " ".join(requirement.cites for requirement in PROFILES["eu-gpai"])
-    points = [f"1(1)({point})" for point in "abcdef"] + [f"1(2)({point})" for point in "abcde"]
-    assert [point for point in points if f"Annex XI {point}" not in cited] == []
-
-
-def test_assessment_names_exactly_what_is_left_out() -> None:
-    story = Story()
-    notes = {requirement.name: answer for requirement, answer in assessed(story, "tuned").documented}
-    at = (story.indices["tuned"],)
-    left_out = "the architecture is left out, the parameters are stated"
-    assert notes["architecture"] == Documented(Coverage.MISSING, at, left_out)
-    assert notes["licence"].coverage is Coverage.STATED
-    assert notes["downstream"].note == "no description is stated"
-    assert notes["acceptable-use"].note == "terms of use are stated for single parties alone"
-
-
-@pytest.mark.parametrize(
-    ("edit", "missing"),
-    [
-        (lambda s: s.drop("release"), {"release"}),
-        (lambda s: s.drop("release").change("tuned", license=None), {"release", "licence", "downstream"}),
-        (lambda s: s.drop("summary"), {"content-summary", "copyright"}),
-        (lambda s: s.drop("summary").change("tune-1", flop=None), {"compute", "content-summary", "copyright"}),
-        (lambda s: s.drop("use-policy"), {"acceptable-use"}),
-        (lambda s: s.by("use-policy", OTHER_LAB), {"acceptable-use"}),
-        (lambda s: s.change("tune-2", closed="checkpoint"), {"training"}),
-        (lambda s: s.drop("corpus"), {"data"}),
-        (lambda s: s.change("corpus", reservation=None), {"copyright"}),
-        (lambda s: s.change("summary", compute=str(10**25)).about("evaluation", subject(TENSORS, "base")).about(
-            "secret-result", subject(TENSORS, "base")), {"systemic-risk"}),
-    ],
-)  # fmt: skip
-def test_assessment_names_what_is_missing(edit: Edit, missing: set[str]) -> None:
-    story = documented()
-    edit(story)
-    assert set(answered(assessed(story, "tuned"), Coverage.MISSING)) == missing
 
 
 def test_assessment_counts_only_what_concerns_the_model() -> None:

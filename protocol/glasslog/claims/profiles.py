@@ -1,7 +1,7 @@
 """What a body of law asks to be documented of a model, and which statements answer it (Q10).
 
 A requirement that is *stated* is one that somebody answered for in the log. Whether the answer is enough, or true, is
-for whoever the law appoints. What no type of statement can say is *not assessed*, and nobody left it out.
+for whoever the law appoints. What the log cannot answer is *not assessed*, and counts against nobody.
 """
 
 from __future__ import annotations
@@ -11,17 +11,19 @@ from dataclasses import dataclass, replace
 from enum import Enum
 from typing import TypeAlias
 
-from glasslog.claims.claim import Claim
+from glasslog.claims.claim import Claim, digest_of
 from glasslog.claims.ledger import Claims
+from glasslog.claims.licences import Trait, read_traits
 from glasslog.claims.lineage import Lineage, list_segments
+from glasslog.claims.rules.releasing import count_flop
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.evaluation import Evaluation
 from glasslog.predicates.model import Model
 from glasslog.predicates.release import ContentSummary, Release
 from glasslog.predicates.rights import Rights
-from glasslog.predicates.values import TENSORS
+from glasslog.predicates.values import STATEMENT, TENSORS
 
-SYSTEMIC_RISK = 10**25  # FLOP: Regulation (EU) 2024/1689 Article 51(2)
+SYSTEMIC_RISK = 10**25  # FLOP; presumed above this: Regulation (EU) 2024/1689 Article 51(2)
 
 
 class Coverage(Enum):
@@ -30,7 +32,7 @@ class Coverage(Enum):
     STATED = "stated"
     MISSING = "missing"
     NOT_ASKED = "not asked"  # the law does not ask it of this model
-    NOT_ASSESSED = "not assessed"  # no type of statement has a member for it
+    NOT_ASSESSED = "not assessed"  # the log cannot answer it
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,6 +44,9 @@ class Documented:
     note: str = ""
 
 
+Judge: TypeAlias = Callable[[Claims, Lineage], Documented]
+
+
 @dataclass(frozen=True, slots=True)
 class Requirement:
     """One thing that the law asks for."""
@@ -49,7 +54,7 @@ class Requirement:
     name: str
     asks: str
     cites: str
-    judge: Callable[[Claims, Lineage], Documented]
+    judge: Judge
 
 
 Requirements: TypeAlias = Sequence[Requirement]
@@ -128,9 +133,13 @@ def _training(claims: Claims, lineage: Lineage) -> Documented:
 
 
 def _data(_: Claims, lineage: Lineage) -> Documented:
-    gaps = [root.hex()[:16] for root, found in lineage.datasets.items() if not found]
-    note = f"without statement: {', '.join(gaps)}" if gaps else ""
-    stated = [one for found in lineage.datasets.values() for one in found]
+    stated = [claim for found in lineage.datasets.values() for claim in found]
+    lacking = {
+        "without statement": [root.hex()[:16] for root, found in lineage.datasets.items() if not found],
+        "without a source": [claim.said.name for claim in stated if "sourceCategory" in claim.said.declared_unverified],
+        "without a number of records": [claim.said.name for claim in stated if claim.said.records is None],
+    }
+    note = "; ".join(f"{gap}: {', '.join(names)}" for gap, names in lacking.items() if names)
     return _up_to_pins(lineage, _answer(stated, note if lineage.datasets else "no data set is named"))
 
 
@@ -164,43 +173,131 @@ def _copyright(claims: Claims, lineage: Lineage) -> Documented:
     return _answer(found, "; ".join(gaps))
 
 
+def _description(claims: Claims, lineage: Lineage) -> Documented:
+    described = [claim for claim in _models(claims, lineage) if claim.said.description]
+    return _answer(described, "" if described else "no description is stated")
+
+
 def _downstream(claims: Claims, lineage: Lineage) -> Documented:
-    described = [one for one in _models(claims, lineage) if one.said.description]
-    licensed = _licensed(claims, lineage)
-    gaps = [name for name, found in (("description", described), ("licence", licensed)) if not found]
-    return _answer([*described, *licensed], f"no {' and no '.join(gaps)} is stated" if gaps else "")
+    """Answer the points of Annex XII for which attestations have fields."""
+    parts = [judge(claims, lineage) for judge in (_description, _use, _release, _architecture, _licence, _data)]
+    gaps = [part.note for part in parts if part.coverage is Coverage.MISSING]
+    indices = tuple(sorted({index for part in parts for index in part.indices}))
+    return _up_to_pins(lineage, Documented(Coverage.MISSING if gaps else Coverage.STATED, indices, "; ".join(gaps)))
 
 
-def _risk(claims: Claims, lineage: Lineage) -> Documented:
-    declared = max((int(one.said.compute or 0) for one in _summaries(claims, lineage)), default=0)
-    if declared < SYSTEMIC_RISK:
-        return Documented(Coverage.NOT_ASKED, (), "no training compute of 10^25 FLOP is declared")
-    found = claims.of(Evaluation, TENSORS, lineage.root)
+def _has_systemic_risk(claims: Claims, lineage: Lineage) -> bool | None:
+    """Whether the declared or the recorded training compute is above the threshold; None if it is unknown."""
+    declared = [int(claim.said.compute) for claim in _summaries(claims, lineage) if claim.said.compute is not None]
+    recorded, gaps = count_flop(claims, lineage)
+    if max([recorded, *declared]) > SYSTEMIC_RISK:
+        return True
+    return False if declared or not gaps else None
+
+
+def _if_systemic(judge: Judge) -> Judge:
+    """Apply a requirement only to models with systemic risk."""
+
+    def apply(claims: Claims, lineage: Lineage) -> Documented:
+        is_systemic = _has_systemic_risk(claims, lineage)
+        if is_systemic is None:
+            return Documented(Coverage.NOT_ASSESSED, (), "the log does not have the total training compute")
+        if is_systemic:
+            return judge(claims, lineage)
+        note = "the stated training compute is at most 10^25 FLOP; the Commission can still designate the model"
+        return Documented(Coverage.NOT_ASKED, (), note)
+
+    return apply
+
+
+def _evaluations(claims: Claims, lineage: Lineage) -> Documented:
+    owners = {claim.author for claim in (*_models(claims, lineage), *_releases(claims, lineage))}
+    cited = {digest_of(named, STATEMENT) for claim in _releases(claims, lineage) for named in claim.said.evaluations}
+    results = claims.of(Evaluation, TENSORS, lineage.root)
+    found = [claim for claim in results if claim.author in owners or claim.id in cited]
     return _answer(found, "" if found else "no evaluation is stated")
 
 
+def _list_exempt_releases(claims: Claims, lineage: Lineage) -> list[Claim[Release]]:
+    """Return the releases of weights under a free and open-source licence, unless the model has systemic risk."""
+    found = [
+        claim
+        for claim in _releases(claims, lineage)
+        if claim.said.access == "weights" and read_traits(claim.said.license) in (frozenset(), {Trait.SHARE_ALIKE})
+    ]
+    return [] if found and _has_systemic_risk(claims, lineage) else found
+
+
+def _unless_open_source(judge: Judge) -> Judge:
+    """Apply the exemption of Article 53(2) to a requirement. What is stated anyway remains stated."""
+
+    def apply(claims: Claims, lineage: Lineage) -> Documented:
+        answer, releases = judge(claims, lineage), _list_exempt_releases(claims, lineage)
+        if answer.coverage is Coverage.STATED or not releases:
+            return answer
+        note = f"exempt by Article 53(2), as its weights are released under {releases[0].said.license}"
+        return Documented(Coverage.NOT_ASKED, (releases[0].index,), note)
+
+    return apply
+
+
+def _exemption(claims: Claims, lineage: Lineage) -> Documented:
+    """Name the conditions of the exemption that the log cannot show."""
+    if releases := _list_exempt_releases(claims, lineage):
+        note = "it is applied here, and holds only if the model has no systemic risk and is not monetised"
+        return Documented(Coverage.NOT_ASSESSED, (releases[0].index,), note)
+    if _has_systemic_risk(claims, lineage):
+        return Documented(Coverage.NOT_ASKED, (), "there is no exemption for a model with systemic risk")
+    return Documented(Coverage.NOT_ASKED, (), "no release of its weights has a licence known to be open source")
+
+
 _ACT = "Regulation (EU) 2024/1689"
-_GENERAL, _PROCESS = f"{_ACT} Annex XI 1(1)", f"{_ACT} Annex XI 1(2)"
+_DOCUMENTATION: Sequence[tuple[str, str, str, Judge]] = (
+    ("tasks", "what it is meant to do, and in which AI systems", "Annex XI 1(1)(a)", _unassessed),
+    ("acceptable-use", "which policies of acceptable use apply", "Annex XI 1(1)(b)", _use),
+    ("release", "when it was released, and how it is distributed", "Annex XI 1(1)(c)", _release),
+    ("architecture", "its architecture and number of parameters", "Annex XI 1(1)(d)", _architecture),
+    ("modality", "modality and format of inputs and outputs", "Annex XI 1(1)(e)", _unassessed),
+    ("licence", "its licence", "Annex XI 1(1)(f)", _licence),
+    ("integration", "what it takes to build it into AI systems", "Annex XI 1(2)(a)", _unassessed),
+    ("design", "design specifications, and the reasons for them", "Annex XI 1(2)(b)", _unassessed),
+    ("training", "how it was trained, run by run", "Annex XI 1(2)(b)", _training),
+    ("data", "the training datasets, their sources and numbers of records", "Annex XI 1(2)(c)", _data),
+    ("compute", "the floating-point operations of its training", "Annex XI 1(2)(d)", _compute),
+    ("energy", "its known or estimated energy consumption", "Annex XI 1(2)(e)", _unassessed),
+    (
+        "data-curation",
+        "test and validation data; the data's type, scope, selection and curation; checks for unsuitability and bias",
+        "Annex XI 1(2)(c)", _unassessed,
+    ),
+    ("training-time", "training time and other computational resources", "Annex XI 1(2)(d)", _unassessed),
+    (
+        "downstream", "description, acceptable use, release, architecture, licence and data sources, for integrators",
+        "Article 53(1)(b), Annex XII 1(b), 1(c), 1(f), 1(h), 2(c)", _downstream,
+    ),
+    (
+        "downstream-integration",
+        "tasks, hardware, software versions, inputs and outputs, means of integration, data curation, for integrators",
+        "Annex XII 1(a), 1(d), 1(e), 1(g), 2(a), 2(b), 2(c)", _unassessed,
+    ),
+)  # fmt: skip
+_OBLIGATIONS: Sequence[tuple[str, str, str, Judge]] = (
+    ("content-summary", "a summary of training content", "Article 53(1)(d); template C(2025) 8311", _summary),
+    ("copyright", "a policy that keeps reservations of rights", "Article 53(1)(c)", _copyright),
+    (
+        "open-source-exemption", "public information on architecture and usage, to be exempt from Annexes XI and XII",
+        "Article 53(2), Recital 103", _exemption,
+    ),
+    ("systemic-risk", "evaluations, of a model with systemic risk", "Article 55(1)(a)", _if_systemic(_evaluations)),
+    (
+        "systemic-risk-measures", "adversarial testing, risk mitigation, incident reports and cybersecurity",
+        "Article 55(1), Annex XI section 2", _if_systemic(_unassessed),
+    ),
+)  # fmt: skip
 PROFILES: dict[str, Requirements] = {
     "eu-gpai": (
-        Requirement("tasks", "what it is meant to do, and in which AI systems", f"{_GENERAL}(a)", _unassessed),
-        Requirement("acceptable-use", "which policies of acceptable use apply", f"{_GENERAL}(b)", _use),
-        Requirement("release", "when it was released, and how it is distributed", f"{_GENERAL}(c)", _release),
-        Requirement("architecture", "its architecture and number of parameters", f"{_GENERAL}(d)", _architecture),
-        Requirement("modality", "modality and format of inputs and outputs", f"{_GENERAL}(e)", _unassessed),
-        Requirement("licence", "its licence", f"{_GENERAL}(f)", _licence),
-        Requirement("integration", "what it takes to build it into AI systems", f"{_PROCESS}(a)", _unassessed),
-        Requirement("design", "design specifications, and the reasons for them", f"{_PROCESS}(b)", _unassessed),
-        Requirement("training", "how it was trained, run by run", f"{_PROCESS}(b)", _training),
-        Requirement("data", "what it was trained on, and where that is from", f"{_PROCESS}(c)", _data),
-        Requirement("compute", "the computational resources of its training", f"{_PROCESS}(d)", _compute),
-        Requirement("energy", "its known or estimated energy consumption", f"{_PROCESS}(e)", _unassessed),
-        Requirement("content-summary", "a summary of training content", f"{_ACT} Article 53(1)(d)", _summary),
-        Requirement("copyright", "a policy that keeps reservations of rights", f"{_ACT} Article 53(1)(c)", _copyright),
-        Requirement(
-            "downstream", "information for who builds on it", f"{_ACT} Article 53(1)(b), Annex XII", _downstream
-        ),
-        Requirement("systemic-risk", "evaluations, of a model with systemic risk", f"{_ACT} Article 55(1)(a)", _risk),
+        *(Requirement(name, asks, f"{_ACT} {at}", _unless_open_source(by)) for name, asks, at, by in _DOCUMENTATION),
+        *(Requirement(name, asks, f"{_ACT} {at}", by) for name, asks, at, by in _OBLIGATIONS),
     )
 }
 """Requirements by the profile's name. ``eu-gpai``: general-purpose models in the European Union."""
