@@ -115,3 +115,4 @@ def test_compressed_file_is_unreadable_with_the_cause(
 
 def test_hash_that_begins_like_gzip_is_a_hash() -> None:
     assert find_compression("tile/0/000.p/1", b"\x1f\x8b\x08".ljust(32, b"x")) is None
+    assert find_compression("index/4096/0/17", b"\x1f\x8b\x08".ljust(45, b"x")) is None

@@ -52,10 +52,10 @@ def check_folder(imported: Imported, folder: Where | None) -> Imported:
         OperatingError: IMPORT-13 a file is another than stated, IMPORT-11 a name or link out of the folder, FILE-01
             not readable.
     """
-    described = (*imported.models, *imported.datasets)
+    described: list[ModelFacts | DatasetFacts] = [*imported.models, *imported.datasets]
     if folder is None:
-        unchecked = ("the files themselves: no folder was given",) if any(facts.files for facts in described) else ()
-        return replace(imported, unchecked=(*imported.unchecked, *unchecked))
+        unseen = ("the files themselves: no folder was given",) if any(facts.files for facts in described) else ()
+        return replace(imported, unchecked=(*imported.unchecked, *unseen))
     if not any(facts.files or _strong(facts.digests) for facts in described):
         return replace(imported, notes=(*imported.notes, "the folder was not used: no file is named"))
     folder = as_location(folder)

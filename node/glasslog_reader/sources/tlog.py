@@ -24,15 +24,16 @@ from glasslog_host.files import cannot_read
 
 BUNDLE_BYTES_MAX = TILE_WIDTH * (2 + 65_535)
 _COMPRESSIONS = {b"\x1f\x8b\x08": "gzip", b"\x28\xb5\x2f\xfd": "zstd"}
+_SHARD = re.compile(r"index/[0-9]+/[0-9]+/[0-9]+")
 _HASH_TILE = re.compile(r"tile/[0-9]+/")
 
 
 def find_compression(path: str, data: bytes) -> str | None:
     """Return the compression that was applied to a file of a log, if any (specs/mirror.md, P7).
 
-    Only a tile of hashes can begin with these bytes by chance, so it is judged by its length as well.
+    Files that begin with a hash can have these bytes by chance: a tile is judged by its length too, a shard not at all.
     """
-    if _HASH_TILE.match(path) and len(data) % 32 == 0:
+    if _SHARD.match(path) or (_HASH_TILE.match(path) and len(data) % 32 == 0):
         return None
     return next((name for magic, name in _COMPRESSIONS.items() if data.startswith(magic)), None)
 
