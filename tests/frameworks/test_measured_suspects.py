@@ -193,3 +193,51 @@ def test_what_is_no_whole_language_model_is_refused(models: Callable[[str], Path
             LanguageModel.open(str(tmp_path / folder))
         assert refused.value.code == "COINS-21"
         assert fact in refused.value.fact, folder
+
+
+def test_unusable_outputs_are_counted_and_never_scored(
+    models: Callable[[str], Path], plan: Path, tmp_path: Path
+) -> None:
+    def measure_rows(answers: Sequence[object], **more: object) -> tuple[Table, list[str]]:
+        rows = [{"prompt": a, "answer": b, **more} for a, b in zip(read_plan(plan).prompts, answers, strict=False)]
+        (tmp_path / "outputs.jsonl").write_text("\n".join(map(json.dumps, rows)))
+        return measure(plan, tmp_path / "outputs.jsonl", models("reference"), tmp_path / "unused")
+
+    usable = [{"choices": [{"text": f" {text}"}]} for text in read_plan(plan).texts[:118]]
+    filtered = {"choices": [{"text": " " + " ".join(WORDS[3:]), "finish_reason": "content_filter"}]}
+    table, notes = measure_rows([*usable, filtered, ""])
+    fewer, _ = measure_rows(usable)
+    assert table.packed == fewer.packed
+    assert table.about["unscored"] == {"empty": 1, "refused": 1}
+    assert "2 of 120 prompts have no usable output (1 refused, 1 empty)" in notes[-1]
+    planned = json.loads(json.dumps(dump_record(describe_plan(read_plan(plan))), default=bytes.hex))
+    assert table.about["plan"] == planned, "all prompts were sent"
+    assert fewer.about["plan"] != planned
+
+
+def test_a_model_larger_than_memory_names_the_served_route(tmp_path: Path) -> None:
+    transformers.LlamaConfig(hidden_size=1 << 20, num_hidden_layers=1).save_pretrained(tmp_path)
+    with pytest.raises(OperatingError, match=r"needs [\d,.]+ GB.*coins measure http://HOST:PORT/v1 --model NAME"):
+        LanguageModel.open(str(tmp_path))
+
+
+def test_a_model_spread_over_devices_scores_the_same(models: Callable[[str], Path], tmp_path: Path) -> None:
+    whole = LanguageModel.open(str(models("student")))
+    places = {name: "disk" for name, _ in whole.model.named_children()} | {"lm_head": "cpu"}
+    model = type(whole.model).from_pretrained(models("student"), device_map=places, offload_folder=tmp_path)
+    assert model.device.type == "meta"
+    spread, text = LanguageModel("spread", model.eval(), whole.tokenizer, whole.folder), " ".join(WORDS[3:9])
+    assert spread.weigh("", text) == pytest.approx(whole.weigh("", text))
+
+
+def test_a_mixture_of_experts_is_causal(models: Callable[[str], Path], tmp_path: Path) -> None:
+    """Its rounding errors depend on later tokens, because these change the size of each expert's batch."""
+    tokenizer = LanguageModel.open(str(models("student"))).tokenizer
+    tokenizer.save_pretrained(tmp_path)
+    config = transformers.MixtralConfig(
+        vocab_size=SIZE, hidden_size=256, intermediate_size=256, num_hidden_layers=3, num_attention_heads=8,
+        num_local_experts=4, initializer_range=0.1,
+    )  # fmt: skip
+    torch.manual_seed(0)
+    transformers.MixtralForCausalLM(config).save_pretrained(tmp_path)
+    assert LanguageModel.open(str(tmp_path)).weigh("", " ".join(WORDS[3:9])) < 0

@@ -245,7 +245,7 @@ def test_log_probabilities_of_texts_are_asked_for_first_kept_and_asked_for_once(
         kept.write_bytes(whole[:-9])  # stopped as it wrote
         asked.clear()
         gather(interface, TEXTS, PROMPTS, Settings(), kept)
-        assert [one["prompt"] for one in asked if "echo" in one][1:] == TEXTS[1:], "the first tells how to ask"
+        assert [one["prompt"] for one in asked if "echo" in one] == TEXTS[1:], "nothing is paid for twice"
         assert kept.read_bytes() == whole
         with pytest.raises(OperatingError, match="another suspect"):
             gather(Interface(address, "somebody"), TEXTS, PROMPTS, Settings(), kept)

@@ -80,10 +80,7 @@ def new(  # noqa: PLR0913 - a command's options
     It waits for random bytes that the institute draws after your secret is in the log, mostly within an hour. Stop it
     whenever you like: the same words go on from there, and enter nothing twice.
     """
-    if (institute is None) != without_institute:
-        fact = "no institute is named" if institute is None else "an institute is named beside --without-institute"
-        step = "name one with --institute NAME; where nobody's bytes are to be had, --without-institute"
-        refuse("COINS-19", fact, step)
+    _check_institute_options(institute, without_institute=without_institute)
     check_destination(Destination(), output)  # before anything is announced: each secret counts as a try
     if node is None:
         refuse("CLIENT-03", "no node is named", "add --node CONFIG, where CONFIG is your node's configuration file")
@@ -102,11 +99,15 @@ def new(  # noqa: PLR0913 - a command's options
     is_new = not output.exists()
     made = replace(made, key=_write(made.key, output))
     prepared.finish()
-    if as_json:
-        typer.echo(json.dumps({"key": str(output), "written": is_new, **made.to_value()}))
-        return
-    for line in made.describe(output, vault, plan, is_new=is_new):
-        typer.echo(line)
+    value = {"key": str(output), "written": is_new, **made.to_value()}
+    typer.echo(json.dumps(value) if as_json else "\n".join(made.describe(output, vault, plan, is_new=is_new)))
+
+
+def _check_institute_options(institute: str | None, *, without_institute: bool) -> None:
+    if (institute is None) != without_institute:
+        fact = "no institute is named" if institute is None else "an institute is named beside --without-institute"
+        step = "name one with --institute NAME; where nobody's bytes are to be had, --without-institute"
+        refuse("COINS-19", fact, step)
 
 
 @dataclass(frozen=True, slots=True)

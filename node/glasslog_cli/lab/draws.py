@@ -81,9 +81,8 @@ class _Tested:
 
 @dataclass(frozen=True, slots=True)
 class Serving:
-    """A lab's model, and all that came between it and its answers."""
+    """The sampling settings with which a lab served its outputs."""
 
-    model: Annotated[str, location_option("Your model that gave them, also by its Hub name.")]
     temperature: Annotated[float, typer.Option(min=0.01, help="At which temperature you served.")] = 1.0
     top_k: Annotated[int | None, typer.Option(min=1, help="Among how many tokens you drew, if you cut there.")] = None
     top_p: Annotated[
@@ -113,6 +112,7 @@ def draws(  # noqa: PLR0913 - a command's options
         Path | None,
         typer.Option(help="All other answers of that day, likewise. Without them nothing can be found."),
     ] = None,
+    model: Annotated[str, location_option("Your model that gave them, also by its Hub name.")],
     reference: Annotated[str, location_option("The public model from which the suspect was made, or one like it.")],
     suspect: Annotated[str, location_option("The model that may have learned from the answers.")],
     day: Annotated[
@@ -137,7 +137,7 @@ def draws(  # noqa: PLR0913 - a command's options
     if examiner is None and to.is_named:
         refuse("COINS-18", "nothing says who examined", "name yourself with --examiner")
     check = None if day is None else _read_day(day, policy)
-    measured = _measure([answers] if others is None else [answers, others], serving, reference, suspect)
+    measured = _measure([answers] if others is None else [answers, others], serving, model, reference, suspect)
     texts = [pair for one in measured.files for pair in one.texts]
     judged = judge(measured.group, measured.others, miss_day() if check is None else check(texts), tries)
     tested = _Tested(judged, measured.suspect, len(measured.others.fits))
@@ -183,7 +183,7 @@ class _Measured:
     suspect: Subject
 
 
-def _measure(files: Sequence[Path], serving: Serving, reference: str, suspect: str) -> _Measured:
+def _measure(files: Sequence[Path], serving: Serving, model: str, reference: str, suspect: str) -> _Measured:
     """Return how the suspect fits the answers in the first file, and those in the second if there is one."""
     from glasslog.predicates.base import Subject
     from glasslog.predicates.values import TENSORS
@@ -192,7 +192,7 @@ def _measure(files: Sequence[Path], serving: Serving, reference: str, suspect: s
     from glasslog_lab.coins.language_models import LanguageModel
     from glasslog_lab.progress import show_steps
 
-    own = LanguageModel.open(serving.model)
+    own = LanguageModel.open(model)
     read = [read_served(one, own) for one in files]
     for line in dict.fromkeys(note for one in read for note in one.notes):
         typer.echo(line, err=True)
@@ -242,20 +242,20 @@ def fix_day(
     Name a file with all answers of that day. Keep it: a later test needs it whole.
     """
     from glasslog.detection.draws import DAY_METHOD, digest_day
-    from glasslog_lab.coins.answers import read_answers
+    from glasslog_lab.coins.answers import read_outputs
 
-    gathered = read_answers(answers)
-    root = digest_day((one.prompt, one.text) for one in gathered.answers).hex()
+    _, outputs = read_outputs(answers)
+    root = digest_day(output.digested for output in outputs).hex()
     facts = {
         "side": "provider",
         "period": {"start": date, "end": date},
-        "volumes": [{"unit": "answers", "amount": str(len(gathered.answers))}],
+        "volumes": [{"unit": "answers", "amount": str(len(outputs))}],
         "sketches": [{"method": DAY_METHOD, "of": "answers", "commitment": {"digest": {"sha256": root}}}],
     }
     write_whole(output, dumps(facts, indent=2).encode() + b"\n")
     if as_json:
-        print_json({"output": str(output), "answers": len(gathered.answers), "root": root})
+        print_json({"output": str(output), "answers": len(outputs), "root": root})
         return
     step = spell_command("attest", "usage", facts=output, subject="MODEL", agreement="ID", node="CONFIG")
-    print_line(f"{output}: {len(gathered.answers):,} answers of {date}, by their root {root}")
+    print_line(f"{output}: {len(outputs):,} answers of {date}, by their root {root}")
     print_line(f"Next: log it, with your own for the capitals: {step}")

@@ -6,19 +6,29 @@ log-probabilities: of the prompt itself, or of the tokens that were written.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+import re
+from collections import Counter
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
+from itertools import accumulate
 from pathlib import Path
-from typing import Any, NamedTuple, NoReturn
+from typing import Any, Literal, NamedTuple, NoReturn, TypeAlias
 
 from glasslog_host.errors import refuse
 from glasslog_host.texts import quote
 from glasslog_lab.coins.passages import Answer
-from glasslog_lab.coins.rows import Row, find_member, read_number, read_rows
+from glasslog_lab.coins.rows import Row, Rows, find_member, read_number, read_rows
 
 ANSWER_NAMES = ("answer", "completion", "response")
 _BANNED = -1_000.0  # some interfaces give such numbers to what cannot come
 _ASTRAY = 4  # characters by which a token's place may be off, after tokens that are parts of characters
+_THINKING = re.compile(r"\s*<think>.*?(?:</think>\s*|\Z)", re.DOTALL)  # from servers without a reasoning parser
+_REASONING_FIELDS = ("reasoning", "reasoning_content", "reasoning_details")
+_FILTERED = ("content_filter", "refusal")
+_INTERRUPTED = ("error", "abort", "insufficient_system_resource")
+_OUT_OF_TOKENS = ("length", "model_length", "max_tokens")
+
+Problem: TypeAlias = Literal["refused", "empty", "truncated", "failed"]
 
 
 class Told(NamedTuple):
@@ -33,10 +43,34 @@ class Told(NamedTuple):
 
 
 @dataclass(frozen=True, slots=True)
+class Output:
+    """One response to a prompt. It is scored only if it has no ``problem``.
+
+    ``raw`` is the text as received, ``text`` the same without an echoed prompt or reasoning. ``is_echo`` means that
+    ``told`` describes the prompt. ``request`` has the request's parameters, where they are known.
+    """
+
+    prompt: str
+    raw: str = ""
+    text: str = ""
+    told: Sequence[Told] = ()
+    is_echo: bool = False
+    is_chat: bool = False
+    problem: Problem | None = None
+    request: Mapping[str, Any] | None = None
+
+    @property
+    def digested(self) -> tuple[str, str]:
+        """The prompt and text as a ``draws-v1`` root covers them. Logged roots fix this reading."""
+        return self.prompt, self.raw.removeprefix(self.prompt)
+
+
+@dataclass(frozen=True, slots=True)
 class Gathered:
-    """The answers in a file of this ``sha256``. ``told`` has an item for each, empty without log-probabilities.
+    """The usable outputs in a file of this ``sha256``. ``told`` has an item for each, empty without log-probabilities.
 
     ``is_echo``: these are of the prompts, not of what was written. ``notes`` say how the file was read.
+    ``unusable`` has the prompt and problem of every other row. ``lacks_temperature``: the API accepted none.
     """
 
     answers: Sequence[Answer]
@@ -44,6 +78,8 @@ class Gathered:
     is_echo: bool
     sha256: bytes
     notes: Sequence[str] = ()
+    unusable: Sequence[tuple[str, Problem]] = ()
+    lacks_temperature: bool = False
 
     def arrange(self, prompts: Sequence[str]) -> Gathered:
         """Return the answers in the order of these prompts, and those to other prompts behind them."""
@@ -51,25 +87,61 @@ class Gathered:
         order = sorted(range(len(self.answers)), key=lambda at: places.get(self.answers[at].prompt, len(prompts)))
         return replace(self, answers=[self.answers[at] for at in order], told=[self.told[at] for at in order])
 
+    def list_unscored(self, prompts: Sequence[str]) -> list[tuple[str, Problem]]:
+        """Return those of the prompts that were sent and have no usable output, each with its last problem."""
+        missing, problems = Counter(prompts) - Counter(answer.prompt for answer in self.answers), dict(self.unusable)
+        return [(prompt, problems[prompt]) for prompt in missing.elements() if prompt in problems]
 
-def read_answers(path: Path) -> Gathered:
-    """Return the answers in a file.
+
+def count_problems(problems: Iterable[Problem]) -> str:
+    """Return a count for people, such as ``2 refused, 1 empty``."""
+    return ", ".join(f"{count:,} {problem}" for problem, count in Counter(problems).most_common())
+
+
+def read_answers(path: Path, length: int = 0, *, as_text: bool = False) -> Gathered:
+    """Return the outputs in a file that can be scored by a plan of this ``length``, and count the others.
 
     Raises:
-        OperatingError: COINS-22, a row lacks its prompt or answer; as ``read_rows``.
+        OperatingError: COINS-22, none can be scored; as ``read_outputs``.
     """
-    rows = read_rows(path)
-    found = [_read_row(path, number, row) for number, row in enumerate(rows.rows, 1)]
-    if not found:
-        refuse("COINS-22", f"{quote(str(path))} has no answers")
-    kinds = {is_echo for _, told, is_echo in found if told}
+    rows, outputs = read_outputs(path, length)
+    usable = [output for output in outputs if output.problem is None]
+    unusable = [(output.prompt, output.problem) for output in outputs if output.problem is not None]
+    counts = count_problems(problem for _, problem in unusable)
+    if not usable:
+        step = "request the outputs again: name the API's address as the suspect"
+        refuse("COINS-22", f"{quote(str(path))} has no usable output: {counts}", step)
+    if as_text:
+        usable = [output for output in usable if not output.is_echo] or usable
+    kinds = {output.is_echo for output in usable if output.told or output.request}
     if len(kinds) > 1:
         fact = f"{quote(str(path))} has log-probabilities of prompts in some rows, and of answers in others"
-        refuse("COINS-22", fact, "gather all in the same way")
-    return Gathered([one[0] for one in found], [one[1] for one in found], kinds == {True}, rows.sha256, rows.notes)
+        refuse("COINS-22", fact, "gather all in the same way, or add --text to score the generated text alone")
+    notes = [f"{path}: {len(unusable):,} of {len(outputs):,} responses are not scored: {counts}"] if unusable else []
+    return Gathered(
+        [Answer(output.prompt, output.text) for output in usable],
+        [output.told for output in usable],
+        kinds == {True},
+        rows.sha256,
+        [*rows.notes, *notes],
+        unusable,
+        any(output.request and not output.is_echo and "temperature" not in output.request for output in usable),
+    )
 
 
-def _read_row(path: Path, number: int, row: Row) -> tuple[Answer, Sequence[Told], bool]:
+def read_outputs(path: Path, length: int = 0) -> tuple[Rows, list[Output]]:
+    """Return a file's rows, and the output in each.
+
+    Raises:
+        OperatingError: COINS-22, it has no rows, or one lacks its prompt or answer; as ``read_rows``.
+    """
+    rows = read_rows(path)
+    if not rows.rows:
+        refuse("COINS-22", f"{quote(str(path))} has no answers")
+    return rows, [_read_row(path, number, row, length) for number, row in enumerate(rows.rows, 1)]
+
+
+def _read_row(path: Path, number: int, row: Row, length: int) -> Output:
     def object_to(fact: str) -> NoReturn:
         step = 'write each as {"prompt": …, "answer": …}, where the answer is a text or all that the interface returned'
         refuse("COINS-22", f"{quote(str(path))} row {number} {fact}", step)
@@ -77,37 +149,86 @@ def _read_row(path: Path, number: int, row: Row) -> tuple[Answer, Sequence[Told]
     named = [name for one in ANSWER_NAMES if (name := find_member(row, one)) is not None]
     if not isinstance(prompt := row.get(find_member(row, "prompt") or ""), str) or len(named) != 1:
         object_to(f"has not one prompt and one answer, but {', '.join(map(quote, [*row][:5])) or 'nothing'}")
+    answer, is_ours = row[named[0]], "asked" in row  # `gather` writes "asked", "request" and the problem's name
+    problems: Sequence[Problem] = ("refused", "empty", "truncated", "failed")
+    if is_ours and (problem := next((name for name in problems if name in row), None)):
+        return Output(prompt, problem=problem)
+    request = row.get("request")
     try:
-        return read_answer(prompt, row[named[0]])
+        return read_output(prompt, answer, length, request if is_ours and isinstance(request, dict) else None)
     except ValueError:
+        if is_ours or (isinstance(answer, dict) and answer.get("error")):
+            return Output(prompt, problem="failed")
         object_to("has an answer that is neither a text nor what an OpenAI-compatible interface returns")
 
 
-def read_answer(prompt: str, answer: Any) -> tuple[Answer, Sequence[Told], bool]:  # noqa: ANN401 - any JSON
-    """Return an answer with what was said of its tokens, and whether that is of the prompt's instead.
+def read_output(prompt: str, response: Any, length: int = 0, request: Mapping[str, Any] | None = None) -> Output:  # noqa: ANN401 - any JSON
+    """Return the output in a response. ``length`` is the number of tokens that the plan asks for.
 
     Raises:
-        ValueError: it is neither a text nor what an interface returns.
+        ValueError: it is neither a text nor what an API returns.
     """
-    if isinstance(answer, str):
-        return Answer(prompt, answer.removeprefix(prompt)), (), False
+    if response is None or isinstance(response, str):
+        text = (response or "").removeprefix(prompt)
+        return Output(prompt, response or "", text, problem=None if text.strip() else "empty")
     try:
-        choice = answer["choices"][0]
-        text = choice["text"] if "text" in choice else choice["message"]["content"] or ""
-        told, is_echo = _read_told(choice, prompt, text)
-        return Answer(prompt, text.removeprefix(prompt)), told, is_echo
+        choice: Any = response["choices"][0]
+        usage: Any = response.get("usage") or {}
+        output = _read_completion(prompt, choice, usage, request) if "text" in choice else _read_message(prompt, choice)
+        problem = None if output.is_echo else _find_problem(output, choice, usage, length)
     except (TypeError, KeyError, IndexError, AttributeError) as error:
         raise ValueError("no answer") from error
+    return replace(output, problem=problem, request=request)
 
 
-def _read_told(choice: Mapping[str, Any], prompt: str, text: str) -> tuple[Sequence[Told], bool]:
-    """Return what was said of tokens, and whether that was of the prompt."""
+def _read_message(prompt: str, choice: Mapping[str, Any]) -> Output:
+    """Read a chat message. It is never an echo, even if it begins with the prompt."""
+    content: Any = choice["message"].get("content") or ""
+    raw = content if isinstance(content, str) else "".join(part["text"] for part in content if part["type"] == "text")
+    text = raw[thinking.end() :] if (thinking := _THINKING.match(raw)) else raw
+    return Output(prompt, raw, text, _read_told(choice, len(prompt), text), is_chat=True)
+
+
+def _read_completion(
+    prompt: str, choice: Mapping[str, Any], usage: Mapping[str, Any], request: Mapping[str, Any] | None
+) -> Output:
+    raw: str = choice["text"] or ""
     numbered: list[dict[str, Any] | None] = choice.get("prompt_logprobs") or []  # vLLM's
     if numbered:
-        return [
-            Told("", None, {int(name): _read_chance(said["logprob"]) for name, said in (one or {}).items()})
-            for one in numbered
-        ], True
+        chances = [{int(name): _read_chance(said["logprob"]) for name, said in (at or {}).items()} for at in numbered]
+        return Output(prompt, raw, raw.removeprefix(prompt), [Told("", None, at) for at in chances], is_echo=True)
+    told = _read_told(choice, 0, raw)
+    is_generated = 0 < len(told) <= (read_number(usage.get("completion_tokens")) or 0)
+    if raw.startswith(prompt) and not is_generated and (request is None or request.get("echo")):
+        return Output(prompt, raw, raw.removeprefix(prompt), told, is_echo=bool(told))
+    return Output(prompt, raw, raw, _read_told(choice, len(prompt), raw))
+
+
+def _find_problem(output: Output, choice: Mapping[str, Any], usage: Mapping[str, Any], length: int) -> Problem | None:
+    """Say why an output cannot be scored. This must never depend on a key or on a score (specs/coins.md, B1)."""
+    message: Mapping[str, Any] = choice.get("message") or {}
+    reason = choice.get("finish_reason")
+    if message.get("refusal") or reason in _FILTERED:
+        return "refused"
+    if choice.get("error") or reason in _INTERRUPTED:
+        return "truncated"
+    if reason in _OUT_OF_TOKENS:
+        details: Mapping[str, Any] = usage.get("completion_tokens_details") or {}
+        total, hidden = read_number(usage.get("completion_tokens")), read_number(details.get("reasoning_tokens"))
+        has_reasoned = hidden or output.text != output.raw or any(map(message.get, _REASONING_FIELDS))
+        if total and (hidden or not has_reasoned):
+            visible = total - (hidden or 0)
+        elif has_reasoned:  # the usage does not tell the two apart, so take a lower bound
+            visible = max(len(output.told), len(output.text.split()), len(output.text.encode()) // 8)
+        else:  # without a usage, only an upper bound shows that tokens are missing
+            visible = len(output.text.encode())
+        if visible < length or (has_reasoned and not output.text.strip()):
+            return "truncated"
+    return None if output.text.strip() else "empty"
+
+
+def _read_told(choice: Mapping[str, Any], before: int, text: str) -> Sequence[Told]:
+    """Return the log-probabilities of the tokens of a text that follows ``before`` characters."""
     listed: Any = choice.get("logprobs") or {}
     tokens: list[str] = listed.get("tokens") or []
     tops: list[Any] = [(top or {}).items() for top in listed.get("top_logprobs") or ()]
@@ -115,14 +236,18 @@ def _read_told(choice: Mapping[str, Any], prompt: str, text: str) -> tuple[Seque
     if content := listed.get("content"):
         tokens, named = [one["token"] for one in content], [_name(one) for one in content]
         tops = [[(_name(top), top["logprob"]) for top in one.get("top_logprobs") or ()] for one in content]
-    if not tokens or not any(tops):
-        return (), False
-    is_echo, found = text.startswith(prompt), list[Told]()
-    places = _find_places(tokens, 0 if is_echo else len(prompt), text)
-    for name, start, top in zip(named, places, tops, strict=True):
-        if start is not None:
-            found.append(Told(name, start, {one: _read_chance(value) for one, value in top}))
-    return found, is_echo
+    if not tokens or not any(tops) or not text:
+        return ()
+    # vLLM and llama.cpp list the reasoning tokens too, ahead of those of the message.
+    written = "".join(tokens)
+    start = max(written.rfind(text), written.find("</think>") + len("</think>") if "</think>" in written else 0)
+    first = sum(end <= start for end in accumulate(map(len, tokens))) if start and "message" in choice else 0
+    places = _find_places(tokens[first:], before, text)
+    return [
+        Told(name, place, {token: _read_chance(value) for token, value in top})
+        for name, place, top in zip(named[first:], places, tops[first:], strict=True)
+        if place is not None
+    ]
 
 
 def _name(said: Mapping[str, Any]) -> str | int:
@@ -140,7 +265,7 @@ def _find_places(tokens: Sequence[str], before: int, text: str) -> Iterator[int 
 
 
 def _read_chance(value: Any) -> float:  # noqa: ANN401 - any JSON
-    number = read_number(value)
+    number = _BANNED if value is None else read_number(value)  # null is how some servers write minus infinity
     if number is None:
         raise ValueError("no log-probability")
     return number if number > _BANNED else float("nan")

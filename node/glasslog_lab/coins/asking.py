@@ -1,54 +1,78 @@
-"""Asking a suspect through its interface. Each answer goes into a file, from which anybody measures again.
+"""Request a suspect's outputs from an OpenAI-compatible API, into a file from which anybody can measure again.
 
-The interface is one like OpenAI's: ``/v1/completions``, or ``/v1/chat/completions`` where a suspect only converses.
+The routes are ``/v1/completions`` and ``/v1/chat/completions``. Nothing here sees a key or a score, so what is
+requested again cannot depend on either (specs/coins.md, B1).
 """
 
 from __future__ import annotations
 
 import json
-from collections.abc import Iterator, Mapping, Sequence
-from concurrent.futures import ThreadPoolExecutor
-from dataclasses import dataclass, field
+import re
+import time
+from collections import Counter
+from collections.abc import Callable, Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor, as_completed
+from contextlib import suppress
+from dataclasses import dataclass, field, replace
+from email.utils import parsedate_to_datetime
 from pathlib import Path
-from typing import Any
+from threading import Event, Lock
+from typing import Any, NamedTuple, NoReturn, TypeAlias
+from urllib.parse import urlsplit
 
 import httpx
 import tenacity
 
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.files import cannot_write, read_small
+from glasslog_host.files import cannot_read, cannot_write, read_small
 from glasslog_host.texts import in_utf8, quote
-from glasslog_lab.coins.answers import Told, read_answer
-from glasslog_lab.coins.passages import Answer
-from glasslog_lab.coins.rows import read_rows
+from glasslog_lab.coins.answers import Output, Problem, count_problems, read_output, read_outputs
 from glasslog_lab.coins.settings import Settings
+from glasslog_lab.locations import mask_credentials
 from glasslog_lab.progress import Steps, tell_nobody
 
+Request: TypeAlias = Mapping[str, Any]
+
 ANSWER_BYTES_MAX = 64 << 20
+SAMPLES_MAX = 4  # outputs requested for one prompt in one run
+_REASONING_TOKENS = (0, 1_024, 4_096, 16_384)  # added to the token limit, one step after each truncated output
+_UNUSABLE_IN_A_ROW_MAX = 16  # prompts; more point to the account or the model, and only cost money
 _AT_ONCE = 4
 _ATTEMPTS = 8
+_FIRST_ATTEMPTS = 3  # before the server has ever answered: a wrong address should fail quickly
+_PAUSE_SECONDS_MAX = 300
 _SECONDS = 600.0  # for one answer
 _TOKEN_BYTES_MAX = 65_536
-_OF_PROMPTS: Sequence[Mapping[str, Any]] = (  # how interfaces are asked for log-probabilities of a prompt
+_OF_PROMPTS: Sequence[Request] = (  # how interfaces are asked for log-probabilities of a prompt
     {"max_tokens": 1, "prompt_logprobs": 20},
     {"max_tokens": 1, "echo": True, "logprobs": 20},
     {"max_tokens": 1, "echo": True, "logprobs": 5},
 )
-_OF_ANSWERS: Sequence[Mapping[str, Any]] = ({"logprobs": 20}, {"logprobs": 5}, {})
-_OF_TURNS: Sequence[Mapping[str, Any]] = ({"logprobs": True, "top_logprobs": 20}, {})
+_OF_ANSWERS: Sequence[Request] = ({"logprobs": 20}, {"logprobs": 5}, {})
+_OF_TURNS: Sequence[Request] = ({"logprobs": True, "top_logprobs": 20}, {"logprobs": True, "top_logprobs": 5}, {})
+_NO_CREDIT = re.compile(r"insufficient.(quota|credit|balance|fund)|credit balance|billing_(hard|not)", re.IGNORECASE)
+_MODERATED = re.compile(r"flagged|content.(filter|policy|management)|invalid_prompt", re.IGNORECASE)
+_OPTIONAL_PARAMETER = re.compile(r"logprobs|\becho\b")
+_REPEAT = "repeat the command"
 
 
 class _BusyError(OperatingError):
-    """It may answer later."""
+    """The server may answer later. ``pause`` is the wait in seconds that it asked for."""
+
+    pause: float | None = None
+
+
+class _FailedError(_BusyError):
+    """The server failed on this request."""
 
 
 class _RefusedError(OperatingError):
-    """It does not take this request."""
+    """The server does not take this request."""
 
 
 @dataclass(frozen=True)
 class Interface:
-    """Where a suspect answers: the address, the model's name there, and what lets one in."""
+    """Where a suspect answers: the address, the model's name there, and the API key."""
 
     url: str
     model: str
@@ -58,39 +82,51 @@ class Interface:
     @property
     def address(self) -> str:
         """The address that requests go to."""
-        url = self.url.rstrip("/")
-        return url if url.endswith("/completions") else f"{find_base(url)}/completions"
+        path = self.url.partition("?")[0].rstrip("/")
+        if path.endswith("/completions"):
+            return path + "".join(self.url.partition("?")[1:])
+        return find_route(self.url, "chat/completions" if "/openai/deployments/" in path else "completions")
 
     @property
     def converses(self) -> bool:
         """Whether a prompt is one turn of a conversation."""
-        return self.address.endswith("/chat/completions")
+        return self.address.partition("?")[0].endswith("/chat/completions")
 
-    def ask(self, client: httpx.Client, prompt: str, how: Mapping[str, Any], attempts: int = _ATTEMPTS) -> Any:  # noqa: ANN401 - any JSON
-        """Return what it answers to a prompt; try again where it is busy.
+    def ask(
+        self,
+        client: httpx.Client,
+        prompt: str,
+        request: Request,
+        *,
+        attempts: int = _ATTEMPTS,
+        sleep: Callable[[float], None] = time.sleep,
+    ) -> Any:  # noqa: ANN401 - any JSON
+        """Return a response that ``read_output`` accepts. Waits for rate limits, and retries other transient errors.
 
         Raises:
-            OperatingError: COINS-23, it is not there, lets nobody in, stays busy, or does not take this request.
+            OperatingError: COINS-23, the server is unreachable, stays busy, or rejects the account or the request.
         """
         said = {"messages": [{"role": "user", "content": prompt}]} if self.converses else {"prompt": prompt}
-        body = {"model": self.model, **said, **how}
-        retrying = tenacity.Retrying(
-            retry=tenacity.retry_if_exception_type(_BusyError),
-            stop=tenacity.stop_after_attempt(attempts),
-            wait=self.waiting,
-            reraise=True,
-        )
-        return retrying(_request, client, self.address, self.token, body)
+        shown = mask_credentials(self.address)
 
-    def ask_once(
-        self, client: httpx.Client, prompt: str, how: Mapping[str, Any]
-    ) -> tuple[Answer, Sequence[Told], bool]:
-        """Return what it answers at once, as ``read_answer`` does; raises as ``ask``."""
-        answer = self.ask(client, prompt, how, attempts=1)
-        try:
-            return read_answer(prompt, answer)
-        except ValueError:
-            refuse("COINS-23", f"{self.address} returns something else than answers")
+        def send() -> Any:  # noqa: ANN401 - any JSON
+            response = _request(client, self.address, self.token, {"model": self.model, **said, **request})
+            with suppress(ValueError):
+                if isinstance(response, dict):
+                    read_output(prompt, response)
+                    return response  # pyright: ignore[reportUnknownVariableType]  # any JSON
+            raise _FailedError("COINS-23", f"{shown} returns something else than answers")
+
+        def find_pause(state: tenacity.RetryCallState) -> float | None:
+            return getattr(state.outcome and state.outcome.exception(), "pause", None)
+
+        return tenacity.Retrying(
+            retry=tenacity.retry_if_exception_type(_BusyError),
+            stop=lambda state: state.attempt_number >= (attempts if find_pause(state) is None else _ATTEMPTS),
+            wait=lambda state: max(self.waiting(state), find_pause(state) or 0),
+            sleep=sleep,
+            reraise=True,
+        )(send)
 
 
 def open_client() -> httpx.Client:
@@ -99,14 +135,19 @@ def open_client() -> httpx.Client:
 
 
 def read_token(path: Path) -> str:
-    """Return the token in a file, which lets one in; raises as ``read_small``."""
-    return in_utf8(read_small(path, _TOKEN_BYTES_MAX)).decode(errors="replace").strip()
+    """Return the API key in a file; raises as ``read_small``, and COINS-23 if no HTTP header can carry it."""
+    token = in_utf8(read_small(path, _TOKEN_BYTES_MAX)).decode(errors="replace").strip()
+    if not (token and token.isascii() and token.isprintable()):
+        refuse("COINS-23", f"{path} does not hold an API key", "write the key alone into it, on one line")
+    return token
 
 
-def find_base(url: str) -> str:
-    """Return the address below which an interface has everything."""
-    base = url.rstrip("/")
-    return base if base.endswith("/v1") else f"{base}/v1"
+def find_route(url: str, route: str) -> str:
+    """Return the address of a route such as ``models``, with the query of the API's address."""
+    path, mark, query = url.partition("?")
+    base = path.rstrip("/").removesuffix("/completions").removesuffix("/chat")
+    is_base = base.endswith("/v1") or "/openai/deployments/" in base or base != path.rstrip("/")
+    return f"{base}{'' if is_base else '/v1'}/{route}{mark}{query}"
 
 
 def find_model(client: httpx.Client, url: str, token: str | None) -> str:
@@ -115,44 +156,93 @@ def find_model(client: httpx.Client, url: str, token: str | None) -> str:
     Raises:
         OperatingError: COINS-23, it does not answer, or lists none.
     """
-    address = f"{find_base(url)}/models"
+    address = find_route(url, "models")
     try:
         return str(_request(client, address, token)["data"][0]["id"])
     except (LookupError, TypeError):
-        refuse("COINS-23", f"{address} lists no model")
+        refuse("COINS-23", f"{mask_credentials(address)} lists no model")
 
 
-def _request(client: httpx.Client, address: str, token: str | None, body: Mapping[str, Any] | None = None) -> Any:  # noqa: ANN401 - any JSON
-    headers = {} if token is None else {"authorization": f"Bearer {token}"}
+def _authorize(address: str, token: str | None) -> dict[str, str]:
+    """Return the headers with the token. Azure takes keys in ``api-key``, and only Entra ID's JWTs as bearer tokens."""
+    if not token:
+        return {}
+    url = urlsplit(address)
+    is_azure = "api-version=" in url.query or (url.hostname or "").endswith(".azure.com")
+    return {"authorization": f"Bearer {token}"} | ({"api-key": token} if is_azure and token[:3] != "eyJ" else {})
+
+
+def _request(client: httpx.Client, address: str, token: str | None, body: Request | None = None) -> Any:  # noqa: ANN401 - any JSON
+    shown, data = mask_credentials(address), bytearray()
     try:
-        with client.stream("GET" if body is None else "POST", address, json=body, headers=headers) as response:
-            parts, size = list[bytes](), 0
-            for data in response.iter_bytes():
-                parts.append(data)
-                size += len(data)
-                if size > ANSWER_BYTES_MAX:
-                    refuse("COINS-23", f"{address} answers with more than {ANSWER_BYTES_MAX} bytes")
+        method, headers = "GET" if body is None else "POST", _authorize(address, token)
+        with client.stream(method, address, json=body, headers=headers) as response:
+            for part in response.iter_bytes():
+                data += part
+                if len(data) > ANSWER_BYTES_MAX:
+                    refuse("COINS-23", f"{shown} answers with more than {ANSWER_BYTES_MAX} bytes")
     except httpx.HTTPError as error:
-        raise _be_busy(address, str(error) or type(error).__name__) from None
-    except (httpx.InvalidURL, UnicodeError) as error:
-        raise OperatingError("COINS-23", f"{quote(address)} is no address: {error}") from None
-    text = b"".join(parts).decode(errors="replace")
-    status = response.status_code
-    if status in {408, 409, 425, 429} or status >= 500:
-        raise _be_busy(address, f"{status} {text[:200]}")
+        fact = f"{shown} does not answer: {str(error) or type(error).__name__}"
+        raise _BusyError("COINS-23", fact, f"see that it runs, and {_REPEAT}") from None
+    except (httpx.InvalidURL, ValueError) as error:
+        raise OperatingError("COINS-23", f"{quote(shown)} is no address: {error}") from None
+    status, text = response.status_code, data.decode(errors="replace")
+    if response.is_success:
+        try:  # the outputs file is strict JSON in UTF-8: no infinities, no unpaired surrogates
+            value = json.loads(text, parse_constant=lambda _name: None)
+            value = json.loads(json.dumps(value, ensure_ascii=False).encode(errors="replace"))
+        except (ValueError, RecursionError):
+            raise _FailedError(
+                "COINS-23", f"{shown} answers with something else than JSON: {quote(text[:60])}"
+            ) from None
+        match value:  # gateways send status 200 first, and the real status in the body
+            case {"error": {"code": int(code)}} if 400 <= code < 600:
+                status = code
+            case {"error": error} if error:
+                status = 500
+            case _:
+                return value
+    text = " ".join((text.replace(token, "***") if token else text).split())
+    raise _explain(shown, status, text, response)
+
+
+def _explain(shown: str, status: int, text: str, response: httpx.Response) -> OperatingError:
+    """Return the error for a failed request. Its class says whether to retry, to skip the prompt or to stop."""
+    said, pause = f"{response.status_code} {text[:300]}", _read_pause(response.headers)
+    if status == 402 or _NO_CREDIT.search(text):
+        return OperatingError(
+            "COINS-23", f"the account at {shown} is out of credit: {said}", f"add credit and {_REPEAT}"
+        )
+    is_about_request = status in {403, 500} and (_MODERATED.search(text) or _OPTIONAL_PARAMETER.search(text))
+    if status in {400, 413, 422, 451} or is_about_request:
+        return _RefusedError("COINS-23", f"{shown} refuses what it is asked: {said}")
     if status in {401, 403}:
-        step = "give the file with its token: --interface-token FILE"
-        refuse("COINS-23", f"{address} lets nobody in without a token that it knows ({status})", step)
-    if not 200 <= status < 300:
-        raise _RefusedError("COINS-23", f"{address} refuses what it is asked: {status} {text[:200]}")
-    try:
-        return json.loads(text)
-    except ValueError:
-        refuse("COINS-23", f"{address} answers with something else than JSON: {quote(text[:60])}")
+        step = "give the file with an API key that may use this model: --interface-token FILE"
+        return OperatingError("COINS-23", f"{shown} lets nobody in without a token that it knows: {said}", step)
+    if status not in {408, 409, 425, 429} and status < 500:
+        step = "see that the address and the model's name are right; a chat model is at …/v1/chat/completions"
+        return OperatingError("COINS-23", f"{shown} refuses what it is asked: {said}", step)
+    if pause is not None and pause > _PAUSE_SECONDS_MAX:
+        return OperatingError("COINS-23", f"{shown} asks to wait {pause:,.0f} seconds: {said}", f"{_REPEAT} then")
+    if status == 429:
+        error = _BusyError("COINS-23", f"{shown} keeps limiting the request rate: {said}", f"{_REPEAT} later")
+        pause = pause or 0
+    else:
+        error = _FailedError("COINS-23", f"{shown} does not answer: {said}", f"see that it runs, and {_REPEAT}")
+    error.pause = pause
+    return error
 
 
-def _be_busy(address: str, why: str) -> _BusyError:
-    return _BusyError("COINS-23", f"{address} does not answer: {why}", "see that it runs, and repeat the command")
+def _read_pause(headers: httpx.Headers) -> float | None:
+    """Return the seconds to wait: Azure's ``retry-after-ms``, or ``Retry-After`` as a number or a date."""
+    for name, per_second in (("retry-after-ms", 1_000), ("retry-after", 1)):
+        with suppress(ValueError):
+            if (value := float(headers.get(name, ""))) >= 0:
+                return value / per_second
+    with suppress(ValueError, OverflowError):
+        now = parsedate_to_datetime(headers["date"]).timestamp() if "date" in headers else time.time()
+        return max(0.0, parsedate_to_datetime(headers.get("retry-after", "")).timestamp() - now)
+    return None
 
 
 def gather(
@@ -163,82 +253,232 @@ def gather(
     path: Path,
     *,
     steps: Steps = tell_nobody,
+    note: Callable[[str], None] = lambda _words: None,
 ) -> None:
-    """Write what a suspect says into a file: of ``texts``, if it gives their log-probabilities; else after ``prompts``.
+    """Write a suspect's responses into a file: to ``texts`` if it gives their log-probabilities, else to ``prompts``.
 
-    A file that was begun goes on where it ends.
+    Only what the file has no usable output for is requested. Every response is appended as soon as it arrives.
 
     Raises:
-        OperatingError: COINS-23, it does not answer; COINS-22, the file is of another suspect; FILE-08.
+        OperatingError: COINS-23, the API stopped the run; COINS-22, the file is of another suspect; FILE-08.
     """
-    asked = {"url": interface.address, "model": interface.model}
-    done = _read_begun(path, asked)
     with open_client() as client:
-        chosen, how = _choose(interface, client, texts, prompts, settings)
-        left = [one for one in chosen if one not in done]
+        run = _Run(interface, client, settings, path, note)
         try:
-            with path.open("a", encoding="utf-8", newline="\n") as file:
-                for number, row in enumerate(_ask_all(interface, client, left, how), 1 + len(chosen) - len(left)):
-                    file.write(json.dumps({**row, "asked": asked}, ensure_ascii=False) + "\n")
-                    file.flush()
-                    steps("answers", number, len(chosen))
-        except OSError as error:
-            raise cannot_write(path, error) from error
+            run.complete(texts, prompts, steps)
+        except OperatingError as error:
+            if error.code != "COINS-23" or not (kept := sum(output.problem is None for output in run.outputs)):
+                raise
+            fact = f"{error.fact}. {path} keeps {kept:,} usable outputs, which are not requested again"
+            raise OperatingError(error.code, fact, error.next_step) from None
 
 
-def _choose(
-    interface: Interface, client: httpx.Client, texts: Sequence[str], prompts: Sequence[str], settings: Settings
-) -> tuple[Sequence[str], Mapping[str, Any]]:
-    """Try out what the interface gives, and return what to ask it, and how."""
-    usual = {"max_tokens": settings.length, "temperature": float(settings.temperature), "top_p": 1}
-    ways = [(texts, how, True) for how in _OF_PROMPTS if texts and not interface.converses]
-    ways += [
-        (prompts, {**usual, **how}, False) for how in (_OF_TURNS if interface.converses else _OF_ANSWERS) if prompts
-    ]
-    fact = ""
-    for some, how, of_prompt in ways:
-        try:
-            _, _, is_echo = interface.ask_once(client, some[0], how)
-        except _RefusedError as error:
-            fact = error.fact
-            continue
-        if is_echo == of_prompt:
-            return some, how
-    step = "see that the model's name is right; one that only converses is at …/v1/chat/completions"
-    if not prompts:
-        fact = f"{interface.address} gives no log-probabilities of a text, and the plan has no prompts to continue"
+class _Sample(NamedTuple):
+    """A response as a row of the file, and its output. ``rejection`` is the error if the request was rejected."""
+
+    row: Mapping[str, Any]
+    output: Output
+    rejection: str = ""
+
+
+class _Run:
+    """One run of ``gather``. ``outputs`` are those in the file."""
+
+    def __init__(
+        self, interface: Interface, client: httpx.Client, settings: Settings, path: Path, note: Callable[[str], None]
+    ) -> None:
+        self._interface, self._client, self._settings, self._path, self._note = interface, client, settings, path, note
+        self._asked = {"url": mask_credentials(interface.address), "model": interface.model}
+        self.outputs = _read_begun(path, self._asked, settings.length)
+        self._earlier = {output.prompt: output.problem for output in self.outputs}
+        self._lock, self._stopped = Lock(), Event()
+        self._has_answered = False
+        self._step = 0  # the place in _REASONING_TOKENS that a usable output has needed
+
+    def complete(self, texts: Sequence[str], prompts: Sequence[str], steps: Steps) -> None:
+        """Request what the file lacks, in the same form as what it has."""
+        usable = [output for output in self.outputs if output.problem is None]
+        has_echoes = bool(texts) and any(output.is_echo for output in usable)
+        written = [output for output in usable if not output.is_echo]
+        fact = f"{self._asked['url']} gives no log-probabilities of a text, and the plan has no prompts to continue"
         step = "measure the suspect's weights, or by a plan with prompts"
-    raise OperatingError("COINS-23", fact, step)
+        if texts and not self._interface.converses and (has_echoes or not written):
+            if self._request_all(texts, _OF_PROMPTS, steps, is_echo=True) is None:
+                return
+            if has_echoes:
+                refuse("COINS-23", f"{self._asked['url']} no longer gives log-probabilities of a text", "add --text")
+        if prompts:
+            usual = {"max_tokens": self._settings.length, "temperature": float(self._settings.temperature), "top_p": 1}
+            forms = _OF_TURNS if self._interface.converses else _OF_ANSWERS
+            forms = forms[-1:] if written and not any(output.told for output in written) else forms
+            rejection = self._request_all(prompts, [{**usual, **form} for form in forms], steps, is_echo=False)
+            if rejection is None:
+                return
+            fact, step = rejection, "see that the model's name is right; a chat model is at …/v1/chat/completions"
+        refuse("COINS-23", fact, step)
 
+    def _request_all(
+        self, prompts: Sequence[str], forms: Sequence[Request], steps: Steps, *, is_echo: bool
+    ) -> str | None:
+        """Request the missing outputs in the first form that the API takes. If it takes none, return why."""
+        left = self._list_missing(prompts, is_echo=is_echo)
+        if not left:
+            return None
+        is_retry = len(left) < len(prompts) and left[0] in self._earlier
+        probed = self._probe(left if is_retry else left[:_UNUSABLE_IN_A_ROW_MAX], forms, is_echo=is_echo)
+        if probed.rejection and not is_retry:
+            return probed.rejection
+        if probed.rejection:
+            self._note(f"all {len(left):,} remaining prompts were rejected again: {probed.rejection}")
+        else:
+            self._request_rest(probed, left, steps, len(prompts))
+        problems: dict[str, Problem] = {out.prompt: out.problem for out in self.outputs if out.problem}
+        missing: list[Problem] = [
+            problems.get(prompt, "refused") for prompt in self._list_missing(prompts, is_echo=is_echo)
+        ]
+        if 2 * len(missing) > len(prompts):
+            self._give_up(f"{len(missing):,} of {len(prompts):,} prompts", missing)
+        return None
 
-def _ask_all(
-    interface: Interface, client: httpx.Client, prompts: Sequence[str], how: Mapping[str, Any]
-) -> Iterator[Mapping[str, Any]]:
-    """Yield a row for each prompt in order. What the interface does not want to answer is an empty answer."""
+    def _list_missing(self, prompts: Sequence[str], *, is_echo: bool) -> list[str]:
+        """Return the prompts without a usable output, those first that no earlier run has tried."""
+        have = Counter(out.prompt for out in self.outputs if out.problem is None and out.is_echo == is_echo)
+        return sorted((Counter(prompts) - have).elements(), key=self._earlier.__contains__)
 
-    def ask(prompt: str) -> Mapping[str, Any]:
+    def _request_rest(self, probed: _Sample, left: list[str], steps: Steps, total: int) -> None:
+        request = probed.output.request or {}
+        if not probed.output.is_echo and "temperature" not in request and float(self._settings.temperature) != 1:
+            self._note("warning: the API rejects the plan's temperature, so a test can give a lead at most")
+        self._keep(probed)
+        left.remove(probed.output.prompt)
+        first = self._settle(probed.output.prompt, request, probed)
+        streak: list[Problem] = [first] if first else []
+        with ThreadPoolExecutor(_AT_ONCE) as pool:
+            try:
+                futures = {pool.submit(self._settle, prompt, request): prompt for prompt in left}
+                for done, future in enumerate(as_completed(futures), 1 + total - len(left)):
+                    with suppress(InterruptedError):  # another request stopped the run, and has the cause
+                        if (problem := future.result()) is None:
+                            streak.clear()
+                        elif futures[future] not in self._earlier:
+                            streak.append(problem)
+                        if len(streak) >= _UNUSABLE_IN_A_ROW_MAX:
+                            self._give_up(f"{len(streak)} prompts in a row", streak)
+                        steps("answers", done, total)
+            finally:
+                self._stopped.set()  # requests in flight are paid for, so they finish and are written
+
+    def _give_up(self, prompts: str, problems: Sequence[Problem]) -> NoReturn:
+        fact = f"{self._asked['url']} gives no usable output for {prompts}: {count_problems(problems)}"
+        step = f"read the responses in {self._path} and {_REPEAT}; or name that file as the suspect to score the rest"
+        refuse("COINS-23", fact, step)
+
+    def _probe(self, prompts: Sequence[str], forms: Sequence[Request], *, is_echo: bool) -> _Sample:
+        """Return the first response to a form that the API takes, or else the last rejection."""
+        sample = None
+        for prompt in prompts:
+            for form in forms:
+                sample = self._sample(prompt, form)
+                while adapted := _adapt(sample.output.request or {}, sample.rejection):
+                    sample = self._sample(prompt, adapted)
+                if not sample.rejection and sample.output.is_echo == is_echo:
+                    return sample
+            if sample and not sample.rejection:  # the server ignores the parameters: other prompts change nothing
+                break
+        return _Sample({}, Output(""), (sample and sample.rejection) or "the API ignores the request's parameters")
+
+    def _settle(self, prompt: str, request: Request, first: _Sample | None = None) -> Problem | None:
+        """Request outputs for a prompt until one is usable, ``SAMPLES_MAX`` at most. Return the last one's problem."""
+        step, problem = self._step, None
+        limit = "max_tokens" if "max_tokens" in request else "max_completion_tokens"
         try:
-            return {"prompt": prompt, "answer": interface.ask(client, prompt, how)}
+            for number in range(SAMPLES_MAX):
+                self._sleep(0)
+                raised = {**request, limit: request[limit] + _REASONING_TOKENS[step]}
+                sample = first if first and not number else self._keep(self._sample(prompt, raised))
+                if (problem := sample.output.problem) is None:
+                    self._step = max(self._step, step)
+                    break
+                if problem == "failed":
+                    break
+                if problem == "truncated":
+                    step = min(step + 1, len(_REASONING_TOKENS) - 1)
+                elif sample.rejection:  # the raised limit may exceed the model's context
+                    step = max(step - 1, 0)
+        except OperatingError:
+            self._stopped.set()
+            raise
+        return problem
+
+    def _sample(self, prompt: str, request: Request) -> _Sample:
+        row = {"prompt": prompt, "answer": "", "asked": self._asked, "request": request}
+        attempts = _ATTEMPTS if self._has_answered else _FIRST_ATTEMPTS
+        try:
+            response = self._interface.ask(self._client, prompt, request, attempts=attempts, sleep=self._sleep)
         except _RefusedError as error:
-            return {"prompt": prompt, "answer": "", "refused": error.fact}
+            # OpenAI answers 400 when reasoning uses up the token limit.
+            problem: Problem = "truncated" if "output limit was reached" in error.fact else "refused"
+            output = Output(prompt, problem=problem, request=request)
+            return _Sample(row | {problem: error.fact}, output, error.fact if problem == "refused" else "")
+        except _FailedError as error:
+            sample = _Sample(row | {"failed": error.fact}, Output(prompt, problem="failed"), error.fact)
+            if self._earlier.get(prompt) == "failed":  # in two runs: one prompt must not block the measurement
+                return sample
+            if self._has_answered or self.outputs:
+                self._keep(sample)
+            raise
+        self._has_answered = True
+        output = read_output(prompt, response, self._settings.length, request)
+        if ("echo" in request or "prompt_logprobs" in request) and not output.is_echo:
+            return _Sample(row | {"empty": "no log-probabilities of the text"}, replace(output, problem="empty"))
+        return _Sample(row | {"answer": response}, output)
 
-    pool = ThreadPoolExecutor(_AT_ONCE)
+    def _sleep(self, seconds: float) -> None:
+        if seconds >= 3:
+            self._note(f"the API is busy: waiting {seconds:.0f} seconds")
+        if self._stopped.wait(seconds):
+            raise InterruptedError
+
+    def _keep(self, sample: _Sample) -> _Sample:
+        with self._lock:
+            try:
+                with self._path.open("ab") as file:
+                    file.write(json.dumps(sample.row, ensure_ascii=False).encode() + b"\n")
+            except OSError as error:
+                raise cannot_write(self._path, error) from error
+            self.outputs.append(replace(sample.output, told=sample.output.told[:1]))  # the rest only takes memory
+        return sample
+
+
+def _adapt(request: Request, rejection: str) -> Request | None:
+    """Return the request without a parameter that the rejection names, as reasoning models need; None if none is."""
+    if "max_completion_tokens" in rejection and "max_tokens" in request:
+        return {"max_completion_tokens" if name == "max_tokens" else name: value for name, value in request.items()}
+    named = next((name for name in ("top_p", "temperature") if name in request and name in rejection), None)
+    return None if named is None else {name: value for name, value in request.items() if name != named}
+
+
+def _read_begun(path: Path, asked: Mapping[str, str], length: int) -> list[Output]:
+    """Return the outputs that a file has already."""
     try:
-        yield from pool.map(ask, prompts)
-    finally:
-        pool.shutdown(cancel_futures=True)
-
-
-def _read_begun(path: Path, asked: Mapping[str, str]) -> set[str]:
-    """Return the prompts that a file has answers to already."""
-    data = path.read_bytes() if path.exists() else b""
-    if data and not data.endswith(b"\n"):  # it was stopped while it wrote
-        data = data[: data.rfind(b"\n") + 1]
-        path.write_bytes(data)
-    if not data:
-        return set()
-    rows = read_rows(path).rows
-    if any(row.get("asked") != asked for row in rows):
-        step = f"move it away, or measure from it: name {path} as the suspect"
-        refuse("COINS-22", f"{path} has answers of another suspect", step)
-    return {str(row["prompt"]) for row in rows}
+        data = path.read_bytes() if path.exists() else b""
+    except OSError as error:
+        raise cannot_read(path, error) from error
+    whole = data.rfind(b"\n") + 1
+    if whole < len(data):  # the last run was killed while it wrote
+        with path.open("r+b") as file:
+            file.truncate(whole)
+    if not whole:
+        return []
+    rows, outputs = read_outputs(path, length)
+    found = list[Output]()
+    for row, output in zip(rows.rows, outputs, strict=True):
+        match row.get("asked"):
+            case {"url": str(url), "model": model} if asked == {"url": mask_credentials(url), "model": model}:
+                found.append(output)
+            case _ if output.problem is None:
+                step = f"move it away, or measure from it: name {path} as the suspect"
+                refuse("COINS-22", f"{path} has answers of another suspect", step)
+            case _:  # a failed attempt, such as one with a mistyped model name
+                pass
+    return found

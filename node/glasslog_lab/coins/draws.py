@@ -21,13 +21,13 @@ from numpy.typing import NDArray
 from glasslog.detection.draws import CUT, STRENGTHS, Drawn, Fit, add_up
 from glasslog_host.errors import refuse
 from glasslog_host.texts import quote
-from glasslog_lab.coins.answers import read_answers
+from glasslog_lab.coins.answers import read_outputs
 from glasslog_lab.coins.key import ServingKey
 from glasslog_lab.coins.language_models import LanguageModel, Torch
 from glasslog_lab.coins.measuring import Passage, Reader, Scores, Tokens, share_out
 from glasslog_lab.coins.own_model import write_turn
 from glasslog_lab.coins.places import Text, Vocabulary
-from glasslog_lab.coins.rows import Row, find_member, read_number, read_rows
+from glasslog_lab.coins.rows import Row, find_member, read_number
 from glasslog_lab.coins.serving import Coins
 from glasslog_lab.progress import Steps, tell_nobody
 
@@ -221,18 +221,17 @@ def read_served(path: Path, own: LanguageModel) -> Served:
     A row may have the numbers of its tokens, as ``prompt_tokens`` and ``tokens``. Else they are told from the text.
 
     Raises:
-        OperatingError: as ``read_answers``; COINS-22, what should be numbers of tokens is none.
+        OperatingError: as ``read_outputs``; COINS-22, what should be numbers of tokens is none.
     """
-    gathered, rows = read_answers(path), read_rows(path).rows
-    texts = [(one.prompt, one.text) for one in gathered.answers]
+    rows, outputs = read_outputs(path)
     answers = list[Answered]()
-    for number, (row, (prompt, text)) in enumerate(zip(rows, texts, strict=True), 1):
+    for number, (row, output) in enumerate(zip(rows.rows, outputs, strict=True), 1):
         before, drawn = (_read_tokens(path, number, row, name) for name in ("prompt_tokens", "tokens"))
         if before is None or drawn is None:
-            answers.append(_cut_answer(own.tokenizer, prompt, text))
+            answers.append(_cut_answer(own.tokenizer, output.prompt, output.raw if output.is_chat else output.text))
         else:
             answers.append(Answered(before, drawn))
-    return Served(texts, answers, gathered.sha256, gathered.notes)
+    return Served([output.digested for output in outputs], answers, rows.sha256, rows.notes)
 
 
 def _read_tokens(path: Path, number: int, row: Row, name: str) -> Sequence[int] | None:

@@ -6,7 +6,8 @@ The table says with what was measured. Where that is not what the plan fixed, th
 from __future__ import annotations
 
 import json
-from collections.abc import Iterable, Mapping, Sequence
+from collections import Counter
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from hashlib import sha256
 from typing import Any
@@ -15,7 +16,7 @@ from glasslog.detection.table import Table
 from glasslog.predicates.coins import CoinsPlan
 from glasslog.predicates.values import TENSORS, Commitment
 from glasslog_host.errors import refuse
-from glasslog_lab.coins.answers import Gathered
+from glasslog_lab.coins.answers import Gathered, count_problems
 from glasslog_lab.coins.language_models import LanguageModel
 from glasslog_lab.coins.measuring import Passage, Reader, measure_passages
 from glasslog_lab.coins.passages import PASSAGE_TOKENS, Tokenizer, cut_answers, cut_texts
@@ -34,6 +35,7 @@ class Examination:
     reference: LanguageModel
     root: bytes
     steps: Steps = tell_nobody
+    note: Callable[[str], None] = lambda _words: None
 
     @property
     def longest(self) -> int:
@@ -70,19 +72,29 @@ class Examination:
         is_echo = gathered.is_echo and not as_text
         wanted = self.list_texts() if is_echo else self.plan.prompts
         gathered = gathered.arrange(wanted)
-        asked = [one.prompt for one in gathered.answers]
-        if asked != [*wanted]:
+        asked, unscored = [one.prompt for one in gathered.answers], gathered.list_unscored(wanted)
+        if Counter([*asked, *(prompt for prompt, _ in unscored)]) != Counter(wanted):
             other = _digest_texts(asked)
             plan = replace(plan, texts=other) if is_echo else replace(plan, prompts=other)
+        if gathered.lacks_temperature and float(settings.temperature) != 1:
+            plan = replace(plan, temperature="1")  # the default of APIs that accept no other
+        counts = dict[str, Any]()
+        if unscored:
+            problems = [problem for _, problem in unscored]
+            counts["unscored"] = dict(sorted(Counter(problems).items()))
+            self.note(
+                f"warning: {len(unscored):,} of {len(wanted):,} prompts have no usable output "
+                f"({count_problems(problems)}). Measuring at the API's address requests them again"
+            )
         texts = asked if is_echo else [one.prompt + one.text for one in gathered.answers]
         if is_echo:
             passages = cut_texts(self.tokenizer.cut(texts), settings, self.longest)
         else:
             passages = cut_answers(gathered.answers, self.tokenizer, settings, self.longest)
         if as_text or not any(gathered.told):
-            return self._measure(passages, None, self._describe(digests, "text", plan))
+            return self._measure(passages, None, self._describe(digests, "text", plan) | counts)
         recorded = match(texts, [*self.tokenizer.cut(texts)], gathered.told, self.tokenizer)
-        return self._measure(passages, recorded, self._describe(digests, "logits", plan))
+        return self._measure(passages, recorded, self._describe(digests, "logits", plan) | counts)
 
     def _describe(self, suspect: Mapping[str, bytes], access: str, plan: CoinsPlan) -> dict[str, Any]:
         return describe_measured(suspect, access, plan) | {"reference": {TENSORS: self.root.hex()}}

@@ -3,10 +3,14 @@
 from __future__ import annotations
 
 import atexit
+import os
+import re
 import shutil
-from collections.abc import Iterator, Sequence
+from collections.abc import Generator, Iterator, Sequence
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from importlib import import_module
+from importlib.util import find_spec
 from pathlib import Path
 from tempfile import mkdtemp
 from typing import Any, NoReturn, Self, TypeAlias
@@ -15,6 +19,7 @@ import numpy as np
 
 from glasslog_host.errors import lacks_package, refuse
 from glasslog_host.files import write_whole
+from glasslog_host.installation import advise_packages
 from glasslog_host.texts import quote
 from glasslog_lab.cache import Cache
 from glasslog_lab.coins.measuring import Passage, Ranked, Scores, Tokens
@@ -34,6 +39,11 @@ _COPY_BYTES = 4 << 20
 _PLACES_AT_ONCE = 256
 _PROMPTS_AT_ONCE = 16
 _WEIGHTS = (*STANDARD_WEIGHTS, "pytorch_model.bin", "pytorch_model.bin.index.json")
+_NO_MEMORY = re.compile(r"out of memory|allocate memory|offload.* to (the )?disk|offload_folder", re.IGNORECASE)
+_SERVE = (
+    "use a larger machine; or serve a suspect with vLLM or llama.cpp, and measure it at its address: "
+    "glasslog coins measure http://HOST:PORT/v1 --model NAME, with the other options as before"
+)
 _PLAIN = {"num_beams": 1, "top_k": 0, "top_p": 1.0, "repetition_penalty": 1.0, "no_repeat_ngram_size": 0}
 """Nothing but the temperature comes between a model and its answer, whatever its folder recommends."""
 
@@ -45,6 +55,8 @@ class LanguageModel:
         self.name, self.folder = name, folder
         self._torch: Torch = import_module("torch")
         self.model, self.tokenizer = model, tokenizer
+        # The device of inputs. Offloaded weights are on "meta", and accelerate's hooks move the inputs then.
+        self.device: Torch = self._torch.device("cpu") if model.device.type == "meta" else model.device
         self.longest = min(PASSAGE_TOKENS, getattr(model.config, "max_position_embeddings", None) or PASSAGE_TOKENS)
         scores = SCORES_BYTES * (_ON_GPU if model.device.type == "cuda" else 1)
         self.tokens_at_once = scores // (
@@ -58,33 +70,40 @@ class LanguageModel:
 
         Raises:
             OperatingError: EXTRA-01, torch or transformers are not installed; COINS-21, it is no language model that
-                they load whole.
+                they load whole, or it does not fit into memory.
         """
         torch, transformers = _import("torch", name), _import("transformers", name)
         name, source = _find_local(name, with_weights=True)
         transformers.utils.logging.disable_progress_bar()
         transformers.utils.logging.set_verbosity_error()
         on_gpu = torch.cuda.is_available()  # processors are slow with half of its precision
+        is_spread = on_gpu and find_spec("accelerate") is not None  # over all GPUs, then main memory
         try:
             path = transformers.utils.cached_file(source, "config.json")
-            model, told = transformers.AutoModelForCausalLM.from_pretrained(
-                source, dtype="auto" if on_gpu else torch.float32, output_loading_info=True
-            )
+            if not on_gpu:
+                _require_memory(name, source)
+            with _explain_memory(name):
+                model, told = transformers.AutoModelForCausalLM.from_pretrained(
+                    source,
+                    dtype="auto" if on_gpu else torch.float32,
+                    device_map="auto" if is_spread else None,
+                    output_loading_info=True,
+                )
+                if on_gpu and not is_spread:
+                    model.to("cuda")
         except (OSError, ValueError, ImportError, RuntimeError, KeyError) as error:
             _refuse(name, str(error))
         if missing := sorted(told["missing_keys"]) or sorted(map(str, told["mismatched_keys"])):
             _refuse(name, f"its files lack {missing[0]}")
-        found = cls(
-            name, model.eval().to("cuda" if on_gpu else "cpu"), _load_tokenizer(name, source), Path(str(path)).parent
-        )
+        found = cls(name, model.eval(), _load_tokenizer(name, source), Path(str(path)).parent)
         if found._sees_what_follows():
             _refuse(name, "it sees the words that come later, as models do that fill gaps")
         return found
 
     def _sees_what_follows(self) -> bool:
         torch = self._torch
-        with torch.inference_mode():
-            one, other = (self.model(torch.tensor([[1, 2, last]], device=self.model.device)).logits for last in (1, 2))
+        with torch.inference_mode(), _explain_memory(self.name):
+            one, other = (self.model(torch.tensor([[1, 2, last]], device=self.device)).logits for last in (1, 2))
         return not torch.allclose(one[0, 0], other[0, 0], rtol=1e-5, atol=1e-6)
 
     def find_root(self, cache: Cache | None = None) -> bytes:
@@ -107,8 +126,8 @@ class LanguageModel:
         for number, one in enumerate(passages):
             filled[0, number, : len(one.tokens)] = torch.tensor(one.tokens)
             filled[1, number, : len(one.tokens)] = 1
-        tokens, mask = filled.to(self.model.device)
-        with torch.inference_mode():
+        tokens, mask = filled.to(self.device)
+        with torch.inference_mode(), _explain_memory(self.name):
             scores = self.model(input_ids=tokens, attention_mask=mask, use_cache=False).logits
         places = [(at, place) for at, one in enumerate(passages) for place in range(one.first - 1, len(one.tokens) - 1)]
         return _Scored(scores[..., : self._width], torch.tensor(places, device=scores.device).T)
@@ -118,13 +137,13 @@ class LanguageModel:
         torch, said = self._torch, self.tokenizer(before + text, return_offsets_mapping=True)
         first = max(1, sum(end <= len(before) for _, end in said["offset_mapping"]))
         begin = max(0, min(len(said["input_ids"]) - self.longest, first - 1))
-        tokens = torch.tensor(said["input_ids"][begin : begin + self.longest], device=self.model.device)
-        with torch.inference_mode():
+        tokens = torch.tensor(said["input_ids"][begin : begin + self.longest], device=self.device)
+        with torch.inference_mode(), _explain_memory(self.name):
             scores = self.model(input_ids=tokens[None], use_cache=False).logits[0, first - begin - 1 : -1].float()
             came = tokens[first - begin :, None]
             return float(scores.log_softmax(-1).gather(1, came).double().sum())
 
-    def write(self, prompts: Sequence[str], settings: Settings) -> Iterator[str]:
+    def write(self, prompts: Sequence[str], settings: Settings, seed: int = 0) -> Iterator[str]:
         """Yield how it goes on with each prompt. The draws are the same every time: nobody picks among answers."""
         torch, transformers = self._torch, import_module("transformers")
         heat = float(settings.temperature)
@@ -135,9 +154,9 @@ class LanguageModel:
         how = transformers.GenerationConfig(
             max_new_tokens=settings.length, eos_token_id=ends, pad_token_id=padding, **_PLAIN, **sampled
         )
-        device = self.model.device
-        with torch.random.fork_rng(), torch.inference_mode():
-            torch.manual_seed(0)
+        device = self.device
+        with torch.random.fork_rng(), torch.inference_mode(), _explain_memory(self.name):
+            torch.manual_seed(seed)
             for start in range(0, len(prompts), _PROMPTS_AT_ONCE):
                 some = [self.tokenizer(one)["input_ids"] for one in prompts[start : start + _PROMPTS_AT_ONCE]]
                 longest = max(map(len, some))
@@ -171,6 +190,33 @@ class _Scored:
         """Yield the scores of some places at a time: not all fit into memory twice."""
         for some in self.places.split(_PLACES_AT_ONCE, dim=1):
             yield self.scores[some[0], some[1]].float()
+
+
+def _require_memory(name: str, source: str) -> None:
+    """Refuse a model that exceeds main memory before loading it: the kernel would kill the process without a word."""
+    torch, transformers = _import("torch", name), _import("transformers", name)
+    config = transformers.AutoConfig.from_pretrained(source, trust_remote_code=False)
+    with torch.device("meta"):
+        needed = 4 * transformers.AutoModelForCausalLM.from_config(config, trust_remote_code=False).num_parameters()
+    limits = list[int]()
+    with suppress(OSError, ValueError, AttributeError):  # Windows has no sysconf
+        limits.append(os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE"))
+        limits.append(int(Path("/sys/fs/cgroup/memory.max").read_text(encoding="ascii")))  # a container's, or "max"
+    if limits and needed > min(limits):
+        fact = f"{quote(name)} needs {needed / 1e9:,.1f} GB as float32, and there are {min(limits) / 1e9:,.1f} GB"
+        refuse("COINS-21", f"{fact} of memory and no GPU", _SERVE)
+
+
+@contextmanager
+def _explain_memory(name: str) -> Generator[None]:
+    """Turn an allocation failure on any device into an error that names the alternatives."""
+    try:
+        yield
+    except (MemoryError, RuntimeError, ValueError, OSError) as error:
+        if not isinstance(error, MemoryError) and not _NO_MEMORY.search(str(error)):
+            raise
+        spread = "" if find_spec("accelerate") else f"to use several GPUs, run {advise_packages('accelerate')}; or "
+        refuse("COINS-21", f"{quote(name)} does not fit into this machine's memory", spread + _SERVE)
 
 
 def load_tokenizer(name: str) -> Torch:

@@ -7,7 +7,8 @@ from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
 from importlib import import_module
 
-from glasslog_lab.coins.asking import Interface, find_base, find_model, open_client
+from glasslog_lab.coins.answers import read_output
+from glasslog_lab.coins.asking import Interface, find_model, find_route, open_client
 from glasslog_lab.coins.huggingface import CoinsProcessor
 from glasslog_lab.coins.key import ServingKey
 from glasslog_lab.coins.language_models import LanguageModel, Torch, load_tokenizer
@@ -32,7 +33,7 @@ class LoadedModel:
     def __init__(self, name: str, key: ServingKey, *, temperature: float, length: int) -> None:
         self.name, self.places = name.rstrip("/").rpartition("/")[2], Places()
         opened = LanguageModel.open(name)
-        self._model, self._tokenizer = opened.model, opened.tokenizer
+        self._model, self._tokenizer, self._device = opened.model, opened.tokenizer, opened.device
         self._torch: Torch = import_module("torch")
         self._tokenizer.padding_side = "left"
         if self._tokenizer.pad_token is None:
@@ -47,7 +48,7 @@ class LoadedModel:
         for start in range(0, len(written), _AT_ONCE):
             some = written[start : start + _AT_ONCE]
             inputs = self._tokenizer(some, padding=True, return_tensors="pt", add_special_tokens=not self._is_chat)
-            inputs = inputs.to(self._model.device)
+            inputs = inputs.to(self._device)
             self._torch.manual_seed(seed)
             found = self._coins.generate(
                 self._model, coins=coins, input_ids=inputs.input_ids, attention_mask=inputs.attention_mask,
@@ -106,7 +107,7 @@ class ServedModel:
         self._tokenizer = load_tokenizer(tokenizer)
         self._client = open_client()
         self.name = name or find_model(self._client, address, token)
-        self._interface = Interface(f"{find_base(address)}/chat/completions", self.name, token)
+        self._interface = Interface(find_route(address, "chat/completions"), self.name, token)
         self._options = {"temperature": temperature, "max_tokens": length, "n": 1}
 
     def answer(self, prompts: Sequence[str], seed: int, *, coins: bool) -> list[str]:
@@ -114,8 +115,7 @@ class ServedModel:
         how = {"seed": seed, "vllm_xargs": {"coins": "true" if coins else "false"}, **self._options}
 
         def ask(prompt: str) -> str:
-            answer, _, _ = self._interface.ask_once(self._client, prompt, how)
-            return answer.text
+            return read_output(prompt, self._interface.ask(self._client, prompt, how, attempts=3)).text
 
         with ThreadPoolExecutor(_AT_ONCE) as pool:
             return list(pool.map(ask, prompts))

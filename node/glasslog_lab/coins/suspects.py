@@ -13,8 +13,8 @@ from glasslog_host.errors import refuse
 from glasslog_host.files import write_whole
 from glasslog_host.texts import quote
 from glasslog_lab.cache import Cache
-from glasslog_lab.coins.answers import read_answers
-from glasslog_lab.coins.asking import Interface, gather
+from glasslog_lab.coins.answers import read_answers, read_output
+from glasslog_lab.coins.asking import SAMPLES_MAX, Interface, gather
 from glasslog_lab.coins.choices import measure_labels, measure_versions
 from glasslog_lab.coins.examining import Examination
 from glasslog_lab.coins.language_models import LanguageModel
@@ -77,10 +77,10 @@ class Measuring:
             return measure_versions(self.plan, suspect, suspect.find_root(self.cache), reference, other, self.steps)
         examination = self._prepare()
         if place.is_file():
-            return self._measure_answers(examination, place)
+            return self._measure_answers(examination, place, self.root, as_text=self.as_text)
         if is_address:
             self._ask(examination)
-            return self._measure_answers(examination, self.kept)
+            return self._measure_answers(examination, self.kept, self.root, as_text=self.as_text)
         return self._measure_model(examination)
 
     def _prepare(self) -> Examination:
@@ -90,7 +90,7 @@ class Measuring:
         if not reference.has_words_of(tokenizer):
             fact = f"the reference {quote(reference.name)} has another tokenizer than the plan"
             refuse("COINS-21", fact, "name one that reads the owner's tokens; only the suspect need not")
-        return Examination(self.plan, tokenizer, reference, root, self.steps)
+        return Examination(self.plan, tokenizer, reference, root, self.steps, self.note)
 
     def _open_reference(self) -> tuple[LanguageModel, bytes]:
         if self.reference is None:
@@ -113,16 +113,19 @@ class Measuring:
             self.note(f"{self.suspect} has another tokenizer than the plan, so only the text that it writes counts")
         if not self.plan.prompts:
             refuse("COINS-21", "the plan has no prompts for a suspect to go on with", "measure by a plan that has some")
-        answers = self._count("prompts", suspect.write(self.plan.prompts, self.plan.settings))
-        rows = [{"prompt": one, "answer": text} for one, text in zip(self.plan.prompts, answers, strict=True)]
-        write_whole(self.kept, "".join(json.dumps(row, ensure_ascii=False) + "\n" for row in rows).encode())
-        return examination.measure_answers(read_answers(self.kept), root, as_text=True)
+        rows, left = list[str](), self.plan.prompts
+        for seed in range(SAMPLES_MAX):  # an empty output is sampled again, as from an API
+            outputs = [*zip(left, self._count("prompts", suspect.write(left, self.plan.settings, seed)), strict=True)]
+            rows += [json.dumps({"prompt": prompt, "answer": text}, ensure_ascii=False) for prompt, text in outputs]
+            left = [prompt for prompt, text in outputs if read_output(prompt, text).problem]
+        write_whole(self.kept, "".join(f"{row}\n" for row in rows).encode())
+        return self._measure_answers(examination, self.kept, root, as_text=True)
 
-    def _measure_answers(self, examination: Examination, path: Path) -> Table:
-        gathered = read_answers(path)
+    def _measure_answers(self, examination: Examination, path: Path, root: bytes | None, *, as_text: bool) -> Table:
+        gathered = read_answers(path, self.plan.settings.length, as_text=as_text)
         for words in gathered.notes:
             self.note(words)
-        return examination.measure_answers(gathered, self.root, as_text=self.as_text)
+        return examination.measure_answers(gathered, root, as_text=as_text)
 
     def _ask(self, examination: Examination) -> None:
         if self.model is None:
@@ -131,9 +134,9 @@ class Measuring:
             )
         interface = Interface(self.suspect, self.model, self.token)
         if self.kept.exists():
-            self.note(f"{self.kept} has answers already, so only what it lacks is asked; delete it to ask anew")
+            self.note(f"{self.kept} exists, so only outputs that it lacks are requested; delete it to start again")
         texts = () if self.as_text else examination.list_texts()
-        gather(interface, texts, self.plan.prompts, self.plan.settings, self.kept, steps=self.steps)
+        gather(interface, texts, self.plan.prompts, self.plan.settings, self.kept, steps=self.steps, note=self.note)
 
     def _count(self, what: str, some: Iterable[str]) -> Iterable[str]:
         for done, one in enumerate(some, 1):
