@@ -92,7 +92,7 @@ def _check_run(released: Released, entries: Sequence[Entry]) -> str | None:
     if not runs or released.root is None:
         return "the release comes from no recorded training run of its publisher"
     from glasslog.claims.derivations import derives
-    from glasslog.claims.lineage import find_runs, list_outputs
+    from glasslog.claims.runs import find_runs, list_outputs
     from glasslog_reader.precheck import find_problems, make_claims
 
     author, claims = released.entry.author, make_claims(entries, {})

@@ -256,16 +256,19 @@ def describe_judgement(judgement: Judgement, dates: Mapping[int, Date]) -> list[
         "verdicts",
         f"  ledger       {judgement.ledger.value}",
         f"  signer       {judgement.signer.value}",
-        f"  claims       {judgement.consistency.value}: {judgement.rules_sentence}",
+        f"  claims       {judgement.result.value}: {judgement.rules_sentence}",
         f"  world        not assessed: {say('world.not-assessed')}",
     ]
+    lines += [f"  contested    weights {root.hex()}" for root in judgement.contested[:_SHOWN]]
+    if more := len(judgement.contested[_SHOWN:]):
+        lines.append(f"               and {more} more in --json")
     for outcome in (Outcome.FAIL, Outcome.UNABLE):
         for result in judgement.results:
             if result.outcome is outcome:
                 lines += _describe_result(result, dates)
     for result in judgement.results:
         notes = result.notes[:_SHOWN]
-        lines += [f"  note   {result.rule.name}: {note.fact}{show_places(note.indices)}" for note in notes]
+        lines += [f"  note   {result.rule.name}: {note.line}{show_places(note.indices)}" for note in notes]
         if more := len(result.notes) - len(notes):
             lines.append(f"         and {more} more in --json")
     return lines
@@ -278,7 +281,7 @@ def _describe_result(result: Result, dates: Mapping[int, Date]) -> list[str]:
     of_it = [judged for judged in result.kept if judged.outcome is outcome]
     weight = f" ({rule.severity.value})" if outcome is Outcome.FAIL else ""  # what cannot be said weighs nothing
     lines = [f"  {outcome.value:<6} {rule.name}{weight}: {rule.holds}"]
-    lines += [f"         {judged.fact}{_show_dated(dates, judged.indices)}" for judged in of_it[:_SHOWN]]
+    lines += [f"         {judged.line}{_show_dated(dates, judged.indices)}" for judged in of_it[:_SHOWN]]
     more = result.counts[outcome] - min(len(of_it), _SHOWN)
     return [*lines, f"         and {more} more"] if more else lines
 

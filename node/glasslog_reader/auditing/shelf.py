@@ -12,12 +12,12 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
 from glasslog.claims.shelf import Batch, Digest, Height, ShelfCounts
-from glasslog.predicates.values import HEAD, STATEMENT
+from glasslog.predicates.values import STATEMENT
 
 _TABLES = """
 CREATE TABLE IF NOT EXISTS statement (idx INTEGER PRIMARY KEY, type TEXT, id BLOB, leaf BLOB);
 CREATE TABLE IF NOT EXISTS subject (digest BLOB, algorithm TEXT, idx INTEGER);
-CREATE TABLE IF NOT EXISTS mention (digest BLOB, algorithm TEXT, idx INTEGER, wanted INTEGER);
+CREATE TABLE IF NOT EXISTS mention (digest BLOB, algorithm TEXT, idx INTEGER);
 CREATE TABLE IF NOT EXISTS foreign_statement (id BLOB PRIMARY KEY, found INTEGER) WITHOUT ROWID;
 CREATE TABLE IF NOT EXISTS sealed (commitment BLOB, author TEXT, idx INTEGER);
 CREATE TABLE IF NOT EXISTS opened (commitment BLOB, author TEXT, idx INTEGER);
@@ -60,8 +60,8 @@ class SqliteShelf:
         many("INSERT INTO statement VALUES (?, ?, ?, ?)", ((s.at, s.type, s.id, s.leaf) for s in batch.statements))
         subjects = ((value, algorithm, s.at) for s in batch.statements for algorithm, value in s.subjects)
         many("INSERT INTO subject VALUES (?, ?, ?)", subjects)
-        mentions = ((d[1], d[0], s.at, wanted) for s in batch.statements for d, wanted in s.mentions.items())
-        many("INSERT INTO mention VALUES (?, ?, ?, ?)", mentions)
+        mentions = ((value, algorithm, s.at) for s in batch.statements for algorithm, value in s.mentions)
+        many("INSERT INTO mention (digest, algorithm, idx) VALUES (?, ?, ?)", mentions)
         many("INSERT INTO sealed VALUES (?, ?, ?)", ((s.commitment, s.author, s.at) for s in batch.sealed))
         many("INSERT INTO opened VALUES (?, ?, ?)", ((s.commitment, s.author, s.at) for s in batch.opened))
         many("INSERT INTO unreadable VALUES (?, ?)", batch.unreadable)
@@ -86,6 +86,10 @@ class SqliteShelf:
         sealed = self._one("SELECT count(*) FROM (SELECT DISTINCT commitment, author FROM sealed)")[0]
         return ShelfCounts(statements, sealed, unreadable, others)
 
+    def has(self, index: int) -> bool:
+        """Return whether the leaf at a log index is a statement that is here."""
+        return bool(self._all("SELECT idx FROM statement WHERE idx = ?", index))
+
     def leaf(self, index: int) -> bytes:
         """Return the leaf of a statement that is here."""
         return bytes(self._one("SELECT leaf FROM statement WHERE idx = ?", index)[0])
@@ -99,9 +103,9 @@ class SqliteShelf:
             rows = self._db.execute("SELECT idx FROM statement WHERE type = ? ORDER BY idx", (type_uri,))
         yield from (index for (index,) in rows)
 
-    def named(self, statement: bytes) -> int | None:
-        """Return the first entry of a statement, by its id."""
-        return self._one("SELECT min(idx) FROM statement WHERE id = ?", statement)[0]
+    def named(self, statement: bytes) -> Sequence[int]:
+        """Return the entries of a statement, by its id."""
+        return [index for (index,) in self._all("SELECT idx FROM statement WHERE id = ? ORDER BY idx", statement)]
 
     def about(self, digest: Digest, type_uri: str | None = None) -> Sequence[int]:
         """Return the statements, or those of one type, that have a subject of this digest."""
@@ -133,24 +137,6 @@ class SqliteShelf:
         """Say whether the log has a statement of another type with this id; None: it was not looked for."""
         found = self._all("SELECT found FROM foreign_statement WHERE id = ?", statement)
         return bool(found[0][0]) if found else None
-
-    def dangling(self) -> Iterator[int]:
-        """Yield the statements that should find another in the log and do not."""
-        self._index()
-        rows = self._db.execute(
-            """
-            SELECT DISTINCT m.idx FROM mention m
-            WHERE m.wanted AND NOT CASE m.algorithm
-                WHEN ? THEN EXISTS (SELECT 1 FROM statement WHERE id = m.digest)
-                            OR EXISTS (SELECT 1 FROM foreign_statement WHERE id = m.digest AND found)
-                ELSE EXISTS (SELECT 1 FROM subject s WHERE s.digest = m.digest AND s.algorithm = m.algorithm
-                             AND (s.idx <> m.idx OR m.algorithm = ?))
-            END
-            ORDER BY m.idx
-            """,
-            (STATEMENT, HEAD),
-        )
-        yield from (index for (index,) in rows)
 
     def sealed(self, author: str, commitment: bytes) -> int | None:
         """Return an author's first sealed entry with this commitment."""

@@ -8,10 +8,18 @@ from glasslog.claims.profiles import PROFILES, Coverage
 from glasslog.claims.rule import CUSTODY_RULES, RULE_SET, Outcome, Question, Result, Severity
 from glasslog.claims.search import Hit, Search
 from glasslog.claims.terms import Terms, list_terms
-from glasslog.claims.verdicts import ClaimsVerdict, Judgement, SignerVerdict, judge_claims, standing_sentence
+from glasslog.claims.verdicts import (
+    ClaimsResult,
+    ClaimsVerdict,
+    Judgement,
+    SignerVerdict,
+    judge_claims,
+    standing_sentence,
+)
 
 __all__ = [
-    "CUSTODY_RULES", "PROFILES", "RULE_SET", "Answer", "Assessment", "Claims", "ClaimsReader", "ClaimsVerdict",
-    "Coverage", "Hit", "Judgement", "Lineage", "Outcome", "Question", "Result", "Search", "Severity", "SignerVerdict",
-    "Terms", "assess", "identify", "judge_claims", "list_terms", "standing_sentence", "trace",
+    "CUSTODY_RULES", "PROFILES", "RULE_SET", "Answer", "Assessment", "Claims", "ClaimsReader", "ClaimsResult",
+    "ClaimsVerdict", "Coverage", "Hit", "Judgement", "Lineage", "Outcome", "Question", "Result", "Search", "Severity",
+    "SignerVerdict", "Terms", "assess", "identify", "judge_claims", "list_terms", "standing_sentence",
+    "trace",
 ]  # fmt: skip

@@ -2,29 +2,37 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from dataclasses import dataclass
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, replace
 
 from glasslog.audit.report import Report, Verdict
 from glasslog.claims.answers import Answer, answer_about
-from glasslog.claims.claim import digest_of, list_mentions
+from glasslog.claims.attribution import find_cited
+from glasslog.claims.claim import Claim, list_mentions
 from glasslog.claims.derivations import derive_start, derives
 from glasslog.claims.findings import Examination, list_examinations
 from glasslog.claims.ledger import Claims
-from glasslog.claims.lineage import Lineage, follow, list_outputs, list_segments, trace
+from glasslog.claims.lineage import Lineage, Node, PartKind, follow, trace
 from glasslog.claims.profiles import Coverage, Documented, Requirement, Requirements
+from glasslog.claims.rule import Case
+from glasslog.claims.runs import list_outputs, list_segments
 from glasslog.claims.terms import Terms, list_terms
-from glasslog.claims.verdicts import ClaimsVerdict, Judgement, judge_claims
+from glasslog.claims.verdicts import ClaimsResult, Judgement, judge_cases
 from glasslog.dating import Date, day_of
+from glasslog.predicates.base import Predicate
+from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.evaluation import Evaluation
-from glasslog.predicates.examining import Finding, GradedFinding, Replay
+from glasslog.predicates.examining import Replay
+from glasslog.predicates.model import Model
+from glasslog.predicates.release import Release
 from glasslog.predicates.rights import Rights
-from glasslog.predicates.values import STATEMENT
+from glasslog.predicates.training_run import TrainingRun
+from glasslog.predicates.values import HEAD, STATEMENT
 
 
 @dataclass(frozen=True, slots=True)
 class Assessment:
-    """What the log says of one model as of ``size``, the end of the height with time ``now`` (milliseconds)."""
+    """What the log says of one author's claim on a model as of ``size``, a height of time ``now`` (ms)."""
 
     root: bytes
     size: int
@@ -54,20 +62,23 @@ class Assessment:
         return bool(self.lineage.indices)
 
     @property
+    def result(self) -> ClaimsResult:
+        """Whether the claim is consistent, contradictory, incomplete or contested."""
+        return self.judgement.result
+
+    @property
     def status(self) -> int:
-        """Exit status: 1 something contradicts, 2 the log is not whole, 3 something is not stated or said, 0 none."""
+        """Exit status: 1 something contradicts, 2 the log is not whole, 3 incomplete, contested or unconfirmed."""
         judgement = self.judgement
         if judgement.report.is_partial:
             return judgement.report.status
-        if judgement.ledger is Verdict.BROKEN or judgement.consistency is ClaimsVerdict.INCONSISTENT:
+        if judgement.ledger is Verdict.BROKEN or self.result is ClaimsResult.CONTRADICTORY:
             return 1
-        is_documented = all(one.coverage is not Coverage.MISSING for _, one in self.documented)
-        whole = self.known and not self.lineage.missing and is_documented
-        sound = judgement.ledger is Verdict.INTACT and judgement.consistency is ClaimsVerdict.CONSISTENT
-        return 0 if whole and sound else 3
+        return 0 if judgement.ledger is Verdict.INTACT and self.result is ClaimsResult.CONSISTENT else 3
 
     def to_value(self) -> dict[str, object]:
         """Return the JSON object of a report."""
+        lineage = self.lineage.to_value(self.judgement.report.date)
         return {
             "content_root": self.root.hex(),
             "size": self.size,
@@ -76,7 +87,7 @@ class Assessment:
             "known": self.known,
             "status": self.status,
             "answers": [one.to_value() for one in self.answers],
-            "lineage": self.lineage.to_value(self.judgement.report.date),
+            "lineage": lineage,
             "examinations": [one.to_value() for one in self.examinations],
             "terms": {digest.hex(): one.to_value() for digest, one in self.terms.items()},
             "requirements": [
@@ -91,60 +102,83 @@ class Assessment:
                 for requirement, answer in self.documented
             ],
             **self.judgement.to_value(),
+            **{name: lineage[name] for name in ("publisher", "claims", "contested")},
+            "contested_weights": [self.root.hex()] if self.lineage.conflicts else [],
             "dates": self.judgement.list_dates(self.indices),
         }
 
 
-def assess(claims: Claims, report: Report, root: bytes, profile: Requirements = ()) -> Assessment:
-    """Follow a model upwards, run every rule where it or its lineage is concerned, and ask a profile's questions."""
+def assess(
+    claims: Claims, report: Report, root: bytes, profile: Requirements = (), *, publisher: str | None = None
+) -> Assessment:
+    """Follow one author's claim upwards, run every rule on it and on what it cites, and ask a profile's questions.
+
+    Without ``publisher`` it is the first claim, and contested weights make the result *contested*.
+
+    Raises:
+        ProtocolError: as ``trace``.
+    """
     claims = claims.effective()
-    lineage = trace(claims, root)
-    concerned = _concerned(claims, lineage) | _list_lasting_checks(claims, root)
-    judgement = judge_claims(claims, report, within=concerned)
-    documented = tuple((requirement, requirement.judge(claims, lineage)) for requirement in profile)
+    lineage = trace(claims, root, publisher=publisher)
+    own = claims.by(lineage.publisher or "")
+    cases = _list_cases(own, report, lineage)
+    documented = tuple((requirement, requirement.judge(own, lineage)) for requirement in profile)
+    judgement = replace(
+        judge_cases(claims, report, cases),
+        contested=(root,) if publisher is None and lineage.conflicts else (),
+        has_gaps=bool(lineage.missing) or any(answer.coverage is Coverage.MISSING for _, answer in documented),
+    )
     examinations, terms = tuple(list_examinations(claims, lineage)), list_terms(claims, lineage)
     answers = answer_about(claims, report, lineage, examinations)
+    concerned = _list_concerned(claims, lineage, cases)
     return Assessment(
         root, claims.size, claims.now, lineage, terms, judgement, answers, documented, concerned, examinations
     )
 
 
-def _concerned(claims: Claims, lineage: Lineage) -> frozenset[int]:
-    """Return the indices of what is about the lineage, of its terms and replays, and of what those go with by id.
+def _list_cases(own: Claims, report: Report, lineage: Lineage) -> list[Case]:
+    """Return what a claim's verdict rests on: its author's part of the lineage, and each part that is cited (Q6)."""
+    scopes: dict[tuple[str | None, int | None], tuple[dict[int, Claim[Predicate]], ...]] = {}
+    logged = follow(own.logged, lineage.root) if own.has_errors else None
+    for traced in filter(None, (lineage, logged)):
+        for node, view in traced.cited:
+            scope, history = scopes.setdefault((view.author, view.before), ({}, {}))
+            found = {claim.index: claim for claim in _list_about(view, node, traced)}
+            history |= found
+            scope |= found if traced is lineage else {}
+    return [
+        Case(own.everyone.by(*key), report, *([found[index] for index in sorted(found)] for found in groups))
+        for key, groups in scopes.items()
+        if groups[1]
+    ]
 
-    Who else trains on the same data, or goes on from the same model, does not concern it.
-    """
-    found = set(lineage.indices)
+
+def _list_about(view: Claims, node: Node, lineage: Lineage) -> Iterator[Claim[Predicate]]:
+    """Yield one author's attestations about a node, with what goes with them by id; not those of its other users."""
+    algorithm = node.kind.algorithm
+    for claim in (*view.about(algorithm, node.digest), *view.mentioning(Rights, algorithm, node.digest)):
+        named = (view.by_id(mention.digest) for mention in list_mentions(claim.said) if mention.algorithm == STATEMENT)
+        yield claim
+        for other in (*view.naming(STATEMENT, claim.id), *named):
+            if other is not None and not isinstance(other.said, Model | Dataset | TrainingRun | Release):
+                yield other
+        for reference in claim.said.evaluations if isinstance(claim.said, Release) else ():
+            yield from filter(None, [find_cited(view, claim, Evaluation, reference)])
+    for run in view.of(TrainingRun, HEAD, node.digest) if node.kind is PartKind.RUN else ():
+        yield from list_segments(view, run)
+        output = derives(view, list_outputs(view, run), lineage.root, authors={run.author})
+        for path in filter(None, (derive_start(view, run), output)):
+            yield from filter(None, map(view.at, path.indices))
+
+
+def _list_concerned(claims: Claims, lineage: Lineage, cases: list[Case]) -> frozenset[int]:
+    """Return the log indices of all that was judged or is shown, other authors' claims, terms and checks included."""
+    found = {*lineage.indices, *(claim.index for case in cases for claim in case.scope or ())}
     for digest, node in lineage.nodes.items():
         algorithm = node.kind.algorithm
-        near = claims.about(algorithm, digest)
-        near += [one for one in claims.naming(algorithm, digest) if isinstance(one.said, Rights | Replay)]
-        for claim in near:
-            found.add(claim.index)
-            found.update(one.index for one in claims.naming(STATEMENT, claim.id))
-            named = [claims.by_id(one.digest) for one in list_mentions(claim.said) if one.algorithm == STATEMENT]
-            found.update(one.index for one in named if one is not None)
-    for run in lineage.runs.values():
-        found.update(segment.index for segment in list_segments(claims, run))
-        authors = {run.author, *(release.claim.author for release in lineage.releases)}
-        output = derives(claims, list_outputs(claims, run), lineage.root, authors=authors)
-        found.update(index for path in (derive_start(claims, run), output) if path for index in path.indices)
+        found.update(claim.index for claim in claims.about(algorithm, digest))
+        found.update(claim.index for kind in (Rights, Replay) for claim in claims.mentioning(kind, algorithm, digest))
+        found.update(withdrawal.index for withdrawal in node.withdrawals)
+    found.update(withdrawal.index for claimant in lineage.claimants for withdrawal in claimant.withdrawals)
     found.update(attested.withdrawal.index for attested in lineage.withdrawn if attested.withdrawal is not None)
     return frozenset(found)
-
-
-def _list_lasting_checks(claims: Claims, root: bytes) -> set[int]:
-    """Return the replays, findings and thresholds of the model's history as logged: no withdrawal sheds them (Q14)."""
-    if not claims.has_errors:
-        return set()
-    logged = follow(claims.logged, root)
-    found = set[int]()
-    for digest in (root, *(edge.source for edge in logged.split()[0])):
-        algorithm = logged.nodes[digest].kind.algorithm
-        about = claims.about(algorithm, digest)
-        found.update(claim.index for claim in about if isinstance(claim.said, Replay | Finding | GradedFinding))
-        found.update(replay.index for replay in claims.mentioning(Replay, algorithm, digest))
-        for result in claims.logged.of(Evaluation, algorithm, digest):
-            bar = claims.by_id(digest_of(result.said.bar, STATEMENT))
-            found.update(() if bar is None else (result.index, bar.index))
-    return found

@@ -93,18 +93,14 @@ def digest_of(what: object, algorithm: str) -> bytes | None:
 class Mention(NamedTuple):
     """A digest that a statement refers to something by, and the member in which it stands.
 
-    ``names`` is False for a commitment, which fixes something that need not be shown, and for a pinned base (Q13).
+    ``names`` is set if the log should have an attestation of it. It is not for a commitment to weights or records,
+    for a pinned base (Q13), or for an id beside a content digest, which only says whose attestation is meant (Q6).
     """
 
     member: str
     algorithm: str
     digest: bytes
     names: bool
-
-    @property
-    def wants_statement(self) -> bool:
-        """Whether the log should say more of it: of statements and heads always, for they are of no other log."""
-        return self.names or self.algorithm in (STATEMENT, HEAD)
 
 
 _FOLLOWED = (STATEMENT, HEAD, RECORDS, TENSORS)
@@ -124,10 +120,11 @@ def _gather(said: object, path: str, found: list[Mention]) -> None:
             if names is None:
                 _gather(one, f"{path}{name}.", found)
             elif one.digest is not None:
-                for algorithm in _FOLLOWED:
-                    digest = one.digest.get(algorithm)
-                    if isinstance(digest, bytes):
-                        found.append(Mention(path + name, algorithm, digest, names and read_pin(one) is None))
+                digests = {key: raw for key in _FOLLOWED if isinstance(raw := one.digest.get(key), bytes)}
+                is_named = names and read_pin(one) is None
+                for algorithm, digest in digests.items():
+                    is_meant = len(digests) == 1 if algorithm == STATEMENT else algorithm == HEAD or is_named
+                    found.append(Mention(path + name, algorithm, digest, is_meant))
 
 
 @cache

@@ -40,7 +40,7 @@ def derives(
     The best path has the fewest doubts, then the fewest new parameters. With ``strict``, a base model that is only
     declared and a step with several sources are doubts too.
     """
-    claims, visited = claims.effective(), set[bytes]()
+    claims, visited = claims.effective().by(None), set[bytes]()
     queue, pushed = [(0, 0, 0, target, DerivationPath())], 0
     while queue:
         *_, root, path = heapq.heappop(queue)
@@ -66,12 +66,11 @@ def derive_start(claims: Claims, run: Claim[TrainingRun]) -> DerivationPath | No
 
 def is_first_state(claims: Claims, model: Claim[Model]) -> bool:
     """Return whether an attestation only links a run of its author to the run's parent, and publishes no model."""
-    root = model.digest(TENSORS)
+    claims, root = claims.by(model.author), model.digest(TENSORS)
     if model.said.derivation is None or _is_trained(model.said) or claims.of(Release, TENSORS, root):
         return False
     return any(
-        run.author == model.author
-        and digest_of(run.said.initial_weights, TENSORS) == root != digest_of(run.said.parent, TENSORS)
+        digest_of(run.said.initial_weights, TENSORS) == root != digest_of(run.said.parent, TENSORS)
         for run in claims.logged.mentioning(TrainingRun, TENSORS, root)
     )
 

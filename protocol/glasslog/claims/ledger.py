@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from copy import copy
 from dataclasses import dataclass
 from hashlib import sha256
 from itertools import islice
@@ -19,10 +21,13 @@ from glasslog.membership import Membership
 from glasslog.predicates.base import TYPE_PREFIX, Predicate, Subject, read_subjects
 from glasslog.predicates.evaluation import EvaluationBar
 from glasslog.predicates.keys import CompromiseNotice, ValidatorRules
+from glasslog.predicates.model import Model
+from glasslog.predicates.pinning import PinnedBase, read_pin
 from glasslog.predicates.rights import Rights
 from glasslog.predicates.schema import load_record
 from glasslog.predicates.search_index import SearchIndex
-from glasslog.predicates.values import HEAD, ORDER, RECORDS, SEALED, STATEMENT, STEPS, TENSORS
+from glasslog.predicates.training_run import TrainingRun
+from glasslog.predicates.values import HEAD, ORDER, RECORDS, SEALED, STATEMENT, STEPS, TENSORS, Resource
 from glasslog.predicates.vocabulary import BY_TYPE
 from glasslog.predicates.withdrawal import Withdrawal
 from glasslog.predicates.withdrawing import Key, list_keys, list_targets, reaches
@@ -32,6 +37,7 @@ _SOUGHT_MAX = 10_000  # ids of statements of other types: anybody may refer to a
 _HELD = 1_024  # statements that wait to be shelved: shelves on disk take many at a time
 _OURS = TYPE_PREFIX.encode()  # only entries that have it are looked into
 _COMMITMENT_BYTES = 32
+_PINS_CACHED = 4_096  # content roots: thousands of runs may share one base
 
 
 class ClaimsReader(Listener):
@@ -90,10 +96,7 @@ class ClaimsReader(Listener):
             commitment = digest_of(evidence, SEALED)
             if commitment is not None:
                 self.batch.opened.append(Sealed(index, author, commitment))
-        mentions: dict[Digest, bool] = {}
-        for one in list_mentions(said):
-            digest = one.algorithm, one.digest
-            mentions[digest] = one.wants_statement or mentions.get(digest, False)
+        mentions = tuple(dict.fromkeys((mention.algorithm, mention.digest) for mention in list_mentions(said)))
         subjects = _list_digests(read_subjects(statement))
         body = leaf[len(entry_prefix(LeafKind.STATEMENT, author, number)) :]
         self.batch.statements.append(Shelved(index, leaf, name, sha256(body).digest(), subjects, mentions))
@@ -108,6 +111,8 @@ class Claims(Listener):
     """All statements of our predicates in a ledger, in its order; only those below leaf ``up_to`` where that is given.
 
     Listens to an audit, and keeps what it hears of on ``shelf``. ``reader`` is the kind of part that listens elsewhere.
+    ``effective`` and ``by`` return read-only views: the queries of a view leave out errors that were withdrawn, the
+    attestations of everybody but ``author``, and whatever was logged at or after index ``before``.
     """
 
     def __init__(self, shelf: Shelf, up_to: int | None = None, reader: type[ClaimsReader] = ClaimsReader) -> None:
@@ -117,8 +122,11 @@ class Claims(Listener):
         self._reader = ClaimsReader(up_to)
         self._part = reader(up_to)
         self._near: tuple[int, Height | None] = (0, None)  # a leaf and its height: its neighbours are asked for next
-        self._logged: Claims | None = None  # set in an effective view
-        self._errors: Mapping[tuple[str, Key], int] = {}  # the last withdrawal as an error, by author and target
+        self._whole = self  # the log of which this is a view
+        self._errors: Mapping[tuple[str, Key], Sequence[int]] | None = None  # withdrawals as an error; set if effective
+        self._pins: dict[bytes, dict[str, list[tuple[Claim[Predicate], PinnedBase]]]] = {}  # a view's cache
+        self.author: str | None = None
+        self.before: int | None = None
 
     # --- filling --------------------------------------------------------------------------------
 
@@ -187,41 +195,68 @@ class Claims(Listener):
     @property
     def shelf(self) -> Shelf:
         """Where all that was heard of is."""
-        self.shelve()
+        self._whole.shelve()
         return self._shelf
 
-    # --- withdrawn errors (Q14) -----------------------------------------------------------------
+    # --- views (Q6, Q14) ------------------------------------------------------------------------
 
     def effective(self) -> Claims:
-        """Return a read-only view whose queries leave out what its author has so far withdrawn as an error."""
-        if self._logged is not None:
+        """Return this view without what its author has withdrawn as an error."""
+        if self._errors is not None:
             return self
-        errors = {
-            (withdrawal.author, target): withdrawal.index
-            for withdrawal in self.every(Withdrawal)
-            if withdrawal.said.reason == "error"
-            for target in list_targets(withdrawal.said, withdrawal.subjects)
-        }
-        view = Claims(self.shelf, self._up_to)
-        view.tenures = self.tenures
-        view._logged, view._errors = self, errors
+        errors: dict[tuple[str, Key], list[int]] = defaultdict(list)
+        for withdrawal in self._whole.every(Withdrawal):
+            if withdrawal.said.reason == "error":
+                for target in list_targets(withdrawal.said, withdrawal.subjects):
+                    errors[withdrawal.author, target].append(withdrawal.index)
+        view = self._view(self.author, self.before)
+        view._errors = errors  # noqa: SLF001 - a copy of this object
         return view
 
     @property
     def logged(self) -> Claims:
-        """Everything in the log, withdrawn or not."""
-        return self if self._logged is None else self._logged
+        """The same view with what was withdrawn as an error."""
+        if self.author is None and self.before is None:
+            return self._whole
+        view = self._view(self.author, self.before)
+        view._errors = None  # noqa: SLF001 - a copy of this object
+        return view
+
+    def by(self, author: str | None, before: int | None = None) -> Claims:
+        """Return one author's attestations, or with None everybody's, as they stood before a log index.
+
+        The result never reaches further into the log than this view does.
+        """
+        limits = [limit for limit in (before, self.before) if limit is not None]
+        return self._view(author, min(limits, default=None))
+
+    @property
+    def everyone(self) -> Claims:
+        """The same view with all authors, to the end of the log."""
+        return self._view(None, None)
+
+    def _view(self, author: str | None, before: int | None) -> Claims:
+        view = copy(self)
+        view.author, view.before = author, before
+        view._pins = {} if self is self._whole else self._pins  # noqa: SLF001 - the log itself may still grow
+        return view
 
     def counts(self, claim: Claim[Predicate]) -> bool:
         """Return whether this view includes an attestation."""
+        if self.author not in (None, claim.author) or not self._reaches(claim.index):
+            return False
         if not self._errors or _is_irrevocable(claim.said):
             return True
         keys = list_keys(claim.said, claim.id, claim.subjects)
-        return all(self._errors.get((claim.author, key), -1) < claim.index for key in keys)
+        withdrawn = (index for key in keys for index in self._errors.get((claim.author, key), ()))
+        return not any(claim.index < index and self._reaches(index) for index in withdrawn)
+
+    def _reaches(self, index: int) -> bool:
+        return self.before is None or index < self.before
 
     @property
     def has_errors(self) -> bool:
-        """Whether this view may leave anything out."""
+        """Whether this view may leave out withdrawn errors."""
         return bool(self._errors)
 
     # --- asking ---------------------------------------------------------------------------------
@@ -234,12 +269,16 @@ class Claims(Listener):
 
     @property
     def now(self) -> int:
-        """The time of the last height, in milliseconds since 1970; what is due is judged by it. 0 before the first."""
+        """The time of the view's last height, in milliseconds since 1970; what is due is judged by it. 0 if none."""
+        if self.before is not None:
+            return self.time_of(self.before - 1)
         last = self.shelf.last_height()
         return 0 if last is None else last.time
 
     def time_of(self, index: int) -> int:
         """Return the time of the height that a leaf stands in, in milliseconds since 1970."""
+        if self is not self._whole:
+            return self._whole.time_of(index)
         first, height = self._near
         if height is None or not first <= index < height.size:
             height = self.shelf.height_of(index)
@@ -267,12 +306,15 @@ class Claims(Listener):
 
     def by_id(self, statement: bytes | str | None) -> Claim[Predicate] | None:
         """Return the first entry of a statement, by its id."""
-        index = self.shelf.named(statement) if isinstance(statement, bytes) else None
-        first = None if index is None else self._read(index)
-        if first is None or self.counts(first):
-            return first
-        again = (claim for digest in _list_digests(first.subjects)[:1] for claim in self.about(*digest))
-        return next((claim for claim in again if claim.id == first.id), None)
+        return next(iter(self.entries_of(statement)), None)
+
+    def entries_of(self, statement: bytes | str | None) -> list[Claim[Predicate]]:
+        """Return every entry of a statement, by its id: any author can enter a statement again."""
+        return list(self._read_all(self.shelf.named(statement) if isinstance(statement, bytes) else ()))
+
+    def at(self, index: int) -> Claim[Predicate] | None:
+        """Return the attestation at a log index; None if it is another kind of entry, or outside this view."""
+        return next(self._read_all([index]), None) if self.shelf.has(index) else None
 
     def stated(self, predicate: type[P], statement: bytes | str | None) -> Claim[P] | None:
         """Return the first entry of a statement of one predicate, by its id."""
@@ -310,15 +352,22 @@ class Claims(Listener):
         }
         return [found[index] for index in sorted(found)]
 
-    def is_stated(self, algorithm: str, digest: bytes, *, besides: int | None = None) -> bool:
-        """Say whether a statement has this id, or one is about this digest that does not stand at ``besides``."""
-        if algorithm == STATEMENT:
-            return self.shelf.named(digest) is not None or self.shelf.is_foreign(digest) is True
-        return any(index != besides for index in self.shelf.about((algorithm, digest)))
-
-    def dangling(self) -> Iterator[Claim[Predicate]]:
-        """Yield what should find another statement in the log and does not (``Shelf.dangling``), in its order."""
-        return self._read_all(self.shelf.dangling())
+    def find_pin(self, author: str, root: bytes) -> tuple[Claim[Predicate], PinnedBase] | None:
+        """Return the first run or model in which an author pins a content root, with the pin (Q13)."""
+        if root not in self._pins or self is self._whole:
+            if len(self._pins) >= _PINS_CACHED:
+                self._pins.clear()
+            runs, models = (
+                self._whole.mentioning(TrainingRun, TENSORS, root),
+                self._whole.mentioning(Model, TENSORS, root),
+            )
+            bases: list[tuple[Claim[Predicate], Resource | None]] = [(run, run.said.parent) for run in runs]
+            bases += [(model, base) for model in models for base in model.said.base_model]
+            self._pins[root] = {}
+            for claim, base in sorted(bases, key=lambda pair: pair[0].index):
+                if (pin := read_pin(base)) is not None and pin.root == root:
+                    self._pins[root].setdefault(claim.author, []).append((claim, pin))
+        return next((found for found in self._pins[root].get(author, ()) if self.counts(found[0])), None)
 
     def all(self) -> Iterator[Claim[Predicate]]:
         """Yield every statement of ours, in the order of the log."""
@@ -339,7 +388,7 @@ class Claims(Listener):
             yield cast("Claim[P]", claim)
 
     def _read_all(self, indices: Iterable[int]) -> Iterator[Claim[Predicate]]:
-        return filter(self.counts, map(self._read, indices))
+        return filter(self.counts, map(self._read, filter(self._reaches, indices)))
 
     def _read(self, index: int) -> Claim[Predicate]:
         return read_claim(index, self.shelf.leaf(index), self.time_of(index))

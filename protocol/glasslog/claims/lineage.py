@@ -1,29 +1,44 @@
-"""What a model comes from, as far as the log says: models, runs and data sets, upwards (Q5).
+"""What a model comes from according to one author, and to those it cites: models, runs and datasets, upwards (Q5).
 
-Every edge rests on statements, given by their log indices. What a statement names and the log has no statement of is
-listed as missing: a lineage is complete only as far as authors stated it.
+Every edge rests on an attestation, given by its log index. What is named and has no attestation is listed as missing.
 """
 
 from __future__ import annotations
 
 from collections import deque
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from enum import Enum
-from typing import Generic, NamedTuple
+from typing import Generic, NamedTuple, TypeAlias
 
+from glasslog.claims.attribution import (
+    Basis,
+    Candidate,
+    Claimant,
+    Resolved,
+    call_reference,
+    choose_publisher,
+    describe_withdrawal,
+    list_claimants,
+    list_conflicts,
+    list_makers,
+    resolve,
+)
 from glasslog.claims.claim import Claim, P_co, digest_of
 from glasslog.claims.ledger import Claims
+from glasslog.claims.runs import list_segments as list_segments  # noqa: PLC0414 - until profiles.py imports it from there
 from glasslog.dating import DateOf
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.model import Model
-from glasslog.predicates.pinning import PinnedBase, read_pin
+from glasslog.predicates.pinning import PinnedBase
 from glasslog.predicates.release import Release
 from glasslog.predicates.training_run import TrainingRun
-from glasslog.predicates.training_segment import TrainingSegment
 from glasslog.predicates.values import HEAD, RECORDS, STATEMENT, TENSORS, Resource
 from glasslog.predicates.withdrawal import Withdrawal
 from glasslog.sentences import say, show_places
+
+_Work: TypeAlias = Model | Dataset | TrainingRun
 
 
 class PartKind(Enum):
@@ -61,7 +76,9 @@ class Pin:
 class Node:
     """A model by content root, a run by the head of its empty chain, a data set by records root.
 
-    ``leaf`` is the log index of the statement that says so, ``time`` its height's; None where there is none.
+    ``leaf`` is the log index of the attestation that the first reference to it resolved to, by ``basis``; ``name``,
+    ``author`` and ``time`` are that attestation's. ``candidates`` are the authors among whom none was picked.
+    It is ``cited`` if binding references lead to it all the way from the model, and only then has ``withdrawals``.
     """
 
     kind: PartKind = field(compare=False)
@@ -71,18 +88,35 @@ class Node:
     leaf: int | None = field(compare=False, default=None)
     time: int = field(compare=False, default=0)
     pin: Pin | None = field(compare=False, default=None)
+    basis: Basis = field(compare=False, default=Basis.NONE)
+    candidates: tuple[str, ...] = field(compare=False, default=())
+    cited: bool = field(compare=False, default=False)
+    withdrawals: tuple[Claim[Withdrawal], ...] = field(compare=False, default=())
 
     @classmethod
-    def of(cls, kind: PartKind, digest: bytes, claim: Claim[Model] | Claim[TrainingRun] | Claim[Dataset]) -> Node:
+    def of(cls, kind: PartKind, digest: bytes, claim: Claim[_Work]) -> Node:
         """Return what a statement says that it is."""
         return cls(kind, digest, claim.said.name, claim.author, claim.index, claim.time)
+
+    def to_value(self, date: DateOf) -> dict[str, object]:
+        """Return the JSON object of a report."""
+        dated = {"date": None, "date_basis": None} if self.leaf is None else date(self.leaf, self.time).to_value()
+        return {
+            "kind": self.kind.value, "digest": self.digest.hex(), "name": self.name or None,
+            "author": self.author or None, "index": self.leaf, **dated,
+            "pin": None if self.pin is None else self.pin.to_value(), "resolved_by": self.basis.value,
+            "candidates": list(self.candidates), "cited": self.cited,
+            "withdrawals": [describe_withdrawal(withdrawal) for withdrawal in self.withdrawals],
+        }  # fmt: skip
 
 
 @dataclass(frozen=True, slots=True)
 class Derivation:
     """``source`` went into ``target``, in the way of ``relation``, as the statement at ``index`` says.
 
-    ``author`` made that statement, and ``called`` is its name for the source. ``pin`` is set if it pins the source.
+    ``author`` made that statement. ``called`` is its own name for the source: the reference's, else that of the
+    attestation which it cites or made itself. ``pin`` is set if it pins the source. ``key`` names the relation in the
+    catalogue of sentences. The reference resolved to ``attestation`` by ``basis``, or to none of the ``candidates``.
     """
 
     source: bytes
@@ -92,6 +126,36 @@ class Derivation:
     author: str = ""
     called: str = ""
     pin: PinnedBase | None = None
+    key: str = ""
+    basis: Basis = Basis.NONE
+    attestation: Claim[_Work] | None = None
+    candidates: tuple[str, ...] = ()
+
+    def to_value(self) -> dict[str, object]:
+        """Return the JSON object of a report."""
+        return {
+            "source": self.source.hex(), "target": self.target.hex(), "relation": self.relation, "index": self.index,
+            "author": self.author, "called": self.called or None, "resolved_by": self.basis.value,
+            "attestation": None if self.attestation is None else self.attestation.index,
+            "candidates": list(self.candidates),
+        }  # fmt: skip
+
+
+@dataclass(frozen=True, slots=True)
+class NamedSource:
+    """``author`` says at ``index`` that something went into ``target``, and gives only a name or URL for it."""
+
+    kind: PartKind
+    name: str
+    target: bytes
+    key: str
+    index: int
+    author: str
+
+    def to_value(self) -> dict[str, object]:
+        """Return the JSON object of a report."""
+        named = {"kind": self.kind.value, "name": self.name, "target": self.target.hex()}
+        return {**named, "relation": say(f"lineage.relation.{self.key}"), "index": self.index, "author": self.author}
 
 
 @dataclass(frozen=True, slots=True)
@@ -103,10 +167,7 @@ class Attested(Generic[P_co]):
 
     def to_value(self, date: DateOf) -> dict[str, object]:
         """Return the JSON object of a report."""
-        claim, withdrawal = self.claim, None
-        if self.withdrawal is not None:
-            said = self.withdrawal.said
-            withdrawal = {"index": self.withdrawal.index, "reason": said.reason, "since": said.since}
+        claim, withdrawal = self.claim, None if self.withdrawal is None else describe_withdrawal(self.withdrawal)
         value = {"predicate": claim.said.NAME, "id": claim.id.hex(), "author": claim.author, "index": claim.index}
         if isinstance(claim.said, Release):
             release = claim.said
@@ -118,7 +179,9 @@ class Attested(Generic[P_co]):
 class Lineage:
     """All that went into one model; ``missing`` says what has no statement, each with the index of who names it.
 
-    ``releases`` are the model's own. ``withdrawn`` are the attestations that no longer count (Q14).
+    It is the lineage that ``publisher`` claims; ``claimants`` are the claims of all authors on the model.
+    ``releases`` are the publisher's. ``withdrawn`` are the attestations that no longer count (Q14). ``views`` has, for
+    each node, the attestations of each author through whom it was followed, and ``cited`` those that bind (Q6).
     """
 
     root: bytes
@@ -130,6 +193,16 @@ class Lineage:
     missing: list[tuple[str, int]] = field(default_factory=list[tuple[str, int]])
     releases: list[Attested[Release]] = field(default_factory=list[Attested[Release]])
     withdrawn: list[Attested[Predicate]] = field(default_factory=list[Attested[Predicate]])
+    publisher: str | None = None
+    claimants: list[Claimant] = field(default_factory=list[Claimant])
+    named: list[NamedSource] = field(default_factory=list[NamedSource])
+    views: dict[bytes, list[Claims]] = field(default_factory=dict[bytes, list[Claims]], compare=False, repr=False)
+    cited: list[tuple[Node, Claims]] = field(default_factory=list[tuple[Node, Claims]], compare=False, repr=False)
+
+    @property
+    def conflicts(self) -> tuple[str, ...]:
+        """Why the model's weights are contested: ``licences``, ``runs``, both or neither."""
+        return list_conflicts(self.claimants)
 
     @property
     def pins(self) -> list[Pin]:
@@ -154,25 +227,8 @@ class Lineage:
         ]  # fmt: skip
 
     def split(self) -> tuple[list[Derivation], list[Derivation]]:
-        """Return the model's own history, and what others add to a part of it (Q6); both from the model upwards."""
-        above: dict[bytes, list[Derivation]] = {}
-        for edge in self.edges:
-            above.setdefault(edge.target, []).append(edge)
-        own, added, reached = list[Derivation](), list[Derivation](), [self.root]
-        for digest in reached:  # grows while it is walked
-            for edge in above.pop(digest, ()):
-                if self._is_own(edge):
-                    own.append(edge)
-                    reached.append(edge.source)
-                else:
-                    added.append(edge)
-        return own, added
-
-    def _is_own(self, edge: Derivation) -> bool:
-        """Whether it is the word of who stated its target first, or was in the log before anybody had."""
-        source, target = self.nodes[edge.source], self.nodes[edge.target]
-        is_older = target.leaf is None or edge.index < target.leaf
-        return edge.author == target.author or (is_older and edge.author == source.author)
+        """Return the edges; to be deleted when answers.py no longer calls it."""
+        return list(self.edges), []
 
     @property
     def indices(self) -> tuple[int, ...]:
@@ -185,19 +241,17 @@ class Lineage:
 
     def to_value(self, date: DateOf) -> dict[str, object]:
         """Return the JSON object of a report, in the order in which things were come upon."""
-        nodes: list[dict[str, object]] = []
-        for one in self.nodes.values():
-            value = {"kind": one.kind.value, "digest": one.digest.hex()}
-            dated = {"date": None, "date_basis": None} if one.leaf is None else date(one.leaf, one.time).to_value()
-            named = {"name": one.name or None, "author": one.author or None, "index": one.leaf}
-            nodes.append({**value, **named, **dated, "pin": None if one.pin is None else one.pin.to_value()})
-        edges = [
-            {"source": one.source.hex(), "target": one.target.hex(), "relation": one.relation, "index": one.index}
-            for one in self.edges
-        ]
-        missing = [{"fact": fact, "named_at": None if index < 0 else index} for fact, index in self.missing]
-        releases, withdrawn = ([each.to_value(date) for each in group] for group in (self.releases, self.withdrawn))
-        return {"nodes": nodes, "edges": edges, "missing": missing, "releases": releases, "withdrawn": withdrawn}
+        return {
+            "publisher": self.publisher,
+            "claims": [claimant.to_value(date) for claimant in self.claimants],
+            "contested": bool(self.conflicts),
+            "nodes": [node.to_value(date) for node in self.nodes.values()],
+            "edges": [edge.to_value() for edge in self.edges],
+            "named_only": [source.to_value() for source in self.named],
+            "missing": [{"fact": fact, "named_at": None if index < 0 else index} for fact, index in self.missing],
+            "releases": [release.to_value(date) for release in self.releases],
+            "withdrawn": [attested.to_value(date) for attested in self.withdrawn],
+        }
 
 
 def describe_releases(lineage: Lineage, date: DateOf) -> list[str]:
@@ -225,214 +279,227 @@ def describe_withdrawn(lineage: Lineage) -> list[str]:
     return lines
 
 
-def list_segments(claims: Claims, run: Claim[TrainingRun]) -> list[Claim[TrainingSegment]]:
-    """Return a run's segments, by its own author, each once, by number and then as logged."""
-    found: dict[bytes, Claim[TrainingSegment]] = {}
-    for claim in claims.mentioning(TrainingSegment, HEAD, run.digest(HEAD)):
-        if claim.author == run.author and digest_of(claim.said.run, HEAD) == run.digest(HEAD):
-            found.setdefault(claim.id, claim)
-    return sorted(found.values(), key=lambda claim: (claim.said.number, claim.index))
+def trace(claims: Claims, root: bytes, *, publisher: str | None = None) -> Lineage:
+    """Return the lineage that one author claims, by default the first to enter the weights, and everybody's claims.
 
-
-def find_runs(claims: Claims, head: bytes | None) -> list[Claim[TrainingRun]]:
-    """Return the runs that a head names: a run by its own, or by the head of one of its segments."""
-    runs = claims.of(TrainingRun, HEAD, head)
-    for segment in claims.of(TrainingSegment, HEAD, head):
-        owners = claims.of(TrainingRun, HEAD, digest_of(segment.said.run, HEAD))
-        runs += [run for run in owners if run.author == segment.author and run not in runs]
-    return runs
-
-
-def list_data(claims: Claims, run: Claim[TrainingRun]) -> list[tuple[bytes, Claim[Dataset] | None]]:
-    """Return the records roots that a run declares, each with the first statement of that data set, if any."""
-    roots = [root for one in run.said.datasets if (root := digest_of(one, RECORDS)) is not None]
-    return [(root, next(iter(claims.of(Dataset, RECORDS, root)), None)) for root in roots]
-
-
-def list_outputs(claims: Claims, run: Claim[TrainingRun]) -> set[bytes]:
-    """Return the content roots that a run's segments state, after a segment or at a checkpoint.
-
-    And those that its author states as of a step inside a segment, where the segment shows no root of its own.
+    Raises:
+        ProtocolError: ASSESS-03, other authors attest the weights and ``publisher`` does not.
     """
-    found: set[bytes | None] = set()
-    segments = list_segments(claims, run)
-    for segment in segments:
-        found |= {digest_of(segment.said.params_root, TENSORS), digest_of(segment.said.checkpoint, TENSORS)}
-        found |= set(segment.digests(TENSORS))
-    for model in claims.mentioning(Model, HEAD, run.digest(HEAD)):
-        for state in model.said.recorded if model.author == run.author else ():
-            is_inside = any(one.said.first_step <= state.step < one.said.last_step for one in segments)
-            if is_inside and digest_of(state.run, HEAD) == run.digest(HEAD):
-                found.add(digest_of(state.params_root, TENSORS))
-    return {root for root in found if root is not None}
-
-
-def makers(claims: Claims, root: bytes) -> list[tuple[Claim[TrainingRun], Claim[Predicate]]]:
-    """Return the runs that gave a model, with what says so.
-
-    That is a segment, a release, or the model's own statement, where the run's author made it and the run came to the
-    state that it names.
-    """
-    found: dict[int, tuple[Claim[TrainingRun], Claim[Predicate]]] = {}
-    for segment in claims.of(TrainingSegment, TENSORS, root):
-        for run in find_runs(claims, digest_of(segment.said.run, HEAD)):
-            if run.author == segment.author:
-                found.setdefault(run.index, (run, segment))
-    for release in claims.of(Release, TENSORS, root):
-        for one in release.said.runs:
-            for run in find_runs(claims, digest_of(one, HEAD)):
-                found.setdefault(run.index, (run, release))
-    for model in claims.of(Model, TENSORS, root):
-        for state in model.said.recorded:
-            for run in claims.of(TrainingRun, HEAD, digest_of(state.run, HEAD)):
-                outputs = list_outputs(claims, run) if run.author == model.author and state.step else ()
-                if digest_of(state.params_root, TENSORS) in outputs:
-                    found.setdefault(run.index, (run, model))
-    return list(found.values())
-
-
-def trace(claims: Claims, root: bytes, begin: PartKind = PartKind.MODEL) -> Lineage:
-    """Return the lineage by the attestations that count, with the model's releases and the withdrawn errors."""
     claims = claims.effective()
-    lineage = follow(claims, root, begin)
-    releases = claims.of(Release, TENSORS, root)
-    lineage.releases = [Attested(release, _find_withdrawal(claims, release)) for release in releases]
-    if claims.has_errors:
-        nodes = follow(claims.logged, root, begin).nodes.values()
-        about = {
-            claim.index: claim for node in nodes for claim in claims.logged.about(node.kind.algorithm, node.digest)
-        }
-        for _, claim in sorted(about.items()):
-            if isinstance(claim.said, Model | Release | TrainingRun | Dataset) and not claims.counts(claim):
-                errors = (each for each in claims.withdrawing(claim) if each.said.reason == "error")
-                lineage.withdrawn.append(Attested(claim, next(errors)))
+    claimants = list_claimants(claims, root)
+    publisher = choose_publisher(claims, root, claimants, publisher)
+    own = claims.by(publisher or "")
+    lineage = follow(own, root)
+    lineage.publisher, lineage.claimants = publisher, claimants
+    lineage.releases = [Attested(release, _find_withdrawal(own, release)) for release in own.of(Release, TENSORS, root)]
+    about = {
+        claim.index: claim
+        for node, view in (follow(own.logged, root).cited if claims.has_errors else ())
+        for claim in view.about(node.kind.algorithm, node.digest)
+    }
+    for _, claim in sorted(about.items()):
+        if isinstance(claim.said, Model | Release | TrainingRun | Dataset) and not claims.counts(claim):
+            errors = (each for each in claims.withdrawing(claim) if each.said.reason == "error")
+            lineage.withdrawn.append(Attested(claim, next(errors)))
     return lineage
 
 
-def _find_withdrawal(claims: Claims, release: Claim[Release]) -> Claim[Withdrawal] | None:
-    """Return the first withdrawal of a release, or of the model attestation that it names and that still counts."""
-    model = claims.stated(Model, digest_of(release.said.model, STATEMENT))
-    found = claims.withdrawing(release) or ([] if model is None else claims.withdrawing(model))
+def _find_withdrawal(own: Claims, release: Claim[Release]) -> Claim[Withdrawal] | None:
+    """Return the first withdrawal of a release, or of its author's model attestation that it names."""
+    model = own.stated(Model, digest_of(release.said.model, STATEMENT))
+    found = own.withdrawing(release) or ([] if model is None else own.withdrawing(model))
     return found[0] if found else None
 
 
-def follow(claims: Claims, root: bytes, begin: PartKind = PartKind.MODEL) -> Lineage:
-    """Follow a model upwards through one view of the claims. Each node is visited once, so cycles end too."""
-    lineage = Lineage(root)
-    lineage.nodes[root] = Node(begin, root)
-    waiting = deque([(begin, root)])
-    while waiting:
-        kind, digest = waiting.popleft()
-        match kind:
-            case PartKind.MODEL:
-                above = _above_model(claims, lineage, digest)
-            case PartKind.RUN:
-                above = _above_run(lineage, digest)
-            case PartKind.DATASET:
-                above = _above_dataset(claims, lineage, digest)
-        for above_kind, source, relation, by, called, pin in above:
-            said = say(f"lineage.relation.{relation}")
-            lineage.edges.append(Derivation(source, digest, said, by.index, by.author, called, pin))
-            if source not in lineage.nodes:
-                lineage.nodes[source] = Node(above_kind, source)
-                waiting.append((above_kind, source))
-    _apply_pins(claims, lineage)
-    for one in lineage.untrained:
-        lineage.missing.append((say("lineage.missing.origin", name=one.name), -1 if one.leaf is None else one.leaf))
-    if not lineage.runs and not lineage.missing and not lineage.pins:  # models that name one another in a circle
-        lineage.missing.append((say("lineage.missing.run"), -1))
-    return lineage
+def follow(own: Claims, root: bytes, begin: PartKind = PartKind.MODEL, *, every_candidate: bool = False) -> Lineage:
+    """Follow a model or dataset upwards from one author's view.
+
+    With ``every_candidate``, an ambiguous reference is followed through each author that it may mean.
+    """
+    return _Walk(own, root, every_candidate=every_candidate).run(begin)
 
 
-class _Source(NamedTuple):
-    kind: PartKind
-    digest: bytes
-    relation: str
-    by: Claim[Predicate]
-    called: str = ""
-    pin: PinnedBase | None = None
+class _Visit(NamedTuple):
+    """A node to follow through one author's ``view``; None if the reference resolved to no author."""
+
+    node: Node
+    view: Claims | None
+    named_at: int = -1
 
 
-_Above = list[_Source]
+_Reference: TypeAlias = tuple[PartKind, str, Claim[Predicate], Resource | None, Resolved[_Work]]
 
 
-def _above_model(claims: Claims, lineage: Lineage, root: bytes) -> _Above:
-    found: _Above = []
-    models = lineage.models[root] = claims.of(Model, TENSORS, root)
-    if models:
-        lineage.nodes[root] = Node.of(PartKind.MODEL, root, models[0])
-    else:
-        lineage.missing.append(_describe_missing(claims, lineage, PartKind.MODEL, root))
-    for model in models:
-        for base in model.said.base_model:
-            relation = model.said.base_model_relation or "base"
-            _add(lineage, found, PartKind.MODEL, base, relation, model)
-        for part in model.said.operations if not model.said.base_model else ():
-            if part.name == "part" and (count := (part.parameters or {}).get("others")):
-                fact = say("lineage.missing.tensors", count=count, name=model.said.name)
-                lineage.missing.append((fact, model.index))
-    for run, by in makers(claims, root):
-        head = run.digest(HEAD)
-        if head is not None:
-            if head not in lineage.runs or run.index < lineage.runs[head].index:  # anybody can state a head again
-                lineage.runs[head] = run
-            found.append(_Source(PartKind.RUN, head, "trained-by", by))
-    return found
+class _Walk:
+    """Visits each digest once for each author, so cycles end too.
 
+    What binding references lead to is visited first: nothing that was only matched by digest can take its place.
+    A ``probe`` only finds out whether a lineage has gaps, and takes an ambiguous reference in it for none.
+    """
 
-def _above_run(lineage: Lineage, head: bytes) -> _Above:
-    found: _Above = []
-    run = lineage.runs[head]
-    lineage.nodes[head] = Node.of(PartKind.RUN, head, run)
-    if run.said.parent is not None:
-        _add(lineage, found, PartKind.MODEL, run.said.parent, "continued-from", run)
-    for one in run.said.datasets:
-        _add(lineage, found, PartKind.DATASET, one, "trained-on", run)
-    return found
+    def __init__(self, own: Claims, root: bytes, *, every_candidate: bool = False, probe: bool = False) -> None:
+        self._own, self._every_candidate, self._probe = own, every_candidate, probe
+        self._lineage = Lineage(root, publisher=own.author)
+        self._cited, self._matched = deque[_Visit](), deque[_Visit]()
+        self._unresolved: dict[bytes, _Visit] = {}
+        self._filled = set[bytes]()  # ambiguous, and one of the candidates has a complete lineage
 
+    def run(self, begin: PartKind) -> Lineage:
+        lineage = self._lineage
+        self._cited.append(_Visit(Node(begin, lineage.root, basis=Basis.OWN, cited=True), self._own))
+        self._visit(self._cited.popleft())
+        for release in [] if lineage.models.get(lineage.root) else self._own.of(Release, TENSORS, lineage.root):
+            model = resolve(self._own, release, Model, release.said.model)  # it releases another author's model
+            if model.basis is Basis.ID and model.digest == lineage.root:
+                self._queue(begin, model, self._pick(begin, lineage.root, model), release.index, is_cited=model.binds)
+        while self._cited or self._matched:
+            self._visit((self._cited or self._matched).popleft())
+        self._apply_pins()
+        for visit in self._unresolved.values():
+            self._note_missing(visit)
+        for node in lineage.untrained:
+            fact = say("lineage.missing.origin", author=node.author, name=node.name)
+            lineage.missing.append((fact, -1 if node.leaf is None else node.leaf))
+        if not (lineage.runs or lineage.missing or lineage.pins or self._filled) and begin is PartKind.MODEL:
+            lineage.missing.append((say("lineage.missing.run"), -1))  # models that name one another in a circle
+        return lineage
 
-def _above_dataset(claims: Claims, lineage: Lineage, root: bytes) -> _Above:
-    found: _Above = []
-    datasets = lineage.datasets[root] = claims.of(Dataset, RECORDS, root)
-    if datasets:
-        lineage.nodes[root] = Node.of(PartKind.DATASET, root, datasets[0])
-    else:
-        lineage.missing.append(_describe_missing(claims, lineage, PartKind.DATASET, root))
-    for dataset in datasets:
-        for one in dataset.said.derived_from:
-            _add(lineage, found, PartKind.DATASET, one, "made-from", dataset)
-        for one in dataset.said.generated_by:
-            _add(lineage, found, PartKind.MODEL, one, "generated-by", dataset)
-    return found
+    def _visit(self, visit: _Visit) -> None:
+        lineage, (node, view, _) = self._lineage, visit
+        known, views = lineage.nodes.get(node.digest), lineage.views.setdefault(node.digest, [])
+        if known is not None:
+            is_settled = node.digest == lineage.root or not (node.cited or self._every_candidate)
+            is_seen = view is not None and any(seen.author == view.author for seen in views)
+            if known.kind is not node.kind or is_seen or (known.leaf is not None and is_settled):
+                return
+        works = self._add_works(node, view)
+        if node.leaf is None and works:
+            first = works[0]
+            node = replace(node, name=first.said.name, author=first.author, leaf=first.index, time=first.time)
+        if node.cited and works:
+            cited = next((work for work in works if work.index == node.leaf), works[0])
+            node = replace(node, withdrawals=tuple(self._own.everyone.withdrawing(cited)))
+        if known is None or (known.leaf is None and node.leaf is not None):
+            lineage.nodes[node.digest] = node
+        if not works:
+            self._unresolved.setdefault(node.digest, visit)
+        if view is not None:
+            views.append(view)
+            lineage.cited += [(node, view)] if node.cited else []
+            for reference in self._list_references(node, view, works):
+                self._add_edge(node, *reference)
 
+    def _add_works(self, node: Node, view: Claims | None) -> list[Claim[_Work]]:
+        """Enter one author's attestations of a node into the lineage, and return them."""
+        lineage, digest = self._lineage, node.digest
+        if node.kind is PartKind.MODEL:
+            models = [] if view is None else view.of(Model, TENSORS, digest)
+            lineage.models.setdefault(digest, []).extend(models)
+            return [*models]
+        if node.kind is PartKind.DATASET:
+            datasets = [] if view is None else view.of(Dataset, RECORDS, digest)
+            lineage.datasets.setdefault(digest, []).extend(datasets)
+            return [*datasets]
+        runs = [] if view is None else view.of(TrainingRun, HEAD, digest)[:1]
+        if runs:
+            lineage.runs.setdefault(digest, runs[0])
+        return [*runs]
 
-def _add(lineage: Lineage, found: _Above, kind: PartKind, what: Resource, relation: str, by: Claim[Predicate]) -> None:
-    digest = digest_of(what, kind.algorithm)
-    if digest is None:
-        name = what.name or what.uri or say("lineage.unnamed")
-        lineage.missing.append((say(f"lineage.missing.root.{kind.name.lower()}", name=name), by.index))
-    else:
-        pin = read_pin(what) if kind is PartKind.MODEL else None
-        found.append(_Source(kind, digest, relation, by, what.name or "", pin))
+    def _list_references(self, node: Node, view: Claims, works: list[Claim[_Work]]) -> Iterator[_Reference]:
+        for work in works:
+            models: list[tuple[str, Resource]] = []
+            datasets: list[tuple[str, Resource]] = []
+            match said := work.said:
+                case Model():
+                    models = [(said.base_model_relation or "base", base) for base in said.base_model]
+                    for part in said.operations if not said.base_model else ():
+                        if part.name == "part" and (count := (part.parameters or {}).get("others")):
+                            fact = say("lineage.missing.tensors", count=count, name=said.name)
+                            self._lineage.missing.append((fact, work.index))
+                case TrainingRun():
+                    models = [] if said.parent is None else [("continued-from", said.parent)]
+                    datasets = [("trained-on", dataset) for dataset in said.datasets]
+                case Dataset():
+                    models = [("generated-by", model) for model in said.generated_by]
+                    datasets = [("made-from", dataset) for dataset in said.derived_from]
+            for key, model in models:
+                yield PartKind.MODEL, key, work, model, resolve(view, work, Model, model)
+            for key, dataset in datasets:
+                yield PartKind.DATASET, key, work, dataset, resolve(view, work, Dataset, dataset)
+        for run, by in list_makers(view, node.digest) if node.kind is PartKind.MODEL else ():
+            head = run.candidates[0].attestations[0].digest(HEAD)
+            yield PartKind.RUN, "trained-by", by, None, replace(run, digest=head)
 
+    def _add_edge(
+        self, target: Node, kind: PartKind, key: str, by: Claim[Predicate], reference: Resource | None,
+        resolved: Resolved[_Work],
+    ) -> None:  # fmt: skip
+        lineage, digest, basis = self._lineage, resolved.digest, resolved.basis
+        called = "" if reference is None else call_reference(reference)
+        if digest is None:
+            name = called or say("lineage.unnamed")
+            lineage.named.append(NamedSource(kind, name, target.digest, key, by.index, by.author))
+            fact = say(f"lineage.missing.root.{kind.name.lower()}", author=by.author, name=name)
+            lineage.missing.append((fact, by.index))
+            return
+        picked = self._pick(kind, digest, resolved)
+        attestation = picked[0].attestations[0] if picked else None
+        if attestation is not None and basis in (Basis.ID, Basis.OWN):
+            called = (reference and reference.name) or attestation.said.name
+        others = tuple(candidate.author for candidate in resolved.candidates) if basis is Basis.AMBIGUOUS else ()
+        relation = say(f"lineage.relation.{key}")
+        edge = Derivation(digest, target.digest, relation, by.index, by.author, called, resolved.pin, key, basis)
+        lineage.edges.append(replace(edge, attestation=attestation, candidates=others))
+        if not picked:
+            self._matched.append(_Visit(Node(kind, digest, basis=basis, candidates=others), None, by.index))
+        self._queue(kind, resolved, picked, by.index, is_cited=target.cited and resolved.binds)
 
-def _apply_pins(claims: Claims, lineage: Lineage) -> None:
-    """Mark each pinned base, which is then not missing (Q13). Pins that third parties add do not count (Q6)."""
-    for edge in lineage.edges:
-        node = lineage.nodes[edge.source]
-        if edge.pin is None or node.pin is not None or edge.author != lineage.nodes[edge.target].author:
-            continue
-        pin = Pin(edge.pin, edge.author, edge.index)
-        lineage.nodes[node.digest] = replace(node, name=node.name or edge.pin.repository, pin=pin)
-        if node.leaf is None and node.kind is PartKind.MODEL:
-            lineage.missing.remove(_describe_missing(claims, lineage, node.kind, node.digest))
+    def _queue(
+        self, kind: PartKind, resolved: Resolved[_Work], picked: Sequence[Candidate[_Work]], at: int, *, is_cited: bool
+    ) -> None:
+        for candidate in picked:
+            node = Node.of(kind, resolved.digest or b"", candidate.attestations[0])
+            node = replace(node, basis=resolved.basis, cited=is_cited)
+            view = self._own if candidate.author == self._own.author else candidate.view
+            (self._cited if is_cited else self._matched).append(_Visit(node, view, at))
 
+    def _pick(self, kind: PartKind, digest: bytes, resolved: Resolved[_Work]) -> tuple[Candidate[_Work], ...]:
+        """Return the authors to follow. A further author who enters a digest never opens a gap that was filled."""
+        candidates = resolved.candidates
+        if len(candidates) < 2 or self._every_candidate:
+            return candidates
+        probes = (c for c in candidates if self._probe or not _Walk(c.view, digest, probe=True).run(kind).missing)
+        complete = next(probes, None)
+        if resolved.basis is Basis.ID and not self._probe:  # several authors entered the very statement that is cited
+            return (complete or candidates[0],)
+        self._filled.update(() if complete is None else [digest])
+        return ()
 
-def _describe_missing(claims: Claims, lineage: Lineage, kind: PartKind, digest: bytes) -> tuple[str, int]:
-    """Return that a model or dataset has no attestation that counts, and the index that names it (-1 for the root)."""
-    if claims.logged.of(Model if kind is PartKind.MODEL else Dataset, kind.algorithm, digest):
-        fact = say("lineage.missing.withdrawn", digest=digest.hex()[:16])
-    else:
-        fact = say(f"lineage.missing.{kind.name.lower()}", digest=digest.hex()[:16])
-    named = (edge.index for edge in lineage.edges if edge.source == digest)
-    return fact, -1 if digest == lineage.root else next(named)
+    def _apply_pins(self) -> None:
+        """Mark each pinned base, which is then not missing (Q13)."""
+        nodes = self._lineage.nodes
+        for edge in self._lineage.edges:
+            node, views = nodes[edge.source], self._lineage.views[edge.target]
+            pin = None if edge.pin is None else Pin(edge.pin, edge.author, edge.index)
+            for view in views if pin is None and edge.basis is Basis.PIN else ():
+                if view.author == edge.author and (found := view.find_pin(edge.author, edge.source)) is not None:
+                    pin = Pin(found[1], edge.author, found[0].index)
+            if pin is not None and node.pin is None and node.kind is PartKind.MODEL:
+                nodes[node.digest] = replace(node, name=node.name or pin.base.repository, pin=pin)
+
+    def _note_missing(self, visit: _Visit) -> None:
+        """List a node for which no attestation was found, unless another reference to it found one."""
+        node, lineage = self._lineage.nodes[visit.node.digest], self._lineage
+        if node.leaf is not None or node.pin is not None or node.digest in self._filled:
+            return
+        everyone, values = self._own.everyone, {"digest": node.digest.hex()[:16]}
+        about = everyone.logged.about(node.kind.algorithm, node.digest)
+        entered = [claim for claim in about if isinstance(claim.said, Model | Dataset)]
+        author = next((edge.author for edge in lineage.edges if edge.index == visit.named_at), self._own.author)
+        if node.candidates:
+            fact = say("lineage.missing.ambiguous", author=author, authors=", ".join(node.candidates), **values)
+        elif any(map(everyone.counts, entered)):
+            fact = say("lineage.missing.uncited", author=author, **values)
+        else:
+            fact = say(f"lineage.missing.{'withdrawn' if entered else node.kind.name.lower()}", **values)
+        lineage.missing.append((fact, visit.named_at))

@@ -7,7 +7,7 @@ from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 
 from glasslog.claims.shelf import Batch, Digest, Height, ShelfCounts
-from glasslog.predicates.values import HEAD, STATEMENT
+from glasslog.predicates.values import STATEMENT
 
 
 class MemoryShelf:
@@ -17,10 +17,9 @@ class MemoryShelf:
         self._leaves: dict[int, bytes] = {}
         self._types: dict[int, str] = {}
         self._by_type: dict[str, list[int]] = defaultdict(list)
-        self._ids: dict[bytes, int] = {}
+        self._ids: dict[bytes, list[int]] = defaultdict(list)
         self._subjects: dict[Digest, list[int]] = defaultdict(list)
         self._mentions: dict[Digest, list[int]] = defaultdict(list)
-        self._wanted: dict[Digest, list[int]] = defaultdict(list)
         self._foreign: dict[bytes, bool] = {}
         self._sealed: dict[tuple[str, bytes], int] = {}
         self._opened: set[tuple[str, bytes]] = set()
@@ -35,13 +34,11 @@ class MemoryShelf:
             self._leaves[shelved.at] = shelved.leaf
             self._types[shelved.at] = shelved.type
             self._by_type[shelved.type].append(shelved.at)
-            self._ids.setdefault(shelved.id, shelved.at)
+            self._ids[shelved.id].append(shelved.at)
             for digest in shelved.subjects:
                 self._subjects[digest].append(shelved.at)
-            for digest, is_wanted in shelved.mentions.items():
+            for digest in shelved.mentions:
                 self._mentions[digest].append(shelved.at)
-                if is_wanted:
-                    self._wanted[digest].append(shelved.at)
         for sealed in batch.sealed:
             self._sealed.setdefault((sealed.author, sealed.commitment), sealed.at)
         self._opened.update((opening.author, opening.commitment) for opening in batch.opened)
@@ -54,6 +51,10 @@ class MemoryShelf:
         """See ``Shelf``."""
         return ShelfCounts(len(self._leaves), len(self._sealed), len(self._unreadable), self._others)
 
+    def has(self, index: int) -> bool:
+        """See ``Shelf``."""
+        return index in self._leaves
+
     def leaf(self, index: int) -> bytes:
         """See ``Shelf``."""
         return self._leaves[index]
@@ -62,9 +63,9 @@ class MemoryShelf:
         """See ``Shelf``."""
         yield from self._leaves if type_uri is None else self._by_type.get(type_uri, ())
 
-    def named(self, statement: bytes) -> int | None:
+    def named(self, statement: bytes) -> Sequence[int]:
         """See ``Shelf``."""
-        return self._ids.get(statement)
+        return self._ids.get(statement, ())
 
     def about(self, digest: Digest, type_uri: str | None = None) -> Sequence[int]:
         """See ``Shelf``."""
@@ -86,17 +87,6 @@ class MemoryShelf:
     def is_foreign(self, statement: bytes) -> bool | None:
         """See ``Shelf``."""
         return self._foreign.get(statement)
-
-    def dangling(self) -> Iterator[int]:
-        """See ``Shelf``."""
-        found = set[int]()
-        for digest, indices in self._wanted.items():
-            if digest[0] == STATEMENT:
-                found.update(() if digest[1] in self._ids or self._foreign.get(digest[1]) else indices)
-            else:
-                about = set(self._subjects.get(digest, ()))
-                found.update(index for index in indices if not (about if digest[0] == HEAD else about - {index}))
-        yield from sorted(found)
 
     def sealed(self, author: str, commitment: bytes) -> int | None:
         """See ``Shelf``."""

@@ -3,11 +3,15 @@
 from __future__ import annotations
 
 import operator
-from collections.abc import Callable, Iterator, Mapping
-from dataclasses import dataclass, field
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
 from decimal import Decimal
 from enum import Enum
-from typing import TYPE_CHECKING, TypeAlias
+from typing import TYPE_CHECKING, TypeAlias, cast
+
+from glasslog.claims.attribution import ALGORITHMS, Basis, Candidate, Resolved
+from glasslog.claims.claim import Claim, P
+from glasslog.predicates.base import Predicate
 
 if TYPE_CHECKING:
     from glasslog.audit.report import Report
@@ -45,6 +49,9 @@ class Outcome(Enum):
     NOT_APPLICABLE = "not-applicable"
 
 
+_BAD = (Outcome.FAIL, Outcome.UNABLE)
+
+
 class Question(Enum):
     """Which of the verdicts a rule belongs to."""
 
@@ -55,11 +62,30 @@ class Question(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Judged:
-    """One thing that a rule looked at: what came out, the log indices it rests on, and in words why."""
+    """One thing that a rule looked at: what came out, the log indices it rests on, and in words why.
+
+    It is charged to the attestation at ``charged``, by default the first of ``indices``. In a judgement's results,
+    ``author`` is that attestation's, ``model`` that author's name for the model concerned, and ``subject`` the model,
+    run or dataset in words.
+    """
 
     outcome: Outcome
     indices: tuple[int, ...] = ()
     fact: str = ""
+    charged: int | None = None
+    author: str | None = None
+    model: str | None = None
+    subject: str | None = None
+
+    @property
+    def line(self) -> str:
+        """The fact, after whose attestation of what it is about."""
+        return self.fact if self.author is None else f"{self.subject} of {self.author}: {self.fact}"
+
+    def to_value(self) -> dict[str, object]:
+        """Return the JSON object of a report, without the outcome."""
+        charged = {"author": self.author, "model": self.model, "subject": self.subject}
+        return {"indices": list(self.indices), "fact": self.fact, **charged}
 
 
 def passed(*indices: int, note: str = "") -> Judged:
@@ -82,12 +108,76 @@ def unable(fact: str, *indices: int) -> Judged:
     return Judged(Outcome.UNABLE, indices, fact)
 
 
+def weigh(resolved: Resolved[P], judge: Callable[[Candidate[P]], Iterable[Judged]]) -> Iterator[Judged]:
+    """Judge a use of what a reference resolved to, so that no third party can make it worse (Q6).
+
+    Of several candidates the most favourable counts, and objections by the others become notes. An attestation that
+    only matches by digest never makes a failure: if it objects, the gap that it would have filled stays open.
+    """
+    results = [(candidate, list(judge(candidate))) for candidate in resolved.candidates]
+    best = min(results, key=lambda pair: [sum(j.outcome is bad for j in pair[1]) for bad in _BAD], default=None)
+    for result in results:
+        for judged in result[1]:
+            if result is best and (judged.outcome not in _BAD or resolved.basis in (Basis.ID, Basis.OWN)):
+                yield judged
+            elif judged.outcome in _BAD:
+                outcome = Outcome.UNABLE if result is best else Outcome.NOT_APPLICABLE
+                fact = f"{judged.fact}, by an attestation of {result[0].author} that is not cited"
+                yield replace(judged, outcome=outcome, fact=fact)
+
+
 @dataclass(frozen=True, slots=True)
 class Case:
-    """What rules judge: the ledger's effective claims (Q14), and what the audit of the ledger came to."""
+    """What rules judge: a view of the effective claims (Q14), and what the audit of the ledger came to.
+
+    With a ``scope``, only those attestations are judged. ``history`` then also has what their author withdrew as an
+    error, with all that this led to: replays, findings and pre-registered thresholds outlast a withdrawal.
+    """
 
     claims: Claims
     report: Report
+    scope: Sequence[Claim[Predicate]] | None = None
+    history: Sequence[Claim[Predicate]] = ()
+
+    def all(self) -> Iterable[Claim[Predicate]]:
+        """Return the attestations to judge."""
+        return self.claims.all() if self.scope is None else filter(self.claims.counts, self.scope)
+
+    def every(self, predicate: type[P]) -> Iterable[Claim[P]]:
+        """Return the attestations of one type to judge."""
+        if self.scope is None:
+            return self.claims.every(predicate)
+        return filter(self.claims.counts, _select(self.scope, predicate))
+
+    def ever(self, predicate: type[P]) -> Iterable[Claim[P]]:
+        """Return the attestations of one type to judge, with those that were withdrawn as errors."""
+        return self.claims.logged.every(predicate) if self.scope is None else _select(self.history, predicate)
+
+    def checks(self, predicate: type[P]) -> Iterable[Claim[P]]:
+        """Return anybody's replays or findings, at any place of the log, that may concern what is judged."""
+        everyone = self.claims.everyone
+        if self.scope is None:
+            return everyone.every(predicate)
+        works = [(ALGORITHMS[type(claim.said)], claim) for claim in self.history if type(claim.said) in ALGORITHMS]
+        found = {
+            check.index: check
+            for key in dict.fromkeys((algorithm, claim.digest(algorithm)) for algorithm, claim in works)
+            for check in (*everyone.of(predicate, *key), *everyone.mentioning(predicate, *key))
+        }
+        return [found[index] for index in sorted(found)]
+
+    def checked(self, predicate: type[P], digest: bytes | None) -> list[Claim[P]]:
+        """Return each author's first attestation, among those judged, of the model, dataset or run of a check."""
+        algorithm = ALGORITHMS[predicate]
+        if self.scope is None:
+            found = self.claims.logged.of(predicate, algorithm, digest)
+        else:
+            found = [claim for claim in _select(self.history, predicate) if digest in claim.digests(algorithm)]
+        return list({claim.author: claim for claim in reversed(found)}.values())[::-1]
+
+
+def _select(claims: Iterable[Claim[Predicate]], predicate: type[P]) -> Iterator[Claim[P]]:
+    return (cast("Claim[P]", claim) for claim in claims if isinstance(claim.said, predicate))
 
 
 Judge: TypeAlias = Callable[[Case], Iterator[Judged]]
@@ -155,10 +245,8 @@ class Result:
             "shows": rule.shows,
             "does_not_show": rule.does_not_show,
             "counts": {one.value: self.counts[one] for one in (Outcome.PASS, Outcome.FAIL, Outcome.UNABLE)},
-            "instances": [
-                {"result": one.outcome.value, "indices": list(one.indices), "fact": one.fact} for one in self.kept
-            ],
-            "notes": [{"indices": list(note.indices), "fact": note.fact} for note in self.notes],
+            "instances": [{"result": judged.outcome.value, **judged.to_value()} for judged in self.kept],
+            "notes": [note.to_value() for note in self.notes],
         }
 
 

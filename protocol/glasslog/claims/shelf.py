@@ -13,17 +13,14 @@ Digest: TypeAlias = tuple[str, bytes]  # algorithm, value
 
 
 class Shelved(NamedTuple):
-    """One statement of ours: its log index, its leaf, and everything it is found by.
-
-    ``mentions`` are what it refers to, each with whether the log should have a statement about that.
-    """
+    """One statement of ours: its log index, its leaf, and everything it is found by."""
 
     at: int
     leaf: bytes
     type: str
     id: bytes
     subjects: tuple[Digest, ...]
-    mentions: Mapping[Digest, bool]
+    mentions: tuple[Digest, ...]
 
 
 class Sealed(NamedTuple):
@@ -80,6 +77,10 @@ class Shelf(Protocol):
         """Return how much there is."""
         ...
 
+    def has(self, index: int) -> bool:
+        """Return whether the leaf at a log index is a statement that is here."""
+        ...
+
     def leaf(self, index: int) -> bytes:
         """Return the leaf of a statement that is here."""
         ...
@@ -88,8 +89,8 @@ class Shelf(Protocol):
         """Yield the statements, or those of one type."""
         ...
 
-    def named(self, statement: bytes) -> int | None:
-        """Return the first entry of a statement, by its id."""
+    def named(self, statement: bytes) -> Sequence[int]:
+        """Return the entries of a statement, by its id."""
         ...
 
     def about(self, digest: Digest, type_uri: str | None = None) -> Sequence[int]:
@@ -110,13 +111,6 @@ class Shelf(Protocol):
 
     def is_foreign(self, statement: bytes) -> bool | None:
         """Say whether the log has a statement of another type with this id; None: it was not looked for."""
-        ...
-
-    def dangling(self) -> Iterator[int]:
-        """Yield the statements that should find another in the log and do not: by its id, or about the same digest.
-
-        A head may be what they are about themselves.
-        """
         ...
 
     def sealed(self, author: str, commitment: bytes) -> int | None:

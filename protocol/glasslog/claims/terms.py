@@ -44,9 +44,9 @@ class Grant:
 
 @dataclass(frozen=True, slots=True)
 class Terms:
-    """What is stated of one data set or model, by ``author`` first.
+    """What is stated of one data set or model, by the ``author`` through whom the lineage goes.
 
-    ``licences`` are SPDX expressions, each with who was first to state it: somebody else may state another one.
+    ``licences`` are SPDX expressions, each with who states it. ``grants`` are anybody's.
     ``licensed_at`` has the log index of each.
     """
 
@@ -104,7 +104,7 @@ def list_terms(claims: Claims, lineage: Lineage) -> Mapping[bytes, Terms]:
             continue
         datasets: list[Claim[Dataset]] = lineage.datasets.get(digest, [])
         works: list[Claim[Dataset] | Claim[Model] | Claim[Release]] = [*datasets, *lineage.models.get(digest, [])]
-        works += claims.of(Release, TENSORS, digest)
+        works += [release for view in lineage.views.get(digest, ()) for release in view.of(Release, TENSORS, digest)]
         rights = rights_in(claims, node.kind.algorithm, digest)
         if not works and not rights:
             continue

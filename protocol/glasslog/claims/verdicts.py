@@ -2,17 +2,25 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
-from collections.abc import Set as AbstractSet
-from dataclasses import dataclass
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass, replace
 from enum import Enum
 
 from glasslog.audit.report import Report, Verdict
 from glasslog.bundle.verifying import name_finalizers
 from glasslog.claims import rules
+from glasslog.claims.attribution import list_contested
+from glasslog.claims.claim import Claim, digest_of
 from glasslog.claims.ledger import Claims
 from glasslog.claims.rule import CUSTODY_RULES, RULE_SET, Case, CustodyRule, Judged, Outcome, Question, Result, Severity
+from glasslog.claims.runs import list_segments
 from glasslog.dating import Date, show_time
+from glasslog.detection.telling import cut
+from glasslog.predicates.base import Predicate
+from glasslog.predicates.model import Model
+from glasslog.predicates.training_run import TrainingRun
+from glasslog.predicates.training_segment import TrainingSegment
+from glasslog.predicates.values import HEAD, TENSORS
 from glasslog.sentences import say
 
 WORLD = "not assessed"
@@ -35,13 +43,29 @@ class ClaimsVerdict(Enum):
     UNABLE = "unable"
 
 
+class ClaimsResult(Enum):
+    """The claims verdict with its cause. *undetermined*: the log is broken or was not read completely."""
+
+    CONSISTENT = "consistent"
+    CONTRADICTORY = "contradictory"
+    INCOMPLETE = "incomplete"
+    CONTESTED = "contested"
+    UNDETERMINED = "undetermined"
+
+
 @dataclass(frozen=True, slots=True)
 class Judgement:
-    """What all custody rules gave over one ledger."""
+    """What all custody rules gave over one ledger, or over one claim in it.
+
+    ``contested`` are the contested content roots that count for the verdict. ``has_gaps`` is set if information is
+    missing that no rule asks for, such as a model's origin.
+    """
 
     report: Report
     claims: Claims
     results: tuple[Result, ...]
+    contested: tuple[bytes, ...] = ()
+    has_gaps: bool = False
 
     @property
     def ledger(self) -> Verdict:
@@ -69,7 +93,19 @@ class Judgement:
             case Outcome.UNABLE:
                 return ClaimsVerdict.UNABLE
             case _:
-                return ClaimsVerdict.CONSISTENT
+                return ClaimsVerdict.UNABLE if self.contested else ClaimsVerdict.CONSISTENT
+
+    @property
+    def result(self) -> ClaimsResult:
+        """Whether attestations contradict each other, else whether weights are contested, else whether gaps remain."""
+        if self.ledger is Verdict.BROKEN or self.report.is_partial:
+            return ClaimsResult.UNDETERMINED
+        if self.consistency is ClaimsVerdict.INCONSISTENT:
+            return ClaimsResult.CONTRADICTORY
+        if self.contested:
+            return ClaimsResult.CONTESTED
+        is_complete = self.consistency is ClaimsVerdict.CONSISTENT and not self.has_gaps
+        return ClaimsResult.CONSISTENT if is_complete else ClaimsResult.INCOMPLETE
 
     @property
     def rules_sentence(self) -> str:
@@ -104,6 +140,9 @@ class Judgement:
                 "claims": self.consistency.value,
                 "world": WORLD,
             },
+            "result": self.result.value,
+            "contested": bool(self.contested),
+            "contested_weights": [root.hex() for root in self.contested],
             "statements": len(self.claims),
             "sealed_entries": self.claims.sealed_entries,
             "rules": [result.to_value() for result in self.results],
@@ -119,27 +158,65 @@ class Judgement:
         return self.report.date(index, self.claims.time_of(index))
 
 
-def judge_claims(claims: Claims, report: Report, *, within: AbstractSet[int] | None = None) -> Judgement:
-    """Run all rules and return the verdicts they make, with what each rule gave.
+def judge_claims(claims: Claims, report: Report) -> Judgement:
+    """Run all rules on a whole log. Each attestation is judged from its own author's side (Q6)."""
+    whole = Case(claims.effective(), report)
+    results = [_collect(whole.claims, rule, rule.judge(whole)) for rule in _list_rules()]
+    return Judgement(report, claims.logged, tuple(results), tuple(list_contested(whole.claims)))
 
-    ``within`` are log indices: of places that rest on leaves, only those that rest on one of these count. Where there
-    are none, no rule about claims is about anything.
-    """
-    case = Case(claims.effective(), report)
+
+def judge_cases(claims: Claims, report: Report, cases: Sequence[Case]) -> Judgement:
+    """Run all rules on the scopes of some cases. Without any, no rule about claims is about anything."""
+    whole = Case(claims.effective(), report)
+    within = {claim.index for case in cases for claim in case.history}
     results: list[Result] = []
-    for rule in sorted(CUSTODY_RULES.values(), key=lambda one: _ORDER[one.severity]):
-        result = Result(rule)
-        for judged in rule.judge(case):
-            if _concerns(within, judged, rule):
-                result.add(judged)
-        results.append(result)
+    for rule in _list_rules():
+        found = (
+            judged for case in (cases if rule.question is Question.CLAIMS else [whole]) for judged in rule.judge(case)
+        )
+        kept = (judged for judged in found if not judged.indices or not within.isdisjoint(judged.indices))
+        results.append(_collect(whole.claims, rule, dict.fromkeys(kept)))
     return Judgement(report, claims.logged, tuple(results))
 
 
-def _concerns(within: AbstractSet[int] | None, judged: Judged, rule: CustodyRule) -> bool:
-    if within is None or not judged.indices:
-        return within is None or bool(within) or rule.question is not Question.CLAIMS
-    return not within.isdisjoint(judged.indices)
+def _list_rules() -> list[CustodyRule]:
+    return sorted(CUSTODY_RULES.values(), key=lambda rule: _ORDER[rule.severity])
+
+
+def _collect(claims: Claims, rule: CustodyRule, found: Iterable[Judged]) -> Result:
+    result = Result(rule)
+    for judged in found:
+        result.add(judged)
+    if rule.question is not Question.LEDGER:
+        result.kept, result.notes = ([charge(claims, j) for j in listed] for listed in (result.kept, result.notes))
+    return result
+
+
+def charge(claims: Claims, judged: Judged) -> Judged:
+    """Return a finding with the author and the model of the attestation that it is charged to."""
+    index = next(iter(judged.indices), None) if judged.charged is None else judged.charged
+    claim = None if index is None else claims.everyone.logged.at(index)
+    if claim is None:
+        return judged
+    model = _name_model(claims.by(claim.author), claim)
+    subject = f"{claim.said.NAME} “{cut(claim.subjects[0].called)}”" if model is None else f"model “{cut(model)}”"
+    return replace(judged, author=claim.author, model=model, subject=subject)
+
+
+def _name_model(own: Claims, claim: Claim[Predicate]) -> str | None:
+    """Return the author's name for the model that an attestation is about, or that its run gave."""
+    if isinstance(claim.said, Model):
+        return claim.said.name
+    if isinstance(claim.said, TrainingRun | TrainingSegment):
+        head = claim.digest(HEAD) if isinstance(claim.said, TrainingRun) else digest_of(claim.said.run, HEAD)
+        last = [segment for run in own.of(TrainingRun, HEAD, head)[:1] for segment in list_segments(own, run)[-1:]]
+        models = [model for segment in last for model in own.of(Model, TENSORS, segment.digest(TENSORS))]
+        models += [m for m in own.mentioning(Model, HEAD, head) if any(state.step for state in m.said.recorded)]
+        return models[0].said.name if models else None
+    root = claim.digest(TENSORS)
+    if models := own.of(Model, TENSORS, root):
+        return models[0].said.name
+    return next((subject.called for subject in claim.subjects if root and subject.digest.get(TENSORS) == root), None)
 
 
 def standing_sentence(report: Report, *, leaf: int, time: int, author: str, said: str) -> str:

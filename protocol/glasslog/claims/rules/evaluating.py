@@ -4,29 +4,35 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 from decimal import Decimal
+from functools import partial
 
+from glasslog.claims.attribution import Candidate, find_cited, resolve
 from glasslog.claims.claim import Claim, digest_of
 from glasslog.claims.ledger import Claims
-from glasslog.claims.lineage import PartKind, follow
-from glasslog.claims.rule import COMPARE, Case, Judged, Severity, failed, out_of_scope, passed, rule, unable
+from glasslog.claims.lineage import follow
+from glasslog.claims.rule import COMPARE, Case, Judged, Severity, failed, out_of_scope, passed, rule, unable, weigh
 from glasslog.dating import day_of
+from glasslog.predicates.base import Predicate
 from glasslog.predicates.evaluation import Evaluation, EvaluationBar
+from glasslog.predicates.model import Model
 from glasslog.predicates.release import Release
 from glasslog.predicates.values import RECORDS, SEALED, STATEMENT, TENSORS
 from glasslog.sealing.bars import Bar, BarState, Logged, list_bars
 
 
 def _bar_of(claims: Claims, evaluation: Claim[Evaluation]) -> Claim[EvaluationBar] | None:
-    return claims.stated(EvaluationBar, digest_of(evaluation.said.bar, STATEMENT))
+    return find_cited(claims, evaluation, EvaluationBar, evaluation.said.bar)
 
 
-def _list_results(claims: Claims) -> Iterator[Claim[Evaluation]]:
+def _list_results(case: Case) -> Iterator[Claim[Evaluation]]:
     """Yield the results that count, and the withdrawn ones that answer a pre-registered threshold (Q14)."""
-    return (result for result in claims.logged.every(Evaluation) if claims.counts(result) or _bar_of(claims, result))
+    claims = case.claims.by(None)
+    return (result for result in case.ever(Evaluation) if claims.counts(result) or _bar_of(claims, result))
 
 
-def _sealed_bars(claims: Claims) -> list[Bar]:
-    if claims.membership is None:
+def _sealed_bars(case: Case, author: str | None = None) -> list[Bar]:
+    claims = case.claims if author is None else case.claims.by(author)
+    if claims.membership is None or (author is None and not any(case.every(EvaluationBar))):
         return []
     log = (Logged(one.index, one.author, one.day, claims.statement(one)) for one in claims.every(EvaluationBar))
     return list_bars(log, genesis_hash=claims.membership.genesis_hash, today=day_of(claims.now))
@@ -53,7 +59,7 @@ def _is_missed(evaluation: Evaluation) -> bool:
 )
 def bar_after_result(case: Case) -> Iterator[Judged]:
     """Compare log indices, and the stated time of measuring with the time of the bar's height."""
-    for evaluation in _list_results(case.claims):
+    for evaluation in _list_results(case):
         if evaluation.said.bar is None:
             continue
         bar = _bar_of(case.claims, evaluation)
@@ -63,14 +69,14 @@ def bar_after_result(case: Case) -> Iterator[Judged]:
         measured, at = evaluation.said.measured, (evaluation.index, bar.index)
         if bar.index > evaluation.index:
             yield failed(f"the bar is at log index {bar.index}, its result at {evaluation.index}", *at)
-        elif measured is not None and measured[:10] < bar.day and not _was_sealed(case.claims, bar):
+        elif measured is not None and measured[:10] < bar.day and not _was_sealed(case, bar):
             yield failed(f"measured on {measured[:10]}, the bar stood on {bar.day}", *at)
         else:
             yield passed(*at)
 
 
-def _was_sealed(claims: Claims, bar: Claim[EvaluationBar]) -> bool:
-    return any(one.opened_at == bar.index for one in _sealed_bars(claims))
+def _was_sealed(case: Case, bar: Claim[EvaluationBar]) -> bool:
+    return any(one.opened_at == bar.index for one in _sealed_bars(case, bar.author))
 
 
 @rule(
@@ -84,7 +90,7 @@ def _was_sealed(claims: Claims, bar: Claim[EvaluationBar]) -> bool:
 def bar_changed(case: Case) -> Iterator[Judged]:
     """Compare each result with its bar member by member, and each author's bars for one thing with one another."""
     claims = case.claims
-    for evaluation in _list_results(claims):
+    for evaluation in _list_results(case):
         bar = _bar_of(claims, evaluation)
         if bar is None or bar.said.sealed is not None:
             continue
@@ -92,7 +98,7 @@ def bar_changed(case: Case) -> Iterator[Judged]:
         at = (evaluation.index, bar.index)
         yield passed(*at) if other is None else failed(f"its {other} is not the bar's", *at)
     first: dict[tuple[object, ...], Claim[EvaluationBar]] = {}
-    for bar in claims.every(EvaluationBar):
+    for bar in case.every(EvaluationBar):
         if bar.said.sealed is not None or bar.digest(TENSORS) is None:
             continue
         key = (bar.author, bar.digest(TENSORS), bar.said.metric, digest_of(bar.said.dataset, RECORDS))
@@ -134,15 +140,15 @@ def _agree(first: Mapping[str, bytes | str], second: Mapping[str, bytes | str]) 
 def seal_mismatch(case: Case) -> Iterator[Judged]:
     """Recompute the commitment of every bar in the clear that says what it opens."""
     claims = case.claims
-    bars = _sealed_bars(claims)
+    bars = _sealed_bars(case)
     for bar in bars:
         held = claims.shelf.sealed(bar.author, bar.commitment)
         if held is None:
-            yield failed(f"no sealed entry of {bar.author} has the commitment that is announced", bar.leaf)
+            yield unable(f"no sealed entry of {bar.author} has the commitment that is announced", bar.leaf)
         else:
             yield passed(bar.leaf, held)
     opened = {bar.opened_at for bar in bars}
-    for claim in claims.every(EvaluationBar):
+    for claim in case.every(EvaluationBar):
         if any(digest_of(one, SEALED) for one in claim.said.evidence):
             first = claim.index in opened or any(
                 bar.author == claim.author and bar.opened_at is not None and bar.opened_at < claim.index
@@ -150,7 +156,8 @@ def seal_mismatch(case: Case) -> Iterator[Judged]:
                 for bar in bars
             )  # fmt: skip
             fact = "it opens no bar of its author's that was announced before it"
-            yield passed(claim.index) if first else failed(fact, claim.index)
+            is_announced = any(bar.author == claim.author for bar in bars)
+            yield passed(claim.index) if first else (failed if is_announced else unable)(fact, claim.index)
 
 
 @rule(
@@ -162,23 +169,50 @@ def seal_mismatch(case: Case) -> Iterator[Judged]:
     does_not_show="That differently committed data sets share no record: record proofs show that.",
 )
 def contamination(case: Case) -> Iterator[Judged]:
-    """Compare the evaluation's records root with every data set of the model's lineage."""
+    """Compare the evaluation's records root with every data set of the model's lineage.
+
+    Another author's evaluation counts for a claim only if a release cites it.
+    """
     claims = case.claims
-    for evaluation in claims.every(Evaluation):
-        root, model = digest_of(evaluation.said.dataset, RECORDS), evaluation.digest(TENSORS)
-        if root is None or model is None:
-            continue
-        lineage = follow(claims, model)
-        if not lineage.runs:
-            yield unable("no run in the log says what this model was trained on", evaluation.index)
-            continue
-        trained = {root for root, node in lineage.nodes.items() if node.kind is PartKind.DATASET}
-        runs = sorted(run.index for run in lineage.runs.values())
-        at = (evaluation.index, *runs)
-        fact = f"data set {root.hex()[:16]} was trained on"
-        yield failed(fact, *at) if root in trained else passed(*at)
-        for pin in lineage.pins:
-            yield out_of_scope(f"the training data of the pinned base {pin.base} is not in the log", evaluation.index)
+    for evaluation in case.every(Evaluation):
+        subject = next((subject for subject in evaluation.subjects if TENSORS in subject.digest), None)
+        model = resolve(claims, evaluation, Model, subject)
+        if model.candidates:
+            yield from weigh(model, partial(_judge_candidate, evaluation))
+        else:
+            yield from _judge_training(evaluation, evaluation, claims.by(evaluation.author))
+    for release in case.every(Release):
+        for reference in release.said.evaluations:
+            cited = find_cited(claims, release, Evaluation, reference)
+            if cited is not None and cited.author != release.author:
+                yield from _judge_training(release, cited, claims.by(release.author))
+
+
+def _judge_candidate(evaluation: Claim[Evaluation], model: Candidate[Model]) -> Iterator[Judged]:
+    return _judge_training(evaluation, evaluation, model.view)
+
+
+def _judge_training(charged: Claim[Predicate], evaluation: Claim[Evaluation], own: Claims) -> Iterator[Judged]:
+    root, model = digest_of(evaluation.said.dataset, RECORDS), evaluation.digest(TENSORS)
+    if root is None or model is None:
+        return
+    lineage, at = follow(own, model, every_candidate=True), tuple(dict.fromkeys((charged.index, evaluation.index)))
+    if not lineage.runs:
+        yield unable("no run in the log says what this model was trained on", *at)
+        return
+    cited = {(node.digest, view.author) for node, view in lineage.cited}
+    at += tuple(sorted(run.index for head, run in lineage.runs.items() if (head, run.author) in cited))
+    fact = f"data set {root.hex()[:16]} was trained on"
+    if root not in lineage.datasets:
+        yield passed(*at)
+    elif any(edge.source == root and (edge.target, edge.author) in cited for edge in lineage.edges):
+        yield failed(fact, *at)
+    else:  # among several authors of one source, any could have written this to harm the model
+        is_ambiguous = any(len(views) > 1 for views in lineage.views.values())
+        fact += ", by an attestation that is not cited"
+        yield passed(*at, note=fact) if is_ambiguous else unable(fact, *at)
+    for pin in lineage.pins:
+        yield out_of_scope(f"the training data of the pinned base {pin.base} is not in the log", charged.index)
 
 
 @rule(
@@ -186,26 +220,28 @@ def contamination(case: Case) -> Iterator[Judged]:
     Severity.MAJOR,
     holds="a bar that is due has a result, and a sealed one that is due is opened",
     cites="specs/secrecy.md X11, predicate evaluation-bar",
-    shows="A result that was promised is not there.",
-    does_not_show="What it was.",
+    shows="A sealed bar was opened after its day. A promised result or opening that is missing leaves it undetermined.",
+    does_not_show="Why.",
 )
 def file_drawer(case: Case) -> Iterator[Judged]:
     """Judge by the day of the last height."""
     claims = case.claims
     today = day_of(claims.now)
-    for bar in claims.every(EvaluationBar):
+    for bar in case.every(EvaluationBar):
         if bar.said.due is None or bar.said.sealed is not None:
             continue
-        answers = [one.index for one in claims.mentioning(Evaluation, STATEMENT, bar.id) if one.author == bar.author]
+        answers = [one.index for one in claims.by(bar.author).mentioning(Evaluation, STATEMENT, bar.id)]
         if answers or bar.said.due >= today:
             yield passed(bar.index, *answers[:1])
         else:
-            yield failed(f"a result for {bar.said.metric} was due on {bar.said.due}", bar.index)
-    for sealed in _sealed_bars(claims):
-        if sealed.state in (BarState.OVERDUE, BarState.LATE):
-            word = "is not opened" if sealed.state is BarState.OVERDUE else "was opened late"
-            opened = () if sealed.opened_at is None else (sealed.opened_at,)
-            yield failed(f"a sealed bar to be opened by {sealed.open_by} {word}", sealed.leaf, *opened)
+            yield unable(f"a result for {bar.said.metric} was due on {bar.said.due}", bar.index)
+    for sealed in _sealed_bars(case):
+        if sealed.state is BarState.OVERDUE:
+            yield unable(f"a sealed bar to be opened by {sealed.open_by} is not opened", sealed.leaf)
+        elif sealed.state is BarState.LATE and sealed.opened_at is not None:
+            yield failed(
+                f"a sealed bar to be opened by {sealed.open_by} was opened late", sealed.leaf, sealed.opened_at
+            )
         else:
             yield passed(sealed.leaf)
 
@@ -224,13 +260,13 @@ def released_below_bar(case: Case) -> Iterator[Judged]:
     A result that missed a pre-registered threshold fails even if it or the release was withdrawn (Q14).
     """
     claims = case.claims
-    for release in claims.logged.every(Release):
+    for release in case.ever(Release):
         for one in release.said.evaluations:
-            found = claims.logged.stated(Evaluation, digest_of(one, STATEMENT))
+            found = find_cited(claims.logged, release, Evaluation, one)
             if found is None or not (_is_missed(found.said) and _bar_of(claims, found)):
                 if not claims.counts(release):
                     continue
-                found = claims.stated(Evaluation, digest_of(one, STATEMENT))
+                found = find_cited(claims, release, Evaluation, one)
             if found is None:
                 yield unable("a result it stands on was withdrawn or is not in the log", release.index)
                 continue
@@ -254,8 +290,8 @@ def released_below_bar(case: Case) -> Iterator[Judged]:
 )
 def release_unevaluated(case: Case) -> Iterator[Judged]:
     """Look for an evaluation of the very tensors that are released."""
-    for release in case.claims.every(Release):
-        named = [case.claims.by_id(digest_of(one, STATEMENT)) for one in release.said.evaluations]
+    for release in case.every(Release):
+        named = [find_cited(case.claims, release, Predicate, one) for one in release.said.evaluations]
         root = release.digest(TENSORS)
         found = [one for one in named if one is not None]
         if not release.said.evaluations:

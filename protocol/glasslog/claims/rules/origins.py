@@ -3,21 +3,23 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from dataclasses import replace
 
-from glasslog.claims.claim import Claim, digest_of, list_mentions
+from glasslog.claims.attribution import list_makers, resolve
+from glasslog.claims.claim import Claim, Mention, digest_of, list_mentions
 from glasslog.claims.derivations import is_first_state
 from glasslog.claims.findings import examine, tell_link
 from glasslog.claims.ledger import Claims, count_shut
-from glasslog.claims.lineage import Node, PartKind, follow, makers
-from glasslog.claims.rule import Case, Judged, Severity, failed, passed, rule, unable
+from glasslog.claims.lineage import Node, PartKind, follow
+from glasslog.claims.rule import Case, Judged, Outcome, Severity, failed, out_of_scope, passed, rule, unable
 from glasslog.detection.checking import work_out
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.examining import Finding, GradedFinding
+from glasslog.predicates.keys import ValidatorRules
 from glasslog.predicates.model import Model
-from glasslog.predicates.pinning import read_pin
 from glasslog.predicates.release import Release
-from glasslog.predicates.training_run import TrainingRun
+from glasslog.predicates.search_index import SearchIndex
 from glasslog.predicates.training_segment import TrainingSegment
 from glasslog.predicates.values import HEAD, RECORDS, STATEMENT, TENSORS
 
@@ -27,43 +29,43 @@ from glasslog.predicates.values import HEAD, RECORDS, STATEMENT, TENSORS
     Severity.MAJOR,
     holds="what a statement names by id, head or root is in the log",
     cites="specs/statements.md V5 and V6",
-    shows="A statement or run that is named was never logged; a model or data set that is named has no statement.",
+    shows="It never fails. It is undetermined if an attestation, run, model or dataset that is named is not logged.",
     does_not_show="That it does not exist.",
 )
 def dangling_reference(case: Case) -> Iterator[Judged]:
-    """Resolve every name. A statement's id and a head can only be of this log; tensors and records may be anywhere."""
-    claims, sound = case.claims, len(case.claims)
-    for claim in claims.dangling():
-        lost = [
-            one
-            for one in list_mentions(claim.said)
-            if not claims.is_stated(one.algorithm, one.digest, besides=None if one.algorithm == HEAD else claim.index)
-        ]
-        never = [one for one in lost if one.algorithm in (STATEMENT, HEAD)]
-        elsewhere = [one for one in lost if one.algorithm in (TENSORS, RECORDS) and one.names]
-        elsewhere = [mention for mention in elsewhere if _needs_attestation(claims, claim, mention.digest)]
-        for one in never:
-            what = f"{one.member} names {one.digest.hex()[:16]}, which is"
-            if one.algorithm == HEAD or claims.is_absent(one.digest):
-                yield failed(f"{what} not in the log", claim.index)
+    """Look up every reference. Only its own author can supply the attestation of some content afterwards (Q6)."""
+    claims, is_sound = case.claims, False
+    for claim in case.all():
+        lost = [mention for mention in list_mentions(claim.said) if mention.names and _is_lost(claims, claim, mention)]
+        for mention in lost:
+            if any(index > claim.index for index in claims.shelf.about((mention.algorithm, mention.digest))):
+                why = "which had no attestation when this one was logged"
+            elif mention.algorithm not in (STATEMENT, HEAD):
+                why = "which has no statement here"
+            elif mention.algorithm == HEAD or claims.is_absent(mention.digest):
+                why = "which is not in the log"
             else:
-                yield unable(f"{what} no statement of a known type; the others were not searched", claim.index)
-        for one in elsewhere:
-            yield unable(f"{one.member} names {one.digest.hex()[:16]}, which has no statement here", claim.index)
-        sound -= bool(never or elsewhere)
-    if sound:
+                why = "which is no statement of a known type; the others were not searched"
+            yield unable(f"{mention.member} names {mention.digest.hex()[:16]}, {why}", claim.index)
+        is_sound = is_sound or not (lost or isinstance(claim.said, ValidatorRules | SearchIndex))
+    if is_sound:
         yield passed()
 
 
-def _needs_attestation(claims: Claims, claim: Claim[Predicate], root: bytes) -> bool:
-    """Return False for a segment's own checkpoint, and for a base that the author pins in any run or model (Q13)."""
-    if isinstance(claim.said, TrainingSegment) and root == digest_of(claim.said.checkpoint, TENSORS):
+def _is_lost(claims: Claims, claim: Claim[Predicate], mention: Mention) -> bool:
+    algorithm, digest, shelf = mention.algorithm, mention.digest, claims.shelf
+    if algorithm == STATEMENT:
+        return not shelf.named(digest) and shelf.is_foreign(digest) is not True
+    if algorithm == HEAD and digest in claim.digests(HEAD):
         return False
-    author = claim.author
-    bases = [run.said.parent for run in claims.mentioning(TrainingRun, TENSORS, root) if run.author == author]
-    for model in claims.mentioning(Model, TENSORS, root):
-        bases += model.said.base_model if model.author == author else ()
-    return not any(pin is not None and pin.root == root for pin in map(read_pin, bases))
+    if isinstance(claim.said, TrainingSegment) and digest == digest_of(claim.said.checkpoint, TENSORS):
+        return False
+    if any(index < claim.index for index in shelf.about((algorithm, digest))[:1]):
+        return False
+    own = claims.by(claim.author)
+    if any(other.index != claim.index for other in own.logged.about(algorithm, digest)):
+        return False
+    return algorithm != TENSORS or own.find_pin(claim.author, digest) is None
 
 
 @rule(
@@ -77,14 +79,19 @@ def _needs_attestation(claims: Claims, claim: Claim[Predicate], root: bytes) -> 
 def orphan_weights(case: Case) -> Iterator[Judged]:
     """Look for a run that gave the tensors, or a model they are declared to be made from."""
     claims = case.claims
-    for release in claims.every(Release):
+    for release in case.every(Release):
         root = release.digest(TENSORS)
         if root is None:
             yield unable("the release states no content root", release.index)
             continue
-        bases = [one.index for one in claims.of(Model, TENSORS, root) if one.said.base_model]
-        runs = [run.index for run, _ in makers(claims, root)]
-        fact = f"{root.hex()[:16]} is released, and no run or model is stated that it comes from"
+        model = resolve(claims, release, Model, release.said.model)
+        views = {view.author: view for view in (claims.by(release.author), *(each.view for each in model.candidates))}
+        bases = [
+            each.index for view in views.values() for each in view.of(Model, TENSORS, root) if each.said.base_model
+        ]
+        made = [run for view in views.values() for run, _ in list_makers(view, root)]
+        runs = [run.candidates[0].attestations[0].index for run in made]
+        fact = f"{root.hex()[:16]} is released, and its author states no run or model that it comes from"
         yield passed(release.index, *bases, *runs) if bases or runs else unable(fact, release.index)
 
 
@@ -93,47 +100,65 @@ def orphan_weights(case: Case) -> Iterator[Judged]:
     Severity.MAJOR,
     holds="what an examination links is declared as derived, the one from the other or both from a third",
     cites="predicate finding; specs/findings.md Z8",
-    shows="An examiner's test links two models or two data sets, and no statement says how they are related.",
+    shows="A finding of the grade evidence links two models or two datasets, and the suspect's author declares no"
+    " relation.",
     does_not_show="Which was first, by what right, or that the test is right: how often it errs stands in the finding.",
 )
 def undeclared_derivation(case: Case) -> Iterator[Judged]:
-    """Follow both lineages of each linked pair until they meet. Of graded findings only evidence counts."""
-    claims = case.claims
-    for finding in claims.every(Finding):
-        if finding.said.outcome != "linked":
-            continue
-        suspect = digest_of(finding.said.suspect, TENSORS) or finding.digest(TENSORS)
-        reference = digest_of(finding.said.reference, TENSORS)
-        if suspect is None or reference is None:
-            yield unable("it links what has no content root", finding.index)
-            continue
-        stated = [one.index for root in (suspect, reference) for one in claims.logged.of(Model, TENSORS, root)]
+    """Follow both lineages of each linked pair until they meet.
+
+    Of graded findings only evidence counts. An ungraded finding counts only against its own author.
+    """
+    for finding in case.checks(Finding):
+        suspect = digest_of(finding.said.suspect, TENSORS) or finding.digest(TENSORS) or b""
+        reference = digest_of(finding.said.reference, TENSORS) or b""
         rate = finding.said.null_calibration.false_positive_rate
         fact = f"{finding.author} links {suspect.hex()[:16]} with {reference.hex()[:16]} (wrong in {rate} of pairs)"
         pair = Node(PartKind.MODEL, suspect), Node(PartKind.MODEL, reference)
-        yield _judge_link(claims, pair, fact, (finding.index, *stated))
-    for graded in claims.every(GradedFinding):
-        told = examine(claims.logged, graded) if graded.said.outcome == "linked" else None
-        if told is None or told.grade != "evidence":
-            continue
-        if not told.suspect.digest or told.suspect.kind is not told.reference.kind or not told.reference.digest:
-            yield unable("it links what has no content root and no records root", graded.index)
-            continue
-        stated = [] if told.suspect.leaf is None else [told.suspect.leaf]  # the other side need not answer for it
-        yield _judge_link(claims, (told.suspect, told.reference), tell_link(told), (graded.index, *stated))
+        for author, judged in _judge_link(case, finding, pair, fact) if finding.said.outcome == "linked" else ():
+            if author == finding.author or judged.outcome is Outcome.PASS:
+                yield judged
+            else:
+                yield replace(
+                    out_of_scope(f"{fact}, in a finding without a grade", *judged.indices), charged=judged.charged
+                )
+    for graded in case.checks(GradedFinding):
+        told = examine(case.claims.everyone.logged, graded) if graded.said.outcome == "linked" else None
+        if told is not None and told.grade == "evidence":
+            yield from (
+                judged for _, judged in _judge_link(case, graded, (told.suspect, told.reference), tell_link(told))
+            )
 
 
-def _judge_link(claims: Claims, pair: tuple[Node, Node], fact: str, indices: tuple[int, ...]) -> Judged:
-    """Say whether statements relate two models, or two data sets: their lineages meet in another of the kind."""
-    above = [follow(claims, one.digest, one.kind) for one in pair]
-    first, second = ({part.digest for part in one.nodes.values() if part.kind is pair[0].kind} for one in above)
-    if first & second:
-        return passed(*indices)
-    suspect = pair[0].digest
-    attested = claims.logged.about(pair[0].kind.algorithm, suspect)  # withdrawing the suspect erases no finding (Q14)
-    if not any(isinstance(claim.said, Model | Dataset) for claim in attested):
-        return unable(f"suspect {suspect.hex()[:16]} has no statement here", indices[0])
-    return failed(fact, *indices)
+def _judge_link(
+    case: Case, finding: Claim[Predicate], pair: tuple[Node, Node], fact: str
+) -> Iterator[tuple[str, Judged]]:
+    """Yield, for each author of the suspect, whether its lineage meets the reference's in another of the same kind."""
+    (suspect, reference), kind = pair, pair[0].kind
+    predicate: type[Model | Dataset] = Model if kind is PartKind.MODEL else Dataset
+    everyone = case.claims.everyone
+    if not suspect.digest or not reference.digest or reference.kind is not kind:
+        gap = "it links what has no content root and no records root"
+    elif not everyone.logged.of(predicate, kind.algorithm, suspect.digest):
+        gap = f"suspect {suspect.digest.hex()[:16]} has no statement here"
+    else:
+        gap = None
+    if gap is not None:
+        yield from [(finding.author, unable(gap, finding.index))] if case.claims.counts(finding) else []
+        return
+    entered = everyone.by(None, finding.index).of(predicate, kind.algorithm, reference.digest)
+    related = {reference.digest}
+    for author in {finding.author, *(claim.author for claim in entered)}:
+        related |= _list_above(everyone.by(author), reference)
+    for attested in case.checked(predicate, suspect.digest):  # withdrawing the suspect erases no finding (Q14)
+        is_declared = not related.isdisjoint(_list_above(everyone.by(attested.author), suspect))
+        at = (finding.index, attested.index)
+        yield attested.author, replace(passed(*at) if is_declared else failed(fact, *at), charged=attested.index)
+
+
+def _list_above(own: Claims, node: Node) -> set[bytes]:
+    lineage = follow(own, node.digest, node.kind, every_candidate=True)
+    return {part.digest for part in lineage.nodes.values() if part.kind is node.kind}
 
 
 @rule(
@@ -147,10 +172,12 @@ def _judge_link(claims: Claims, pair: tuple[Node, Node], fact: str, indices: tup
 )
 def overstated_finding(case: Case) -> Iterator[Judged]:
     """Work each graded finding out again from its statement."""
-    for finding in case.claims.every(GradedFinding):
+    for finding in case.checks(GradedFinding):
         faults = work_out(finding.said).faults
         fact = f"{finding.author} claims too much. {' '.join(faults)}".rstrip(".")
-        yield failed(fact, finding.index) if faults else passed(finding.index)
+        suspects = [*case.checked(Model, finding.digest(TENSORS)), *case.checked(Dataset, finding.digest(RECORDS))]
+        at = (finding.index, *(claim.index for claim in suspects if case.scope is not None))
+        yield failed(fact, *at) if faults else passed(*at)
 
 
 @rule(
@@ -158,22 +185,24 @@ def overstated_finding(case: Case) -> Iterator[Judged]:
     Severity.NOTE,
     holds="no two authors state the same tensors",
     cites="specs/weights.md K1, predicate model",
-    shows="Two authors had exactly the same tensors.",
+    shows="It never fails. It is undetermined if several authors entered exactly the same tensors.",
     does_not_show="Who had them first outside the log, or that either had no right to.",
 )
 def same_tensors_elsewhere(case: Case) -> Iterator[Judged]:
-    """Compare content roots over all authors, each root once."""
-    claims, seen = case.claims, set[bytes]()
-    for model in claims.every(Model):
+    """Compare content roots over all authors, once for each author of a root."""
+    everyone, seen = case.claims.everyone, set[tuple[bytes, str]]()
+    for model in case.every(Model):
         root = model.digest(TENSORS)
-        if root is None or root in seen or is_first_state(claims, model):
+        if root is None or (root, model.author) in seen or is_first_state(everyone, model):
             continue
-        seen.add(root)
-        others = [one for one in claims.of(Model, TENSORS, root) if one.author != model.author]
-        others = [other for other in others if not is_first_state(claims, other)]
-        if others:
-            names = ", ".join(sorted({one.author for one in others}))
-            yield failed(f"{model.author} stated first what {names} states too", model.index, others[0].index)
+        seen.add((root, model.author))
+        others = [other for other in everyone.of(Model, TENSORS, root) if other.author != model.author]
+        if others := [other for other in others if not is_first_state(everyone, other)]:
+            names = ", ".join(dict.fromkeys(other.author for other in others))
+            first = model.author if model.index < others[0].index else others[0].author
+            yield unable(
+                f"the same weights were also entered by {names}; {first} was first", model.index, others[0].index
+            )
         else:
             yield passed(model.index)
 
@@ -188,6 +217,8 @@ def same_tensors_elsewhere(case: Case) -> Iterator[Judged]:
 )
 def unopened_seals(case: Case) -> Iterator[Judged]:
     """Count each author's sealed entries, without those that a statement of the same author opens."""
+    if case.scope is not None:
+        return
     for _, index, is_open in case.claims.shelf.seals():
         if is_open:
             yield passed(index)
@@ -206,7 +237,7 @@ def unopened_seals(case: Case) -> Iterator[Judged]:
 )
 def unreadable_statement(case: Case) -> Iterator[Judged]:
     """List what could not be read as its type says."""
-    for index, why in case.claims.shelf.unreadable():
+    for index, why in case.claims.shelf.unreadable() if case.scope is None else ():
         yield failed(why, index)
-    if len(case.claims):
+    if case.scope or len(case.claims):
         yield passed()

@@ -2,17 +2,20 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
+from functools import partial
 
-from glasslog.claims.claim import Claim, digest_of
+from glasslog.claims.attribution import Candidate, resolve
+from glasslog.claims.claim import Claim
 from glasslog.claims.derivations import derives
 from glasslog.claims.ledger import Claims
-from glasslog.claims.lineage import Lineage, find_runs, follow, list_outputs, list_segments
-from glasslog.claims.rule import Case, Judged, Severity, failed, passed, rule, unable
+from glasslog.claims.lineage import Lineage, PartKind, follow
+from glasslog.claims.rule import Case, Judged, Outcome, Severity, failed, out_of_scope, passed, rule, unable, weigh
+from glasslog.claims.runs import is_closed, lacks_segments, list_outputs, list_segments
 from glasslog.predicates.dataset import Dataset
-from glasslog.predicates.release import ContentSummary, Release
+from glasslog.predicates.release import ContentSummary, Release, Source
 from glasslog.predicates.training_run import TrainingRun
-from glasslog.predicates.values import HEAD, RECORDS, TENSORS
+from glasslog.predicates.values import TENSORS
 
 THRESHOLDS = {
     10**23: "10^23, from which a model counts as general-purpose",
@@ -34,46 +37,54 @@ _TOLERANCE = 20  # a declared sum may be off by one part in so many: estimates o
 def output_mismatch(case: Case) -> Iterator[Judged]:
     """Look for a derivation of the released tensors from a recorded state of each run (Q15)."""
     claims = case.claims
-    for release in claims.every(Release):
+    for release in case.every(Release):
         root = release.digest(TENSORS)
         for named in release.said.runs:
-            runs = find_runs(claims, digest_of(named, HEAD))
-            if not runs or root is None:
+            run = resolve(claims, release, TrainingRun, named)
+            if not run.candidates or root is None:
                 missing = "its content root is" if root is None else "the run it names was withdrawn or is"
                 yield unable(f"{missing} not in the log", release.index)
             else:
-                yield from (_judge_output(claims, release, run, root) for run in runs)
+                yield from weigh(run, partial(_judge_output, claims, release, root))
 
 
-def _judge_output(claims: Claims, release: Claim[Release], run: Claim[TrainingRun], root: bytes) -> Judged:
-    segments, outputs = list_segments(claims, run), list_outputs(claims, run)
+def _judge_output(claims: Claims, release: Claim[Release], root: bytes, named: Candidate[TrainingRun]) -> list[Judged]:
+    return [_judge_run(claims, release, root, named.view, run) for run in named.attestations]
+
+
+def _judge_run(claims: Claims, release: Claim[Release], root: bytes, view: Claims, run: Claim[TrainingRun]) -> Judged:
+    segments, outputs = list_segments(view, run), list_outputs(view, run)
     at = (release.index, run.index, *(one.index for one in segments[-1:]))
-    path = derives(claims, outputs, root, authors={run.author, release.author})
+    path = derives(claims, outputs, root, authors={release.author})
+    path = path or derives(view, outputs, root, authors={run.author, release.author})
     if path is not None and not path.doubts and not path.new_parameters:
         return passed(*at)
     if path is not None:
         why = path.doubts[0] if path.doubts else f"{path.describe_new()} and come from no state of the run"
         return unable(why, *at, *path.indices)
-    if not segments or segments[-1].said.closed not in ("finished", "aborted"):
+    if not is_closed(segments):
         return unable("the run is not closed: what it came to is not in the log", *at)
+    if lacks_segments(segments):
+        return unable("a segment of the run is not in the log, and may state these tensors", *at)
     if not outputs:
         return unable("the run's segments state no parameters", *at)
     return failed("the released tensors are no output of the run", *at)
 
 
 def count_flop(claims: Claims, lineage: Lineage) -> tuple[int, list[str]]:
-    """Return the sum of the operations that a lineage's segments state, and what keeps it from being all."""
+    """Return the sum of the operations that the cited runs' segments state, and what keeps it from being all."""
     total, gaps = 0, [fact for fact, _ in lineage.missing]
     gaps += [f"the compute of the pinned base {pin.base} is not in the log" for pin in lineage.pins]
-    for run in lineage.runs.values():
-        segments = list_segments(claims, run)
+    limits = {node.digest: view.before for node, view in reversed(lineage.cited) if node.kind is PartKind.RUN}
+    for head, run in lineage.runs.items():
+        if head not in limits:
+            continue
+        segments = list_segments(claims.by(None, limits[head]), run)
         total += sum(int(one.said.flop) for one in segments if one.said.flop is not None)
-        if not segments or any(one.said.flop is None for one in segments):
+        if not segments or lacks_segments(segments) or any(one.said.flop is None for one in segments):
             gaps.append(f"run {run.said.name} does not state the operations of every segment")
-        elif segments[-1].said.closed not in ("finished", "aborted"):
+        elif not is_closed(segments):
             gaps.append(f"run {run.said.name} is not closed")
-    if not lineage.runs:
-        gaps.append("no run in the log gave this model")
     return total, gaps
 
 
@@ -82,24 +93,24 @@ def count_flop(claims: Claims, lineage: Lineage) -> tuple[int, list[str]]:
     Severity.MAJOR,
     holds="declared training compute is the sum over the lineage, and no threshold is crossed undeclared",
     cites="Regulation (EU) 2024/1689 Articles 51(2) and 53, Annex XI; Commission guidelines C(2025) 5045",
-    shows="The segments of the lineage sum up to another number than is declared, or pass a threshold silently.",
+    shows="The lineage's segments sum up to another number than is declared, or to one past a threshold.",
     does_not_show="How many operations were carried out: they are stated, as counted or estimated.",
 )
 def compute_mismatch(case: Case) -> Iterator[Judged]:
     """Sum up every run of the lineage and compare; a part that already is too much needs no rest."""
-    for summary in case.claims.every(ContentSummary):
+    for summary in case.every(ContentSummary):
         for root in summary.digests(TENSORS):
-            lineage = follow(case.claims, root)
-            total, gaps = count_flop(case.claims, lineage)
-            at = (summary.index, *sorted(run.index for run in lineage.runs.values()))
-            yield _judge_compute(summary.said.compute, total, gaps, at)
+            yield _judge_compute(case.claims, summary, follow(case.claims.by(summary.author), root))
 
 
-def _judge_compute(stated: str | None, total: int, gaps: list[str], at: tuple[int, ...]) -> Judged:
+def _judge_compute(claims: Claims, summary: Claim[ContentSummary], lineage: Lineage) -> Judged:
+    stated, (total, gaps) = summary.said.compute, count_flop(claims, lineage)
+    at = (summary.index, *sorted(run.index for head, run in lineage.runs.items() if lineage.nodes[head].cited))
     declared = 0 if stated is None else int(stated)
     crossed = [word for least, word in THRESHOLDS.items() if declared < least <= total]
     if crossed:
-        return failed(f"the lineage has {total} FLOP, over {crossed[-1]}; {stated or 'nothing'} is declared", *at)
+        fact = f"the lineage has {total} FLOP, over {crossed[-1]}; {stated or 'nothing'} is declared"
+        return unable(fact, *at) if stated is None else failed(fact, *at)
     if stated is None:
         return unable(f"no compute is declared, and {gaps[0]}", *at) if gaps else passed(*at)
     if total * _TOLERANCE > declared * (_TOLERANCE + 1):
@@ -107,6 +118,8 @@ def _judge_compute(stated: str | None, total: int, gaps: list[str], at: tuple[in
     if gaps:
         return unable(f"{gaps[0]}: {total} FLOP are stated so far, {declared} declared", *at)
     if declared * _TOLERANCE > total * (_TOLERANCE + 1):
+        if any(not node.cited and node.kind is not PartKind.DATASET for node in lineage.nodes.values()):
+            return passed(*at, note=f"{declared - total} FLOP are left for sources that are not cited by id")
         return failed(f"the lineage has {total} FLOP, {declared} are declared", *at)
     return passed(*at)
 
@@ -121,42 +134,49 @@ def _judge_compute(stated: str | None, total: int, gaps: list[str], at: tuple[in
 )
 def summary_mismatch(case: Case) -> Iterator[Judged]:
     """Compare categories, languages and days with the data sets that are named or in the lineage."""
-    claims = case.claims
-    for summary in claims.every(ContentSummary):
-        before = 0
-        for fact, *at in _contradictions(claims, summary):
-            before += 1
-            yield failed(fact, summary.index, *at)
-        unknown = [
-            root for source in summary.said.sources for one in source.datasets
-            if (root := digest_of(one, RECORDS)) is not None and not claims.of(Dataset, RECORDS, root)
-        ]  # fmt: skip
-        for root in unknown:
-            yield unable(f"data set {root.hex()[:16]}, which it names, is not in the log", summary.index)
-        if not before and not unknown:
+    for summary in case.every(ContentSummary):
+        own, found = case.claims.by(summary.author), list[Judged]()
+        for root in summary.digests(TENSORS):
+            lineage = follow(own, root)
+            cited = {(node.digest, view.author) for node, view in lineage.cited}
+            for digest, datasets in lineage.datasets.items():
+                for dataset in datasets:
+                    for judged in _compare(summary, None, [dataset]):
+                        note = f"{judged.fact}, by an attestation of {dataset.author} that is not cited"
+                        found.append(
+                            judged if (digest, dataset.author) in cited else out_of_scope(note, *judged.indices)
+                        )
+        for source in summary.said.sources:
+            for reference in source.datasets:
+                named = resolve(own, summary, Dataset, reference)
+                found += weigh(named, partial(_compare_listed, summary, source))
+                if named.digest is not None and not named.candidates:
+                    fact = f"data set {named.digest.hex()[:16]}, which it names, is not in the log"
+                    found.append(unable(fact, summary.index))
+        yield from dict.fromkeys(found)
+        if all(judged.outcome is Outcome.NOT_APPLICABLE for judged in found):
             yield passed(summary.index)
 
 
-def _contradictions(claims: Claims, summary: Claim[ContentSummary]) -> Iterator[tuple[str, int]]:
+def _compare_listed(summary: Claim[ContentSummary], source: Source, listed: Candidate[Dataset]) -> Iterator[Judged]:
+    return _compare(summary, source, listed.attestations)
+
+
+def _compare(
+    summary: Claim[ContentSummary], source: Source | None, datasets: Iterable[Claim[Dataset]]
+) -> Iterator[Judged]:
+    """Yield what contradicts the summary in datasets that it lists under ``source``, or that the lineage has."""
     said = summary.said
-    listed = {one.category for one in said.sources}
-    lineages = [follow(claims, root) for root in summary.digests(TENSORS)]
-    used = [dataset for lineage in lineages for found in lineage.datasets.values() for dataset in found]
-    for dataset in {one.index: one for one in used}.values():
-        left_out = set(dataset.said.source_category) - listed
-        if left_out:
-            kinds = ", ".join(sorted(left_out))
-            yield f"{dataset.said.name} is {kinds}, which the summary lists nowhere", dataset.index
-    for source in said.sources:
-        for one in source.datasets:
-            for dataset in claims.of(Dataset, RECORDS, digest_of(one, RECORDS)):
-                used.append(dataset)
-                if source.category not in dataset.said.source_category:
-                    yield f"{dataset.said.name} is listed as {source.category} and is not", dataset.index
-    for dataset in {one.index: one for one in used}.values():
+    for dataset in datasets:
+        name, at = dataset.said.name, (summary.index, dataset.index)
+        left_out = set(dataset.said.source_category) - {listed.category for listed in said.sources}
+        if source is None and left_out:
+            yield failed(f"{name} is {', '.join(sorted(left_out))}, which the summary lists nowhere", *at)
+        if source is not None and source.category not in dataset.said.source_category:
+            yield failed(f"{name} is listed as {source.category} and is not", *at)
         unsaid = set(dataset.said.languages) - set(said.languages)
         if said.languages and unsaid:
-            yield f"{dataset.said.name} is in {', '.join(sorted(unsaid))}, which the summary leaves out", dataset.index
+            yield failed(f"{name} is in {', '.join(sorted(unsaid))}, which the summary leaves out", *at)
         last = None if dataset.said.collected is None else dataset.said.collected.end
         if last is not None and said.latest_data is not None and last > said.latest_data:
-            yield f"{dataset.said.name} was collected up to {last}, latest data is {said.latest_data}", dataset.index
+            yield failed(f"{name} was collected up to {last}, latest data is {said.latest_data}", *at)

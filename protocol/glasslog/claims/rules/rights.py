@@ -2,24 +2,26 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
 from decimal import Decimal
+from functools import partial
 
-from glasslog.claims.claim import Claim, digest_of
+from glasslog.claims.attribution import ALGORITHMS, Basis, Candidate, find_cited, resolve
+from glasslog.claims.claim import Claim
 from glasslog.claims.derivations import is_first_state
 from glasslog.claims.ledger import Claims
 from glasslog.claims.licences import Trait, read_traits
-from glasslog.claims.lineage import list_data
-from glasslog.claims.rule import COMPARE, Case, Judged, Severity, failed, out_of_scope, passed, rule, unable
+from glasslog.claims.rule import COMPARE, Case, Judged, Severity, failed, out_of_scope, passed, rule, unable, weigh
 from glasslog.claims.terms import rights_in
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.model import Model
 from glasslog.predicates.pinning import read_pin
 from glasslog.predicates.release import Release
-from glasslog.predicates.rights import ApiUsage, Rights
+from glasslog.predicates.rights import ApiUsage, Rights, Rule
 from glasslog.predicates.training_run import TrainingRun
-from glasslog.predicates.values import RECORDS, STATEMENT, TENSORS, Organisation, Resource
+from glasslog.predicates.values import TENSORS, Organisation, Resource
 
 _MODEL_ACTIONS = {
     "finetune": {"finetune", "derive"},
@@ -33,24 +35,19 @@ _ACCOUNTS_AGREE = Decimal(
 )  # how far two sides' counts of one period may lie apart: their clocks cut it otherwise
 
 
-def _uses(claims: Claims) -> Iterator[tuple[Claim[Predicate], str, bytes, set[str]]]:
-    """Yield what one statement says was done with what: the statement, the digest used, the actions it takes."""
-    for run in claims.every(TrainingRun):
-        parent = digest_of(run.said.parent, TENSORS)
-        for root, _ in list_data(claims, run):
-            yield run, RECORDS, root, {"train"} if run.said.parent is None else {"train", "finetune"}
-        if parent is not None:
-            yield run, TENSORS, parent, {"finetune", "derive"}
-    for model in claims.every(Model):
+def _uses(case: Case) -> Iterator[tuple[Claim[Predicate], type[Model | Dataset], Resource, set[str]]]:
+    """Yield what one statement says was done with what: the statement, what it used, the actions it takes."""
+    for run in case.every(TrainingRun):
+        for used in run.said.datasets:
+            yield run, Dataset, used, {"train"} if run.said.parent is None else {"train", "finetune"}
+        if run.said.parent is not None:
+            yield run, Model, run.said.parent, {"finetune", "derive"}
+    for model in case.every(Model):
         for base in model.said.base_model:
-            content = digest_of(base, TENSORS)
-            if content is not None:
-                yield model, TENSORS, content, _MODEL_ACTIONS.get(model.said.base_model_relation or "", {"derive"})
-    for dataset in claims.every(Dataset):
-        for one in dataset.said.derived_from:
-            records = digest_of(one, RECORDS)
-            if records is not None:
-                yield dataset, RECORDS, records, {"derive"}
+            yield model, Model, base, _MODEL_ACTIONS.get(model.said.base_model_relation or "", {"derive"})
+    for dataset in case.every(Dataset):
+        for source in dataset.said.derived_from:
+            yield dataset, Dataset, source, {"derive"}
 
 
 def _is_party(organisation: Organisation | None, author: str, operator: Organisation | None = None) -> bool:
@@ -74,52 +71,78 @@ def _applies(rights: Claim[Rights], use: Claim[Predicate]) -> bool:
     Severity.MAJOR,
     holds="nothing was used for what its terms, as logged by then, prohibit",
     cites="predicate rights, ODRL 2.2 section 2.6",
-    shows="Whoever stated the data or the model prohibited this use, and it is stated as done.",
+    shows="The user, or the author that it cites for the data or the model, had prohibited a use that is attested.",
     does_not_show="That the prohibition is lawful, or that no licence outside the log allows it.",
 )
 def licence_forbids(case: Case) -> Iterator[Judged]:
     """Look for prohibitions in what each run, model and data set was made from, and for agreements that lift them."""
     claims = case.claims
-    for use, algorithm, digest, actions in _uses(claims):
-        owners = {one.author for one in claims.about(algorithm, digest) if not isinstance(one.said, Rights)}
-        terms = [one for one in rights_in(claims, algorithm, digest) if _applies(one, use)]
-        yield from _judge_use(use, digest, actions, owners, terms)
-        for one in _works(claims, algorithm, digest):
-            traits = read_traits(one.said.license)
-            if "derive" in actions and traits is not None and Trait.NO_DERIVATIVES in traits:
-                yield failed(f"{digest.hex()[:16]} is under {one.said.license}, and was changed", use.index, one.index)
+    for use, kind, reference, actions in _uses(case):
+        source = resolve(claims, use, kind, reference)
+        if source.digest is None:
+            continue
+        terms = [found for found in rights_in(claims.everyone, ALGORITHMS[kind], source.digest) if _applies(found, use)]
+        used = _Use(use, source.digest, actions, terms, claims.by(use.author))
+        others = [each for each in source.candidates if each.author != use.author]
+        yield from used.judge_terms(used.own, *(each.view for each in others if source.binds))
+        yield from weigh(source, used.judge_source)
+        for rights, prohibition in used.list_prohibitions([rights for rights in terms if not used.own.counts(rights)]):
+            is_later = rights.index > use.index
+            if not any(each.view.counts(rights) for each in others) and (not is_later or rights.said.valid is not None):
+                how = "logged later" if is_later else "that are not cited"
+                fact = f"{rights.author} prohibits {prohibition.action} of {source.digest.hex()[:16]}, in terms {how}"
+                yield out_of_scope(fact, use.index, rights.index)
 
 
-def _works(claims: Claims, algorithm: str, digest: bytes) -> Sequence[Claim[Model] | Claim[Dataset]]:
-    return claims.of(Model, TENSORS, digest) if algorithm == TENSORS else claims.of(Dataset, RECORDS, digest)
+@dataclass(frozen=True, slots=True)
+class _Use:
+    """An attestation does ``actions`` with some content. ``terms`` are anybody's that are for this user on that day."""
 
+    claim: Claim[Predicate]
+    digest: bytes
+    actions: set[str]
+    terms: list[Claim[Rights]]
+    own: Claims
 
-def _judge_use(
-    use: Claim[Predicate], digest: bytes, actions: set[str], owners: set[str], terms: list[Claim[Rights]]
-) -> Iterator[Judged]:
-    allowed = {
-        (one.said.assigner.name, each.action)
-        for one in terms
-        if one.said.kind == "agreement" and one.said.assignee is not None
-        for each in one.said.permissions
-    }
-    for one in terms:
-        for each in one.said.prohibitions:
-            lifted = one.said.kind == "policy" and (one.said.assigner.name, each.action) in allowed
-            if each.action not in actions or lifted:
+    def judge_source(self, source: Candidate[Model | Dataset]) -> Iterator[Judged]:
+        """Judge by the licence and the terms of one author of what is used."""
+        if source.author != self.claim.author:
+            yield from self.judge_terms(source.view, self.own)
+        for work in source.attestations:
+            traits = read_traits(work.said.license)
+            if "derive" in self.actions and traits is not None and Trait.NO_DERIVATIVES in traits:
+                fact = f"{self.digest.hex()[:16]} is under {work.said.license}, and was changed"
+                yield failed(fact, self.claim.index, work.index)
+
+    def judge_terms(self, view: Claims, *lifting: Claims) -> Iterator[Judged]:
+        """Judge by the prohibitions in one view. An agreement in it, or in the ``lifting`` views, can lift them."""
+        terms = [rights for rights in self.terms if any(each.counts(rights) for each in (view, *lifting))]
+        for rights, prohibition in self.list_prohibitions(terms):
+            what, at = f"{prohibition.action} of {self.digest.hex()[:16]}", (self.claim.index, rights.index)
+            if not view.counts(rights):
                 continue
-            at = (use.index, one.index)
-            if one.index > use.index:
-                if one.said.valid is not None:
-                    yield unable(f"{each.action} of {digest.hex()[:16]} was prohibited by terms logged later", *at)
-            elif each.constraints:
-                yield unable(f"{each.action} of {digest.hex()[:16]} is prohibited under bounds not known here", *at)
-            elif one.author not in owners:
-                yield unable(f"{one.author}, who did not state {digest.hex()[:16]}, prohibits {each.action}", *at)
+            if rights.index > self.claim.index:
+                if rights.said.valid is not None:
+                    yield unable(f"{what} was prohibited by terms logged later", *at)
+            elif prohibition.constraints:
+                yield unable(f"{what} is prohibited under bounds not known here", *at)
             else:
-                yield failed(f"{each.action} of {digest.hex()[:16]} is prohibited by {one.said.assigner.name}", *at)
-    if terms:
-        yield passed(use.index, terms[-1].index)
+                yield failed(f"{what} is prohibited by {rights.said.assigner.name}", *at)
+        yield from [passed(self.claim.index, rights.index) for rights in filter(view.counts, terms)][-1:]
+
+    def list_prohibitions(self, terms: Sequence[Claim[Rights]]) -> Iterator[tuple[Claim[Rights], Rule]]:
+        """Yield the prohibitions of this use that no agreement among the terms lifts."""
+        allowed = {
+            (rights.said.assigner.name, permission.action)
+            for rights in terms
+            if rights.said.kind == "agreement" and rights.said.assignee is not None
+            for permission in rights.said.permissions
+        }
+        for rights in terms:
+            for prohibition in rights.said.prohibitions:
+                is_lifted = rights.said.kind == "policy" and (rights.said.assigner.name, prohibition.action) in allowed
+                if prohibition.action in self.actions and not is_lifted:
+                    yield rights, prohibition
 
 
 @rule(
@@ -133,33 +156,31 @@ def _judge_use(
 def licence_widened(case: Case) -> Iterator[Judged]:
     """Compare the conditions of each derived model, data set and release with those of what it is made from."""
     claims = case.claims
-    for model in claims.every(Model):
+    for model in case.every(Model):
         for base in model.said.base_model:
-            yield from _compare_licences(claims, model, model.said.license, TENSORS, digest_of(base, TENSORS))
-            yield from _note_pinned(claims, base, model.index)
-    for run in claims.every(TrainingRun):
-        yield from _note_pinned(claims, run.said.parent, run.index)
-    for dataset in claims.every(Dataset):
-        for one in dataset.said.derived_from:
-            yield from _compare_licences(claims, dataset, dataset.said.license, RECORDS, digest_of(one, RECORDS))
-    for release in claims.every(Release):
-        yield from _compare_licences(claims, release, release.said.license, TENSORS, release.digest(TENSORS))
+            yield from weigh(resolve(claims, model, Model, base), partial(_compare_licences, model))
+            yield from _note_pinned(claims, model, base)
+    for run in case.every(TrainingRun):
+        yield from _note_pinned(claims, run, run.said.parent)
+    for dataset in case.every(Dataset):
+        for source in dataset.said.derived_from:
+            yield from weigh(resolve(claims, dataset, Dataset, source), partial(_compare_licences, dataset))
+    for release in case.every(Release):
+        released = resolve(claims, release, Model, release.said.model)
+        if released.digest != release.digest(TENSORS):
+            released = resolve(claims, release, Model, next((s for s in release.subjects if TENSORS in s.digest), None))
+        yield from weigh(released, partial(_compare_licences, release))
 
 
-def _note_pinned(claims: Claims, base: Resource | None, index: int) -> Iterator[Judged]:
+def _note_pinned(claims: Claims, by: Claim[Predicate], base: Resource | None) -> Iterator[Judged]:
     pin = read_pin(base)
-    if pin is not None and not claims.of(Model, TENSORS, pin.root):
-        yield out_of_scope(f"the licence of the pinned base {pin} is not in the log and was not compared", index)
+    if pin is not None and resolve(claims, by, Model, base).basis is Basis.PIN:
+        yield out_of_scope(f"the licence of the pinned base {pin} is not in the log and was not compared", by.index)
 
 
-def _compare_licences(
-    claims: Claims,
-    made: Claim[Model] | Claim[Dataset] | Claim[Release],
-    licence: str | None,
-    algorithm: str,
-    source: bytes | None,
-) -> Iterator[Judged]:
-    for origin in () if source is None else _works(claims, algorithm, source):
+def _compare_licences(made: Claim[Model | Dataset | Release], source: Candidate[Model | Dataset]) -> Iterator[Judged]:
+    licence = made.said.license
+    for origin in source.attestations:
         if origin.said.license is None or licence is None:
             continue  # licence-unknown says so
         before, after = read_traits(origin.said.license), read_traits(licence)
@@ -181,19 +202,19 @@ def _compare_licences(
     Severity.MINOR,
     holds="models and data sets say under which licence or terms they are",
     cites="predicates model and dataset",
-    shows="The statement says nothing of a licence.",
+    shows="It never fails. It is undetermined if the attestation says nothing of a licence.",
     does_not_show="That there is none.",
 )
 def licence_unknown(case: Case) -> Iterator[Judged]:
     """Look for a licence, or named rights, in every statement of a model or a data set."""
-    for model in case.claims.every(Model):
+    for model in case.every(Model):
         if model.said.license:
             yield passed(model.index)
         elif not is_first_state(case.claims, model):
-            yield failed(f"{model.said.name} has none", model.index)
-    for dataset in case.claims.every(Dataset):
+            yield unable(f"{model.said.name} has none", model.index)
+    for dataset in case.every(Dataset):
         stated = dataset.said.license or dataset.said.rights
-        yield passed(dataset.index) if stated else failed(f"{dataset.said.name} has none", dataset.index)
+        yield passed(dataset.index) if stated else unable(f"{dataset.said.name} has none", dataset.index)
 
 
 @rule(
@@ -207,9 +228,9 @@ def licence_unknown(case: Case) -> Iterator[Judged]:
 def terms_breached(case: Case) -> Iterator[Judged]:
     """Hold each account's volumes against the agreement's bounds, and the two sides' against one another."""
     claims = case.claims
-    accounts: dict[tuple[bytes, str, str], list[tuple[str, Decimal, Claim[ApiUsage]]]] = {}
-    for usage in claims.every(ApiUsage):
-        rights = claims.stated(Rights, digest_of(usage.said.agreement, STATEMENT))
+    accounts: dict[tuple[int, str, str], list[tuple[str, Decimal, Claim[ApiUsage]]]] = {}
+    for usage in case.every(ApiUsage):
+        rights = find_cited(claims, usage, Rights, usage.said.agreement)
         if rights is None:
             yield unable("the agreement it was used under is not in the log", usage.index)
             continue
@@ -222,7 +243,7 @@ def terms_breached(case: Case) -> Iterator[Judged]:
         yield from _judge_account(usage, rights)
         days = f"{usage.said.period.start}/{usage.said.period.end}"
         for volume in usage.said.volumes:
-            key = (rights.id, days, volume.unit)
+            key = (rights.index, days, volume.unit)
             accounts.setdefault(key, []).append((usage.said.side, Decimal(volume.amount), usage))
     for (_, days, unit), given in accounts.items():
         yield from _compare_accounts(days, unit, given)
@@ -251,8 +272,8 @@ def _compare_accounts(days: str, unit: str, given: list[tuple[str, Decimal, Clai
     for place, (side, amount, usage) in enumerate(given):
         for other_side, other, against in given[:place]:
             if side != other_side and abs(amount - other) > _ACCOUNTS_AGREE * max(abs(amount), abs(other)):
-                fact = f"{unit} in {days}: {side} counts {amount}, {other_side} {other}"
-                yield failed(fact, against.index, usage.index)
+                fact = f"{unit} in {days}: {side} counts {amount}, {other_side} {other} ({against.author})"
+                yield replace(failed(fact, against.index, usage.index), charged=usage.index)
 
 
 @rule(
@@ -260,30 +281,37 @@ def _compare_accounts(days: str, unit: str, given: list[tuple[str, Decimal, Clai
     Severity.MAJOR,
     holds="crawled data was trained on only after reservations of rights were looked for and kept",
     cites="Directive (EU) 2019/790 Article 4(3); predicate dataset, reservation",
-    shows="Nobody looked whether rightsholders had reserved mining, or somebody had and it was done.",
+    shows="A dataset says that no reservation was found, and its author or the run's had logged one.",
     does_not_show="That a reservation holds, or that those which were looked for are all there are.",
 )
 def reservation_ignored(case: Case) -> Iterator[Judged]:
     """Read what each data set that a run declares says of reservations, and prohibitions of mining in its sources."""
     claims = case.claims
-    reserved = {
-        target.uri: one
-        for one in claims.every(Rights)
-        if any(each.action == "mine" for each in one.said.prohibitions)
-        for target in one.said.target
-        if target.uri is not None
-    }
-    for run in claims.every(TrainingRun):
-        for root, dataset in list_data(claims, run):
-            if dataset is None or "crawled" not in dataset.said.source_category:
-                continue
-            state, at = dataset.said.reservation, (run.index, dataset.index)
-            hit = next((reserved[one.uri] for one in dataset.said.sources if one.uri in reserved), None)
-            if state is None:
-                yield unable(f"data set {root.hex()[:16]} says nothing of reservations", *at)
-            elif state.reserved == "not-checked":
-                yield failed(f"data set {root.hex()[:16]}: nobody looked for reservations", *at)
-            elif hit is not None and hit.index < run.index and state.reserved == "none-found":
-                yield failed(f"{hit.said.assigner.name} had reserved mining of a source", *at, hit.index)
-            else:
-                yield passed(*at)
+    reserved: dict[str | None, list[Claim[Rights]]] = {}
+    for rights in claims.everyone.every(Rights) if any(case.every(TrainingRun)) else ():
+        for target in rights.said.target if any(each.action == "mine" for each in rights.said.prohibitions) else ():
+            reserved.setdefault(target.uri, []).append(rights)
+    for run in case.every(TrainingRun):
+        for reference in run.said.datasets:
+            yield from weigh(resolve(claims, run, Dataset, reference), partial(_judge_reservation, run, reserved))
+
+
+def _judge_reservation(
+    run: Claim[TrainingRun], reserved: Mapping[str | None, list[Claim[Rights]]], source: Candidate[Dataset]
+) -> Iterator[Judged]:
+    dataset = source.attestations[0]
+    if "crawled" not in dataset.said.source_category:
+        return
+    state, at = dataset.said.reservation, (run.index, dataset.index)
+    if state is None or state.reserved == "not-checked":
+        why = "says nothing of reservations" if state is None else "says that nobody looked for reservations"
+        yield unable(f"data set {dataset.said.name} {why}", *at)
+        return
+    uris = [each.uri for each in dataset.said.sources if each.uri is not None and state.reserved == "none-found"]
+    for rights in (rights for uri in uris for rights in reserved.get(uri, ()) if rights.index < run.index):
+        fact = f"{rights.said.assigner.name} had reserved mining of a source"
+        if rights.author in (run.author, dataset.author):
+            yield failed(fact, *at, rights.index)
+            return
+        yield out_of_scope(f"{fact}, as {rights.author} states", *at, rights.index)
+    yield passed(*at)

@@ -1,0 +1,287 @@
+"""Whose claim some weights are, and which attestation a reference points to (Q5, Q6).
+
+Weights and datasets have no owner in the log. Each author's attestations of a digest are that author's claim, and a
+reference is resolved from the citing author's side.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass
+from enum import Enum
+from typing import Generic, TypeVar
+
+from glasslog.claims.claim import Claim, P, P_co, digest_of
+from glasslog.claims.derivations import is_first_state
+from glasslog.claims.ledger import Claims
+from glasslog.claims.runs import find_runs, list_outputs
+from glasslog.dating import DateOf
+from glasslog.errors import ProtocolError
+from glasslog.predicates.base import Predicate
+from glasslog.predicates.dataset import Dataset
+from glasslog.predicates.model import Model
+from glasslog.predicates.pinning import PinnedBase, read_pin
+from glasslog.predicates.release import Release
+from glasslog.predicates.training_run import TrainingRun
+from glasslog.predicates.training_segment import TrainingSegment
+from glasslog.predicates.values import HEAD, RECORDS, STATEMENT, TENSORS, Resource
+from glasslog.predicates.withdrawal import Withdrawal
+
+Work = TypeVar("Work", bound=Model | Dataset | TrainingRun)
+ALGORITHMS: dict[type[Predicate], str] = {Model: TENSORS, Dataset: RECORDS, TrainingRun: HEAD}
+
+
+class Basis(Enum):
+    """How a reference was resolved, in the order in which the ways are tried."""
+
+    ID = "id"  # it carries the attestation's id
+    OWN = "own"  # the citing author attests the digest itself
+    PIN = "pin"  # the citing author pins the digest (Q13)
+    DIGEST = "digest"  # exactly one other author had entered the digest: matched, not cited
+    AMBIGUOUS = "ambiguous"  # several other authors had
+    NONE = "none"
+
+
+@dataclass(frozen=True, slots=True)
+class Candidate(Generic[P_co]):
+    """One author's attestations that a reference may mean, and the ``view`` of that author which the citer had."""
+
+    view: Claims
+    attestations: tuple[Claim[P_co], ...]
+
+    @property
+    def author(self) -> str:
+        """Who made the attestations."""
+        return self.attestations[0].author
+
+
+@dataclass(frozen=True, slots=True)
+class Resolved(Generic[P_co]):
+    """What a reference points to. ``candidates`` has one entry for each author that it may mean, in log order.
+
+    It ``binds`` if it leaves no doubt about the author. Only then do that author's attestations count against the
+    citing one.
+    """
+
+    digest: bytes | None
+    basis: Basis
+    candidates: tuple[Candidate[P_co], ...] = ()
+    binds: bool = False
+    pin: PinnedBase | None = None
+
+    @property
+    def attestation(self) -> Claim[P_co] | None:
+        """The attestation that is meant or matched; None if there is none, or if it is ambiguous."""
+        return self.candidates[0].attestations[0] if self.candidates and self.basis is not Basis.AMBIGUOUS else None
+
+
+def resolve(claims: Claims, by: Claim[Predicate], kind: type[Work], reference: object) -> Resolved[Work]:
+    """Resolve a reference to a model, dataset or run that the attestation ``by`` makes (Q6).
+
+    Another author is seen as it stood when ``by`` was logged, so nothing that it logs later changes the result.
+    """
+    algorithm, own, earlier = ALGORITHMS[kind], claims.by(by.author), claims.by(None, by.index)
+    digest, identifier = digest_of(reference, algorithm), digest_of(reference, STATEMENT)
+    pin = read_pin(reference) if kind is Model and isinstance(reference, Resource) else None
+    for view in (own, earlier) if identifier is not None else ():
+        entries = [entry for entry in view.logged.entries_of(identifier) if isinstance(entry.said, kind)]
+        roots = entries[0].digests(algorithm) if entries else []
+        if roots and digest in (None, *roots):
+            digest = digest or roots[0]
+            counted = {entry.index for entry in entries if view.counts(entry)}
+            authors = {entry.author for entry in entries} - {
+                entry.author for entry in entries if entry.index in counted
+            }
+            found = [  # the correction of an attestation that was withdrawn as an error takes its place
+                work for work in view.of(kind, algorithm, digest) if work.index in counted or work.author in authors
+            ]
+            candidates = _group(view, found)
+            if candidates:
+                return Resolved(digest, Basis.ID, candidates, len(candidates) == 1, pin)
+    if digest is None:
+        return Resolved(None, Basis.NONE)
+    if candidates := _group(own, _find_works(own, kind, digest, by)):
+        return Resolved(digest, Basis.OWN, candidates, binds=True, pin=pin)
+    if kind is Model and (pin is not None or own.find_pin(by.author, digest) is not None):
+        return Resolved(digest, Basis.PIN, pin=pin)
+    candidates = _group(earlier, _find_works(earlier, kind, digest, by))
+    basis = Basis.NONE if not candidates else Basis.DIGEST if len(candidates) == 1 else Basis.AMBIGUOUS
+    return Resolved(digest, basis, candidates)
+
+
+def _find_works(view: Claims, kind: type[Work], digest: bytes, by: Claim[Predicate]) -> list[Claim[Work]]:
+    found = view.of(kind, ALGORITHMS[kind], digest)
+    if kind is TrainingRun and not found:  # a run can also be named by the head of one of its segments
+        found = [
+            work for run in find_runs(view, digest) for work in view.by(run.author).of(kind, HEAD, run.digest(HEAD))
+        ]
+    return [work for work in found if work.index != by.index]
+
+
+def _group(view: Claims, works: Iterable[Claim[P]]) -> tuple[Candidate[P], ...]:
+    by_author: dict[str, list[Claim[P]]] = {}
+    for work in works:
+        by_author.setdefault(work.author, []).append(work)
+    return tuple(Candidate(view.by(author), tuple(found)) for author, found in by_author.items())
+
+
+def find_cited(claims: Claims, by: Claim[Predicate], kind: type[P], reference: object) -> Claim[P] | None:
+    """Return the attestation that ``by`` names by id: its author's own entry of that statement, else the first.
+
+    Another author's withdrawal counts only if it was logged before the citation.
+    """
+    identifier, own = digest_of(reference, STATEMENT), claims.by(by.author)
+    if own.logged.by_id(identifier) is not None:
+        return own.stated(kind, identifier)
+    for entry in claims.by(None).logged.entries_of(identifier):
+        found = claims.by(entry.author, max(by.index, entry.index + 1)).stated(kind, identifier)
+        if found is not None:
+            return found
+    return None
+
+
+def list_makers(own: Claims, root: bytes) -> list[tuple[Resolved[TrainingRun], Claim[Predicate]]]:
+    """Return the runs that one author says gave some weights, each once, with the attestation that says so.
+
+    That is a segment, a release, or a model whose recorded state the run reached. Only a release can name another
+    author's run.
+    """
+    named: list[tuple[object, Claim[Predicate]]] = [
+        (seg.said.run, seg) for seg in own.of(TrainingSegment, TENSORS, root)
+    ]
+    named += [(run, release) for release in own.of(Release, TENSORS, root) for run in release.said.runs]
+    for model in own.of(Model, TENSORS, root):
+        for state in model.said.recorded:
+            runs = own.of(TrainingRun, HEAD, digest_of(state.run, HEAD)) if state.step else []
+            if any(digest_of(state.params_root, TENSORS) in list_outputs(own, run) for run in runs):
+                named.append((state.run, model))
+    found: dict[bytes | None, tuple[Resolved[TrainingRun], Claim[Predicate]]] = {}
+    for reference, by in named:
+        run = resolve(own, by, TrainingRun, reference)
+        if run.candidates and (isinstance(by.said, Release) or run.candidates[0].author == by.author):
+            found.setdefault(run.candidates[0].attestations[0].digest(HEAD), (run, by))
+    return list(found.values())
+
+
+# --- the claims on some weights -----------------------------------------------------------------------
+
+
+@dataclass(frozen=True, slots=True)
+class Claimant:
+    """One author's claim on some weights: its model and release attestations that count, in log order.
+
+    ``runs`` are its own runs that it says gave the weights. ``withdrawals`` apply to its attestations.
+    """
+
+    author: str
+    models: tuple[Claim[Model], ...]
+    releases: tuple[Claim[Release], ...]
+    runs: tuple[Claim[TrainingRun], ...]
+    withdrawals: tuple[Claim[Withdrawal], ...]
+
+    @property
+    def first(self) -> Claim[Model] | Claim[Release]:
+        """Its earliest attestation."""
+        return self._attestations[0]
+
+    @property
+    def name(self) -> str:
+        """The author's name for the weights."""
+        return self.models[0].said.name if self.models else self.releases[0].subjects[0].called
+
+    @property
+    def licences(self) -> tuple[str, ...]:
+        """The licences that it states, each once."""
+        return tuple(dict.fromkeys(claim.said.license for claim in self._attestations if claim.said.license))
+
+    @property
+    def bases(self) -> list[tuple[str, Resource]]:
+        """The base models that it states, each after its relation, such as ``finetune``."""
+        return [(m.said.base_model_relation or "base", base) for m in self.models for base in m.said.base_model]
+
+    @property
+    def _attestations(self) -> list[Claim[Model] | Claim[Release]]:
+        found: list[Claim[Model] | Claim[Release]] = [*self.models, *self.releases]
+        return sorted(found, key=lambda claim: claim.index)
+
+    def to_value(self, date: DateOf) -> dict[str, object]:
+        """Return the JSON object of a report."""
+        return {
+            "author": self.author,
+            "name": self.name,
+            "licences": list(self.licences),
+            "index": self.first.index,
+            **date(self.first.index, self.first.time).to_value(),
+            "released": bool(self.releases),
+            "runs": [{"name": run.said.name, "index": run.index} for run in self.runs],
+            "bases": [{"relation": relation, "name": call_reference(base) or None} for relation, base in self.bases],
+            "withdrawals": [describe_withdrawal(withdrawal) for withdrawal in self.withdrawals],
+        }
+
+
+def call_reference(reference: Resource) -> str:
+    """Return the citing author's own words for what it refers to; empty if it gives only digests."""
+    return reference.name or reference.uri or ""
+
+
+def describe_withdrawal(withdrawal: Claim[Withdrawal]) -> dict[str, object]:
+    """Return the JSON object of a report."""
+    return {"index": withdrawal.index, "reason": withdrawal.said.reason, "since": withdrawal.said.since}
+
+
+def list_claimants(claims: Claims, root: bytes) -> list[Claimant]:
+    """Return each author's claim on a content root, in the order in which they entered it."""
+    claims = claims.effective().everyone
+    models = [model for model in claims.of(Model, TENSORS, root) if not is_first_state(claims, model)]
+    releases = claims.of(Release, TENSORS, root)
+    entered: list[Claim[Predicate]] = sorted([*models, *releases], key=lambda claim: claim.index)
+    found: list[Claimant] = []
+    for author in dict.fromkeys(claim.author for claim in entered):
+        own = claims.by(author)
+        runs = [run for made, _ in list_makers(own, root) if (run := made.attestation) and run.author == author]
+        withdrawals = {w.index: w for claim in entered if claim.author == author for w in own.withdrawing(claim)}
+        found.append(
+            Claimant(
+                author,
+                tuple(model for model in models if model.author == author),
+                tuple(release for release in releases if release.author == author),
+                tuple(runs),
+                tuple(withdrawals[index] for index in sorted(withdrawals)),
+            )
+        )
+    return found
+
+
+def list_conflicts(claimants: Sequence[Claimant]) -> tuple[str, ...]:
+    """Return why weights are contested: ``licences`` that differ, own ``runs`` of several authors; else nothing."""
+    licences = {frozenset(claimant.licences) for claimant in claimants if claimant.licences}
+    counts = {"licences": len(licences), "runs": sum(bool(claimant.runs) for claimant in claimants)}
+    return tuple(reason for reason, count in counts.items() if count > 1)
+
+
+def list_contested(claims: Claims) -> list[bytes]:
+    """Return every content root that is contested, in the order in which a second author entered it."""
+    first: dict[bytes, str] = {}
+    shared: dict[bytes, None] = {}
+    for kind in (Model, Release):
+        for claim in claims.every(kind):
+            root = claim.digest(TENSORS)
+            if root is not None and first.setdefault(root, claim.author) != claim.author:
+                shared[root] = None
+    return [root for root in shared if list_conflicts(list_claimants(claims, root))]
+
+
+def choose_publisher(claims: Claims, root: bytes, claimants: Sequence[Claimant], publisher: str | None) -> str | None:
+    """Return the author whose claim is followed: ``publisher``, else the first; None if nobody attests the weights.
+
+    An author whose attestations were withdrawn as errors, or who only has a segment, comes after the claimants.
+
+    Raises:
+        ProtocolError: ASSESS-03, other authors attest the weights and ``publisher`` does not.
+    """
+    attested = claims.everyone.logged.about(TENSORS, root)
+    others = [claim.author for claim in attested if isinstance(claim.said, Model | Release | TrainingSegment)]
+    authors = list(dict.fromkeys([*(claimant.author for claimant in claimants), *others]))
+    if authors and publisher is not None and publisher not in authors:
+        raise ProtocolError("ASSESS-03", f"{publisher} has not entered these weights; entered by: {', '.join(authors)}")
+    return None if not authors else publisher or authors[0]

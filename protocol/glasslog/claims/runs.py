@@ -1,0 +1,58 @@
+"""A training run's segments and outputs. Only the run's own author can attest them (Q6)."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from glasslog.claims.claim import Claim, digest_of
+from glasslog.claims.ledger import Claims
+from glasslog.predicates.model import Model
+from glasslog.predicates.training_run import TrainingRun
+from glasslog.predicates.training_segment import TrainingSegment
+from glasslog.predicates.values import HEAD, TENSORS
+
+
+def list_segments(claims: Claims, run: Claim[TrainingRun]) -> list[Claim[TrainingSegment]]:
+    """Return a run's segments, each once, by number and then as logged."""
+    found: dict[bytes, Claim[TrainingSegment]] = {}
+    for claim in claims.by(run.author).mentioning(TrainingSegment, HEAD, run.digest(HEAD)):
+        if digest_of(claim.said.run, HEAD) == run.digest(HEAD):
+            found.setdefault(claim.id, claim)
+    return sorted(found.values(), key=lambda claim: (claim.said.number, claim.index))
+
+
+def is_closed(segments: Sequence[Claim[TrainingSegment]]) -> bool:
+    """Return whether the last of a run's segments ends the run."""
+    return bool(segments) and segments[-1].said.closed in ("finished", "aborted")
+
+
+def lacks_segments(segments: Sequence[Claim[TrainingSegment]]) -> bool:
+    """Return whether a segment before the last one is not in the log."""
+    return bool(segments) and len({segment.said.number for segment in segments}) < segments[-1].said.number
+
+
+def find_runs(claims: Claims, head: bytes | None) -> list[Claim[TrainingRun]]:
+    """Return the runs that a head names: a run by its own, or by the head of one of its segments."""
+    runs = claims.of(TrainingRun, HEAD, head)
+    for segment in claims.of(TrainingSegment, HEAD, head):
+        owners = claims.by(segment.author).of(TrainingRun, HEAD, digest_of(segment.said.run, HEAD))
+        runs += [run for run in owners if run not in runs]
+    return runs
+
+
+def list_outputs(claims: Claims, run: Claim[TrainingRun]) -> set[bytes]:
+    """Return the content roots that a run's segments state, after a segment or at a checkpoint.
+
+    And those that its author states as of a step inside a segment, where the segment shows no root of its own.
+    """
+    found: set[bytes | None] = set()
+    segments = list_segments(claims, run)
+    for segment in segments:
+        found |= {digest_of(segment.said.params_root, TENSORS), digest_of(segment.said.checkpoint, TENSORS)}
+        found |= set(segment.digests(TENSORS))
+    for model in claims.by(run.author).mentioning(Model, HEAD, run.digest(HEAD)):
+        for state in model.said.recorded:
+            is_inside = any(segment.said.first_step <= state.step < segment.said.last_step for segment in segments)
+            if is_inside and digest_of(state.run, HEAD) == run.digest(HEAD):
+                found.add(digest_of(state.params_root, TENSORS))
+    return {root for root in found if root is not None}
