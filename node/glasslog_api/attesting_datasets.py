@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from glasslog.gate.faults import Waive
 from glasslog.predicates.dataset import Dataset
 from glasslog.records import Blinding
 from glasslog_api.attesting import Attestation, Submitter
@@ -86,71 +87,43 @@ class IndexedDataset:
         return self.measured.records_root
 
 
-def attest_dataset(  # noqa: PLR0913  keyword arguments, one for each option of the command
-    dataset: StrPath | None = None, *,
-    source: OneOrMany | None = None, name: str | None = None, version: str | None = None,
-    license: str | None = None,  # noqa: A002  the field's name
+def attest_dataset(  # noqa: D417, PLR0913  one keyword for each option; related ones are described together
+    dataset: StrPath | None = None, *, source: OneOrMany | None = None, name: str | None = None,
+    version: str | None = None, license: str | None = None,  # noqa: A002  the field's name
     size: OneOrMany | None = None, consent: str | None = None, origin: OneOrMany | None = None,
     language: OneOrMany | None = None, derived_from: OneOrMany | None = None, rights: OneOrMany | None = None,
     facts: StrPath | None = None, croissant: StrPath | None = None, options: ReadOptions | None = None,
     index: StrPath | None = None, from_index: StrPath | None = None, plain: bool = False,
     secret: StrPath | None = None, exclude: OneOrMany | None = None,
-    overlap: bool = False, one_in: int = ONE_IN, case: StrPath | None = None,
-    jobs: int | None = None, scheduler: str | None = None, cache: bool = True,
-    log: StrPath | None = None, policy: StrPath | None = None,
+    overlap: bool = False, one_in: int = ONE_IN, case: StrPath | None = None, jobs: int | None = None,
+    scheduler: str | None = None, cache: bool = True, log: StrPath | None = None, policy: StrPath | None = None,
     node: StrPath | None = None, token_file: StrPath | None = None, spool: StrPath | None = None,
-    wait: bool = False, as_is: bool = False, dry_run: bool = False,
+    wait: bool = False, as_is: bool = False, waive: Waive = None, dry_run: bool = False,
     on_progress: OnProgress | None = None, on_note: OnNote | None = None,
 ) -> DatasetAttestation:  # fmt: skip
     """Attest a dataset: its records, its files and what you declare about it.
 
-    Writes an index, and a secret unless there is one. The same data, secret and arguments give the same attestation.
-    It is submitted only if ``node`` or ``spool`` is passed, never because of the environment or the context.
+    Writes an index, and a secret unless there is one. Only ``node`` or ``spool`` submits it, never the environment.
 
     Args:
         dataset: A file, a folder, ``hf://datasets/ORG/NAME[@REVISION]`` or an object-store URL.
-        source: Where the data comes from: ``public-dataset``, ``licensed-private``, ``other-private``, ``crawled``,
-            ``user-data``, ``synthetic`` or ``other``. Required, here or in ``facts``.
-        name: Its title. Default: the name of the file or folder.
-        version: Its version.
-        license: Its licence, an SPDX expression.
-        size: Sizes such as ``text=1200000``. Only the band is published.
-        consent: The legal basis for personal data.
-        origin: Country codes of where the data comes from.
-        language: Language tags.
-        derived_from: The datasets that it was made from: attestation files, ids, index files or URIs.
-        rights: Rights attestations that cover it: files or ids.
-        facts: A TOML file with further fields. Arguments override it.
-        croissant: Its Croissant description, whose digests are checked.
-        options: How files are split into records. Default: by file type.
-        index: Where to write the index. Default: ``NAME.records`` in the current directory.
-        from_index: An existing index to attest instead of ``dataset``.
-        plain: Use no secret, so that anybody who has the data can compute the root.
-        secret: The secret's file. Default: the index's path with ``.secret`` appended.
-        exclude: Files in the dataset's folder that are not part of it.
-        overlap: Also write an n-gram index for overlap tests.
-        one_in: With ``overlap``, keep one n-gram in this many.
-        case: With ``overlap``, the folder of bundles whose randomness beacon selects the n-grams.
-        jobs: The number of worker processes. Default: one per processor.
-        scheduler: The address of a Dask cluster whose workers see the same files.
-        cache: Reuse the index if no file has changed.
-        log: A log in which references by id or log index are looked up.
-        policy: The trust policy that verifies what is looked up in ``log`` or ``case``.
-        node: Submit to this node: its address or its configuration file.
-        token_file: The node's token, if ``node`` is an address.
-        spool: Keep the attestation in this folder until a node takes it.
-        wait: Return only when a published checkpoint covers the attestation.
-        as_is: Submit even what the pre-submission check refuses.
-        dry_run: Submit nothing. ``node`` and ``spool`` are still used to look up references.
-        on_progress: Called with a stage, the units done and the total.
-        on_note: Called with each of the result's ``notes`` as it arises.
-
-    Returns:
-        The attestation, its records root, the paths of index and secret, and the receipt if it was submitted.
+        source: Required, here or in ``facts``: ``public-dataset``, ``licensed-private``, ``other-private``,
+            ``crawled``, ``user-data``, ``synthetic`` or ``other``.
+        name, version, license: Its title (default: the file's or folder's name), version and SPDX expression.
+        size, consent: Sizes such as ``text=1200000``, published as bands; the legal basis for personal data.
+        origin, language, derived_from, rights: Country codes; language tags; source datasets; rights attestations.
+        facts, croissant: A TOML file with more fields, which arguments override; a Croissant file to check against.
+        options, exclude: How files are split into records (default: by type); files that are no part of it.
+        index, from_index: Where to write the index (default: ``NAME.records``); an index to attest instead of data.
+        plain, secret: Use no secret, so that anybody can compute the root; the secret (default: ``INDEX.secret``).
+        overlap, one_in, case: Also write an n-gram index; keep one n-gram in so many; the bundles that select them.
+        jobs, scheduler, cache: Worker processes (default: all processors); a Dask cluster; reuse an unchanged index.
+        log, policy, node, token_file, spool: Where to look up references and to submit, as in ``attest_model``.
+        wait, as_is, waive, dry_run: How to submit, as in ``attest_model``.
+        on_progress, on_note: Called with a stage, the units done and the total; with each of the result's ``notes``.
 
     Raises:
-        OperatingError: DATA-nn unreadable data or an invalid declaration; FILE-nn; ATTEST-nn an invalid reference;
-            GATE-nn refused by the pre-submission check; CLIENT-nn the node refused or did not answer.
+        OperatingError: DATA-nn or FILE-nn the data, ATTEST-nn a reference, GATE-nn the check, CLIENT-nn the node.
 
     Example:
         >>> data = glasslog.attest_dataset("train.jsonl", source="synthetic", license="CC0-1.0")
@@ -160,34 +133,40 @@ def attest_dataset(  # noqa: PLR0913  keyword arguments, one for each option of 
     require_positive(jobs=jobs, one_in=one_in)
     notes = NoteCollector(on_note)
     places = make_places(log, policy, node, token_file, spool, notes)
-    submitter = Submitter(places, wait=wait, as_is=as_is, dry_run=dry_run)
-    facts, croissant, index, from_index, secret, case = map(
-        optional_path, (facts, croissant, index, from_index, secret, case)
-    )
+    submitter = Submitter(places, wait=wait, as_is=as_is, waive=waive, dry_run=dry_run)
+    facts, croissant, index, secret, case = map(optional_path, (facts, croissant, index, secret, case))
     with translate_errors(), collecting_seldom():
         submitter.check()
-        if plain and secret is not None:
-            refuse("DATA-34", "--plain and --secret exclude one another", "leave one of them out")
+        _check_secret(secret, plain=plain)
         ngrams = _plan_overlap(case, places, one_in, from_index, overlap=overlap)
         declared = _declare(
             facts, places, name=name, version=version, license=license, sourceCategory=list_values(source),
             size=list_values(size), consent=consent, originGeography=list_values(origin),
             languages=list_values(language), derivedFrom=list_values(derived_from), rights=list_values(rights),
         )  # fmt: skip
-        described, remarks = (None, []) if croissant is None else read_croissant_facts(open_croissant(croissant))
+        description = (None, []) if croissant is None else read_croissant_facts(open_croissant(croissant))
         if from_index is not None:
-            has_reading = plain or index is not None or options not in (None, ReadOptions())
-            indexed = _open_index(from_index, secret, croissant, has_reading=has_reading or dataset is not None)
+            has_reading = plain or (dataset, index) != (None, None) or options not in (None, ReadOptions())
+            indexed = _open_index(Path(from_index), secret, croissant, has_reading=has_reading)
         else:
             indexed = index_dataset(
                 dataset, index=index, secret=secret, plain=plain, options=options, croissant=croissant, ngrams=ngrams,
                 exclude=[*list_values(facts), *list_values(exclude), *list_files(case)],
                 jobs=jobs, scheduler=scheduler, cache=cache, on_progress=on_progress, on_note=notes,
             )  # fmt: skip
-        _finish_index(indexed, remarks, secret, notes)
-        ngram_facts = None if indexed.overlap is None else indexed.overlap.describe()
-        statement = build_statement(indexed.measured, declared, described, ngram_facts)
-        receipt = submitter.submit(statement)
+        return _finish(indexed, declared, description, secret, submitter, notes)
+
+
+def _finish(
+    indexed: IndexedDataset, declared: Facts, description: tuple[Facts | None, Sequence[str]], secret: Path | None,
+    submitter: Submitter, notes: NoteCollector,
+) -> DatasetAttestation:  # fmt: skip
+    """Make and submit the attestation; ``description`` is what a Croissant file declares, with remarks on it."""
+    described, remarks = description
+    _finish_index(indexed, remarks, secret, notes)
+    ngram_facts = None if indexed.overlap is None else indexed.overlap.describe()
+    statement = build_statement(indexed.measured, declared, described, ngram_facts)
+    receipt = submitter.submit(statement)
     return DatasetAttestation(
         raw_statement=statement, receipt=receipt, notes=tuple(notes.lines), records_root=indexed.records_root.hex(),
         records=indexed.measured.records, index=str(indexed.index),
@@ -233,12 +212,17 @@ def index_dataset(  # noqa: PLR0913  optional keyword arguments
     blinding = None if secret is None else open_blinding(secret, create=True)
     apart = [Path(file) for file in (f"{index}.files", secret, *exclude) if file is not None] + [*list_indexes(index)]
     with _removing_on_failure(created, index):
-        maker = None if ngrams is None else ngrams.prepare(location, index, blinding)
+        maker = None if ngrams is None else ngrams.prepare(location, index, blinding, options or ReadOptions())
         measured = measure_dataset(
             location, index, options=options, blinding=blinding, croissant=croissant, apart=apart, sequences=maker,
             means=means,
         )  # fmt: skip
     return IndexedDataset(measured, index, secret, blinding, None if maker is None else maker.made)
+
+
+def _check_secret(secret: Path | None, *, plain: bool) -> None:
+    if plain and secret is not None:
+        refuse("DATA-34", "--plain and --secret exclude one another", "leave one of them out")
 
 
 def _default_secret(index: Path) -> Path:
@@ -262,17 +246,24 @@ class _OverlapPlan:
     epoch: bytes
     case: Case | None
 
-    def prepare(self, location: Location, index: Path, blinding: Blinding | None) -> IndexMaker:
+    def prepare(self, location: Location, index: Path, blinding: Blinding | None, options: ReadOptions) -> IndexMaker:
         """Return its writer. Each epoch has its own file beside the records index."""
         from glasslog_lab.overlap.drawing import find_owner
 
         case, path = self.case, location.path or Path(location.name)
         place = Path(f"{index}.overlap" + ("" if case is None else f"-{self.epoch.hex()[:8]}"))
-        return IndexMaker(place, self.epoch, self.one_in, blinding, lambda root: case and find_owner(case, root, path))
+        return IndexMaker(
+            place,
+            self.epoch,
+            self.one_in,
+            blinding,
+            lambda root: case and find_owner(case, root, path),
+            options.reading,
+        )
 
 
 def _plan_overlap(
-    folder: Path | None, places: Places, one_in: int, from_index: Path | None, *, overlap: bool
+    folder: Path | None, places: Places, one_in: int, from_index: StrPath | None, *, overlap: bool
 ) -> _OverlapPlan | None:
     if not overlap:
         if folder is not None or one_in != ONE_IN:

@@ -71,7 +71,7 @@ ROUNDS: list[tuple[str, str | bytes, str]] = [
     ("jsonl", "wo der Dom steht.", "out.normal"),
     # What no exclusion may deny.
     ("rows", POEM, "cannot.rows"), ("two fields", POEM, "cannot.rows"),
-    ("lists", LINE, "open.textless"), ("lists alone", LINE, "open.textless"),
+    ("lists", LINE, "opaque.structured"), ("lists alone", LINE, "opaque.structured"),
     ("jsonl", json.dumps(ROWS[1]), "open.row"), ("lines", MANY, "cut"), ("jsonl", POEM.encode("cp1252"), "binary"),
     ("lines", f"{ABSENT}\n{LINE}", "open.lines"), ("jsonl", f"{LINE}\nAnd more.", "open.lines"),
     # Where a normal form says nothing. The number has the normal form of another that is there.

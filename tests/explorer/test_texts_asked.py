@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import unicodedata
 from hashlib import sha256
 
 import pytest
@@ -12,11 +11,10 @@ from hypothesis import strategies as st
 from example_counts import few
 from explorer import asking
 from explorer.javascript import ask
-from glasslog_lab.datasets.asked_text import LINES_MAX, digest_normal_text, digest_text
+from glasslog_lab.datasets.asked_text import LINES_MAX, digest_text
 from glasslog_lab.datasets.canonical_json import write
-from glasslog_lab.datasets.normal import _normalise_text, digest_normal
+from glasslog_lab.datasets.normal import _normalise_text
 
-IS_14 = unicodedata.unidata_version == "14.0.0"
 NEWER = "a\U00010efd\u0334 \U000105d2\u0307"  # a mark of Unicode 15, and two that Unicode 16 composes
 PIECES = [
     *'\t\n\r\v\f\x1c\x1f \x85\xa0\u1680\u180e\u2000\u200b\u2028\u3000\ufeff\x00\x01\x7f"\\{}',
@@ -67,13 +65,6 @@ def test_browser_and_python_make_the_same_digests_of_odd_texts() -> None:
     assert {one[5] for one in said if isinstance(one, list)} == {None, "number", "newer", "long"}
 
 
-@given(TEXTS)
-def test_normal_form_that_is_asked_for_is_a_data_sets_unless_it_is_doubted(text: str) -> None:
-    asked = digest_text(text.encode())
-    if IS_14 or (asked is not None and asked.is_text and asked.doubt is None):
-        assert digest_normal_text(text) == digest_normal(text)
-
-
 def test_only_characters_that_a_later_unicode_may_compose_are_doubted() -> None:
     doubts = [(asked := digest_text(text.encode())) and asked.doubt for text in (NEWER, "so \U0001fae8", "\U00031350")]
     assert doubts == ["newer", None, None]
@@ -85,7 +76,6 @@ def test_half_a_character_and_too_much_are_refused() -> None:
 
 
 @pytest.mark.soak
-@pytest.mark.skipif(not IS_14, reason="the judge is a Python with Unicode 14")
 def test_every_code_point_has_the_normal_form_of_unicode_14() -> None:
     around = ["?", "a?\u0334", "a\u0301?b", "??\u0307", "\u1100?"]
     (said,) = ask("records", [{"do": "points", "around": around}], timeout=900)

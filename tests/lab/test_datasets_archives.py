@@ -209,7 +209,9 @@ def test_archive_that_expands_too_much_is_refused(tmp_path: Path, monkeypatch: p
     ],
 )
 def test_file_that_is_not_what_its_name_says_is_named(tmp_path: Path, name: str, data: bytes, fact: str) -> None:
-    assert fact in refuse(tmp_path / name, data)
+    assert fact in refuse(tmp_path / name, data, reading=2)
+    if "gzip" not in fact or data == PAGE:  # since reading version 3 the content tells the compression
+        assert fact in refuse(tmp_path / name, data)
 
 
 @pytest.mark.parametrize("text", [b"ORCID,PAR1\n1,2\n", b"BZhours\n1\n", b"PARE\nx\n", b"Object,\xc3\xa9\n1,2\n"])
@@ -230,7 +232,7 @@ def test_text_that_begins_like_another_format_is_text(tmp_path: Path, text: byte
     ],
 )  # fmt: skip
 def test_file_taken_whole_is_said_to_be(tmp_path: Path, name: str, data: bytes, fact: str) -> None:
-    measured = measure(tmp_path / name, data)
+    measured = measure(tmp_path / name, data, reading=2 if name == "rows" else 3)  # 3 reads Parquet by its content
     assert measured.records == 1
     assert [fact in note for note in measured.notes] == [True]
     assert measure(tmp_path / name, data, format="files").notes == ()

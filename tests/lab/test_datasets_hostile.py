@@ -23,6 +23,7 @@ from glasslog.records import record_digest
 from glasslog_host.errors import OperatingError
 from glasslog_lab.datasets import canonical_json, measure, reading, rows, sources, tables
 from glasslog_lab.datasets.canonical_json import JsonError, canonicalize
+from glasslog_lab.datasets.folders import is_left
 from glasslog_lab.datasets.measure import measure_dataset
 from glasslog_lab.datasets.options import Notes, ReadOptions
 from glasslog_lab.datasets.sources import Expanded, find_files, split_compression
@@ -183,7 +184,8 @@ def test_line_of_the_fault_is_named(tmp_path: Path) -> None:
         ("a.csv", b"a,b\n1,2\n", {"field": "c"}, "DATA-27"),
         ("a.tar", b"x", {"field": "c"}, "DATA-27"),
         ("a.jsonl.gz", b"", {}, "DATA-20"),
-        ("a.jsonl.gz", b"{}", {}, "DATA-20"),
+        ("a.jsonl.gz", b"{}", {"reading": 2}, "DATA-20"),
+        ("a.jsonl.gz", b"\0{}", {}, "DATA-20"),
         ("a.jsonl.gz", gzip.compress(b"{}\n" * 999, mtime=0)[:-9], {}, "DATA-20"),
         ("a.jsonl.gz", gzip.compress(b"{}\n", mtime=0) + b"junk", {}, "DATA-20"),
         ("a.jsonl.gz", gzip.compress(b"{}\n", mtime=0)[:-8] + bytes(8), {}, "DATA-20"),
@@ -234,7 +236,7 @@ def test_compressions_are_told_by_suffix() -> None:
 
 def test_zstandard_is_asked_for_by_name(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setitem(sys.modules, "zstandard", None)
-    assert "EXTRA-01 'a.jsonl.zst' needs the Python package zstandard" in refuse_bytes(tmp_path, "a.jsonl.zst", b"x")
+    assert "EXTRA-01 'a.jsonl.zst' needs the Python package zstandard" in refuse_bytes(tmp_path, "a.jsonl.zst", b"\0")
     monkeypatch.setitem(sys.modules, "pyarrow", None)
     assert "EXTRA-01 'a.parquet' needs the Python package pyarrow" in refuse_bytes(tmp_path, "a.parquet", b"x")
 
@@ -380,7 +382,7 @@ def test_archives_are_read_as_the_standard_library_reads_them(
         for piece in read_members("x", Expanded(iter([data])), ReadOptions(), Notes())
         for one in piece.records()
     ]
-    assert digests == [record_digest("bytes", content) for _, content in members]
+    assert digests == [record_digest("bytes", content) for name, content in members if not is_left(name)]
 
 
 @pytest.mark.parametrize("reader", [read_members, read_samples])

@@ -33,6 +33,7 @@ def data(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     """A data set that counts as large, and as written long ago."""
     monkeypatch.setattr(cache_module, "SETTLED_NS", 0)
     monkeypatch.setattr(unchanged, "KEPT_BYTES_MIN", 0)
+    monkeypatch.setattr(unchanged, "list_trusted_devices", lambda: {tmp_path.stat().st_dev})
     folder = tmp_path / "data"
     monkeypatch.setattr(walking, "_BATCH_FILES", 2)
     (folder / "below").mkdir(parents=True)
@@ -51,6 +52,12 @@ def run(data: Path, **how: Any) -> tuple[DatasetMeasured, bool]:
     assert index.read_bytes() == (data.parent / "other").read_bytes()
     assert any("--no-cache" in line for line in said) == (not counts)
     return measured, bool(counts)
+
+
+def test_files_on_an_untrusted_file_system_are_always_read(data: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    assert [run(data)[1], run(data)[1]] == [True, False]
+    monkeypatch.setattr(unchanged, "list_trusted_devices", set[int])
+    assert [run(data)[1], run(data)[1]] == [True, True]
 
 
 def rewrite(path: Path) -> None:

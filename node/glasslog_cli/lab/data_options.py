@@ -21,7 +21,7 @@ Header = Annotated[
     bool | None, typer.Option("--header/--no-header", help="Whether a row of a table names its columns.")
 ]
 ReadingRules = Annotated[
-    int, typer.Option(min=1, max=READING, help="The rules to read by: 1 gives roots of the first release.")
+    int, typer.Option(min=1, max=READING, help="Reading version: 1 gives the roots of release 0.1.0, 2 of 0.2.0.")
 ]
 CroissantFile = Annotated[Path | None, typer.Option(help="Its Croissant description: digests in it are checked.")]
 Format = Annotated[str, typer.Option(help=f"What records are: {', '.join(FORMATS)}.")]

@@ -35,6 +35,7 @@ from glasslog_host.contexts import describe_policy
 from glasslog_host.errors import as_operating, refuse
 from glasslog_host.files import read_small, write_private, write_whole
 from glasslog_lab.datasets.measure import open_blinding
+from glasslog_lab.datasets.options import READING
 from glasslog_lab.locations import Location, as_location
 from glasslog_lab.overlap.drawing import DataFiles, draw_questions, measure_texts
 from glasslog_lab.overlap.index import OverlapIndex, blind_index, list_indexes
@@ -116,8 +117,7 @@ def answer(
     read = read_case(case, policy, print_error)
     with as_operating():
         asked = Questions.decode(data)
-        find_asked(read, asked)
-        numbers = asked.verify()
+        numbers = asked.verify(find_asked(read, asked).index.reading)
     with OverlapIndex(index) as opened:
         if opened.root != asked.index:
             fact = f"{index} has the root {opened.root.hex()}, and the questions are for {asked.index.hex()}"
@@ -160,7 +160,7 @@ def verify(
     with as_operating():
         asked, replies = Questions.decode(data), Answers.decode(answered)
         index = find_asked(read, asked).index
-        found = replies.verify(data, asked.verify(), asked.epoch, index.root, index.kept)
+        found = replies.verify(data, asked.verify(index.reading), asked.epoch, index.root, index.kept)
         finding = make_finding(
             read, asked, found, examiner=examiner or asked.examiner, pairs=pairs, measurement=sha256(answered).digest()
         )
@@ -190,7 +190,7 @@ def count(
     sample = str(files.path)  # with credentials masked
     with OverlapIndex(index) as opened:
         blinding = _open_secret(opened, index, secret)
-        found = SequenceSet(opened.epoch, opened.one_in)
+        found = SequenceSet(opened.epoch, opened.one_in, opened.reading)
         with show_stages() as on_steps:
             measure_texts(replace(files, on_steps=on_steps), found.add)
         numbers: list[int] = found.numbers().tolist()
@@ -208,12 +208,22 @@ def count(
             refuse("OVERLAP-07", fact, step)
         there = sum(isinstance(opened.prove(number, blinding), Inclusion) for number in numbers)
         root, without_text = opened.root, found.reader.without_text
-    bounds = bound_share(there, len(numbers)) if len(numbers) <= QUESTIONS_MAX else None
+    is_undecided = not there and opened.without_text > 0
+    bounds = bound_share(there, len(numbers)) if len(numbers) <= QUESTIONS_MAX and not is_undecided else None
     if json:
         shares = {} if bounds is None else {"low": bounds.low / 10_000, "high": bounds.high / 10_000}
-        _print(sequences=len(numbers), found=there, index=root.hex(), withoutText=without_text, **shares)
+        indexed = {"indexedWithoutText": opened.without_text if opened.records else None, "undecided": is_undecided}
+        _print(sequences=len(numbers), found=there, index=root.hex(), withoutText=without_text, **shares, **indexed)
         return
-    typer.echo(f"{there} of {len(numbers)} sequences of {sample} are in the index {root.hex()}")
+    unread = f"{opened.without_text} of the {opened.records} indexed records gave no text, and could not be searched"
+    if is_undecided:
+        typer.echo(f"UNDECIDED: {unread}. The others have none of the {len(numbers)} sequences of {sample}")
+    else:
+        typer.echo(f"{there} of {len(numbers)} sequences of {sample} are in the index {root.hex()}")
+    if there and opened.without_text:
+        typer.echo(f"{unread}: the true share may be higher")
+    if opened.reading < READING:
+        typer.echo("The index is of an earlier reading version, which misses text in JSON escapes: make it again")
     if bounds is not None:
         low, high = tell_percent(bounds.low, up=False), tell_percent(bounds.high, up=True)
         typer.echo(f"So {low} to {high} % of the sample's text are in the data set that was indexed (95 %)")

@@ -21,7 +21,7 @@ from glasslog_host.texts import in_utf8
 from glasslog_lab.datasets.asked_text import digest_text
 from glasslog_lab.datasets.index import RecordsIndex
 from glasslog_lab.datasets.measure import open_blinding
-from glasslog_lab.datasets.verdicts import find_reach, judge_answer
+from glasslog_lab.datasets.verdicts import find_indexed_reach, judge_answer
 
 
 def answer_question(index: Path, path: Path, secret: Path | None, output: Path | None, *, json: bool) -> None:
@@ -40,8 +40,11 @@ def answer_question(index: Path, path: Path, secret: Path | None, output: Path |
         levels = {"exact": opened.exact, "normal": opened.normal}
         proofs = {one: keys.prove(one[1], blinding) for one in question.digests if (keys := levels[one[0]]) is not None}
         normal_root = None if opened.normal is None else opened.normal.roots.records
+        files = opened.files() if about is not None and not about.contents else []
+    reach = None if about is None else find_indexed_reach(about, files, roots.total, normal=normal_root is not None)
     fields = about.normal_fields if about is not None and normal_root is not None else None
     textless = about is not None and about.shapes.lack_text(fields or ())
+    textless |= reach is not None and not reach.contents.isdisjoint({"binary", "tokens"})  # for older verifiers
     data = encode_answer(TextAnswer(roots.records, normal_root, textless, proofs))
     output = output or Path(f"answer-{sha256(data).hexdigest()[:8]}.txt")
     write_whole(output, data)
@@ -56,7 +59,7 @@ def answer_question(index: Path, path: Path, secret: Path | None, output: Path |
     )
     if buckets:
         print_line(f"the answer opens {buckets} of the {BUCKETS} buckets of its blinding, and not its secret")
-    if about is not None and not found and (why := find_reach(about.record_form, fields).hindrance) is not None:
+    if reach is not None and not found and (why := reach.hindrance) is not None:
         print_line(f"the asker will read: {why}")
     print_line(f"Next: send {output} to whoever asked")
 

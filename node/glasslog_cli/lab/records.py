@@ -3,6 +3,10 @@
 from __future__ import annotations
 
 import json as json_text
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, replace
+from itertools import islice
 from pathlib import Path
 from typing import Annotated, Any
 
@@ -25,17 +29,29 @@ from glasslog.statement import JSON_BYTES_MAX, from_json
 from glasslog_cli.lab.data_options import Secret
 from glasslog_cli.lab.questions import answer_question, refuse_answer
 from glasslog_cli.location_parameters import location_argument
+from glasslog_cli.output import EXIT_UNCONFIRMED
 from glasslog_host.commands import spell_command
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.files import read_small, write_whole
 from glasslog_host.texts import in_utf8
 from glasslog_lab.datasets.canonical_json import JsonError
+from glasslog_lab.datasets.content_kinds import choose_field, classify_values
 from glasslog_lab.datasets.index import MeasuredAs, RecordsIndex
 from glasslog_lab.datasets.measure import open_blinding
+from glasslog_lab.datasets.narrow_floats import list_roundings
 from glasslog_lab.datasets.normal import digest_asked
-from glasslog_lab.datasets.one_record import KINDS_BY_HAND, parse_digest, read_files, read_text
+from glasslog_lab.datasets.one_record import KINDS_BY_HAND, classify_record_file, parse_digest, read_files, read_text
+from glasslog_lab.datasets.options import READING
 from glasslog_lab.datasets.record import Record
+from glasslog_lab.datasets.verdicts import Reach, find_indexed_reach, find_stated_reach
 from glasslog_lab.locations import is_url, mask_credentials
+
+_WITH_TYPES = ("parquet:", "arrow:")
+_AS_STORED = ", with its numbers rounded to the 32- or 16-bit floats that the dataset stores"
+_ROUNDED = (
+    "The dataset may store numbers as float32 or float16, and this record has one that these would round. "
+    "Give the number as it is stored, such as 0.10000000149011612 for 0.1."
+)
 
 Files = Annotated[
     list[str] | None, location_argument("The record: a file; several are the parts of one sample.", dataset=True)
@@ -48,6 +64,53 @@ Normal = Annotated[
     typer.Option("--normal", help="By its normal form, which stays when a file is saved again by another program."),
 ]
 Json = Annotated[bool, typer.Option("--json", help="Print one JSON object.")]
+
+
+@dataclass(frozen=True, slots=True)
+class _Asked:
+    """A record or its digest, the files that it was read from, and how the dataset makes normal forms."""
+
+    record: Record | bytes
+    files: Sequence[str]
+    normal: bool
+    fields: tuple[str, ...] = ()
+    reading: int = READING
+
+    @property
+    def digest(self) -> bytes:
+        """Its digest at the level that is asked for."""
+        return self.record if isinstance(self.record, bytes) else self._digest(self.record)
+
+    def list_digests(self) -> Iterator[bytes]:
+        """Yield its digest, then those that it has if the dataset stores its numbers in 32 or 16 bits."""
+        yield (own := self.digest)
+        if isinstance(self.record, Record):
+            rounded = map(self._digest, list_roundings(self.record, in_strings=self.normal))
+            yield from (digest for digest in rounded if digest != own)
+
+    def explain_exclusion(self, reach: Reach, *, may_round: bool) -> str | None:
+        """Return why an exclusion would not show that its content is missing (D1, D29)."""
+        if isinstance(self.record, bytes):
+            return None
+        if may_round and next(islice(self.list_digests(), 1, None), None) is not None:
+            return _ROUNDED
+        if reach.unit in {"rows", "partly"}:
+            return None
+        value = choose_field(self.record.meaning, self.fields if self.normal else ())
+        is_file = isinstance(value, bytes) and len(self.files) == 1
+        kinds = classify_record_file(self.files[0]) if is_file else classify_values([value])
+        if self.record.kind != "bytes" and reach.unit != "field" and not (self.normal and isinstance(value, str)):
+            return f"Each record there is a {reach.unit} taken as bytes, and this one was read as {self.record.kind}."
+        if kinds <= {"text", "media"}:
+            return reach.explain(is_text="media" not in kinds) if kinds else None
+        is_alike = reach.is_inferred or not kinds.isdisjoint(reach.contents)  # a shard among shards, say
+        return None if is_alike else reach.explain(is_text=not is_file)
+
+    def _digest(self, record: Record) -> bytes:
+        try:
+            return digest_asked(record.meaning, self.fields, self.reading) if self.normal else record.digest
+        except JsonError as error:
+            raise OperatingError(error.code, f"the record {error.fact}") from error
 
 
 def prove_record(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an argument
@@ -82,28 +145,31 @@ def prove_record(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an arg
     if normal and place is not None:
         fact = "a place is that of an exact record, and --normal asks for another form of it"
         refuse("DATA-31", fact, "leave --place or --normal out")
-    asked = _read_record(record, kind, value, digest)
+    asked = _Asked(_read_record(record, kind, value, digest), record or [], normal)
     with RecordsIndex(index) as opened:
         keys = opened.normal if normal else opened.exact
         if keys is None:
             refuse("DATA-26", f"{index} has no normal forms", "measure the data set again without --no-normal")
-        fields = () if opened.about is None else opened.about.normal_fields
-        found = _digest(asked, fields, normal=normal)
+        if opened.about is not None:
+            asked = replace(asked, fields=opened.about.normal_fields, reading=opened.about.reading)
         key = secret or Path(f"{index}.secret")
         blinding = open_blinding(key) if keys.roots.keys_root is not None or secret is not None else None
+        present = (found for found in asked.list_digests() if isinstance(keys.prove(found, blinding), Inclusion))
+        found = next(present, asked.digest) if _may_round(opened.about) else asked.digest
         proof: RecordProof = keys.prove(found, blinding) if place is None else keys.prove_place(place, found, blinding)
-        if isinstance(proof, Exclusion) and isinstance(asked, Record) and not any_form:
-            if normal and isinstance(opened.exact.prove(asked.digest, blinding), Inclusion):
+        if isinstance(proof, Exclusion) and isinstance(asked.record, Record) and not any_form:
+            if normal and isinstance(opened.exact.prove(asked.record.digest, blinding), Inclusion):
                 refuse("DATA-33", f"{index} has exactly this record, whose normal form its reader made otherwise")
             if opened.about is not None:
-                _check_form(index, asked, opened.about, normal=normal)
+                _check_form(index, asked.record, opened.about, normal=normal)
+                _check_contents(index, asked, opened, opened.about)
         root = keys.roots.records if place is None else keys.roots.order
     write_whole(output, encode_proof(proof))
-    _say(proof, found, root or b"", normal=normal, json=json)
+    _say(proof, found, root or b"", asked, json=json)
     if not json:
         said = {
             "as": None if kind == "bytes" else kind, "value": value, "digest": digest, "normal": normal,
-            "normal_field": fields if normal else (), "root": (root or b"").hex(),
+            "normal_field": asked.fields if normal else (), "root": (root or b"").hex(),
         }  # fmt: skip
         files = [mask_credentials(word) if is_url(word) else Path(word) for word in map(str, record or [])]
         typer.echo(f"Next: {spell_command('verify-record', output, *files, **said)}")
@@ -115,6 +181,23 @@ def _check_form(index: Path, asked: Record, about: MeasuredAs, *, normal: bool) 
         return  # a row that has the fields, or already what the one field says
     if (why := about.shapes.why_never(asked, normal=normal)) is not None:
         refuse("DATA-33", f"{index} cannot have this record: {why}")
+
+
+def _check_contents(index: Path, asked: _Asked, opened: RecordsIndex, about: MeasuredAs) -> None:
+    """Refuse to deny what could be in the dataset in another form than that of a record (D29)."""
+    files = [] if about.contents else opened.files()
+    reach = find_indexed_reach(about, files, opened.exact.roots.total, normal=asked.normal)
+    if (why := asked.explain_exclusion(reach, may_round=_may_round(about))) is not None:
+        step = "add --any-form for a proof about these bytes alone, which `verify-record` reports as undecided"
+        refuse("DATA-33", f"{index} cannot show that this is missing. {why.rstrip('.')}", step)
+
+
+def _may_round(about: MeasuredAs | Dataset | None) -> bool:
+    """Whether a dataset has columns of 32- or 16-bit floats, or is of a format that can and does not say."""
+    if about is None:
+        return False
+    contents = about.contents if isinstance(about, MeasuredAs) else about.record_contents
+    return "float32" in contents if contents else any(form in (about.record_form or "") for form in _WITH_TYPES)
 
 
 def verify_record(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an argument
@@ -131,30 +214,49 @@ def verify_record(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an ar
     ] = None,
     json: Json = False,
 ) -> None:
-    """Verify offline that a record is, or is not, in the data set that a statement is about."""
+    """Verify offline that a record is, or is not, in the data set that a statement is about.
+
+    Exit status 3: the proof holds, but the dataset's records could hide what was asked for.
+    """
     refuse_answer(proof, statement)
     if (statement is None) == (root is None):
         refuse("DATA-32", "one of --statement and --root says which data set is meant")
-    asked = _read_record(record, kind, value, digest)
-    fields = tuple(normal_field or ())
+    asked = _Asked(_read_record(record, kind, value, digest), record or [], normal, tuple(normal_field or ()))
+    dataset = None
     try:
         read = decode_proof(read_small(proof, PROOF_BYTES_MAX))
         if normal and isinstance(read, Placement):
             refuse("DATA-31", "the proof is of a place, which an exact record has", "leave --normal out")
         if statement is not None:
-            trusted, fields = _read_root(statement, read, normal=normal)
+            dataset = Dataset.read(from_json(in_utf8(read_small(statement, JSON_BYTES_MAX))))
+            trusted, fields = _read_root(statement, dataset, read, normal=normal)
+            asked = replace(asked, fields=fields, reading=dataset.reading or 1)
         else:
             trusted = parse_digest(root or "")
-        found = _digest(asked, fields, normal=normal)
-        verify_proof(read, found, trusted)
+        found = _verify(read, asked, trusted)
     except ProtocolError as error:
         raise OperatingError(error.code, error.fact, error.next_step) from error
-    _say(read, found, trusted, normal=normal, json=json)
+    why = None
+    if dataset is not None and isinstance(read, Exclusion):
+        reach = find_stated_reach(dataset, asked.fields if normal else None)
+        why = asked.explain_exclusion(reach, may_round=_may_round(dataset))
+    _say(read, found, trusted, asked, why=why, json=json)
+    if why is not None:
+        raise typer.Exit(EXIT_UNCONFIRMED)
 
 
-def _read_root(path: Path, proof: RecordProof, *, normal: bool) -> tuple[bytes, tuple[str, ...]]:
+def _verify(proof: RecordProof, asked: _Asked, root: bytes) -> bytes:
+    """Return the digest that a proof is about: the record's, or for its presence that with rounded numbers."""
+    for digest in () if isinstance(proof, Exclusion) else asked.list_digests():
+        with suppress(ProtocolError):
+            verify_proof(proof, digest, root)
+            return digest
+    verify_proof(proof, asked.digest, root)
+    return asked.digest
+
+
+def _read_root(path: Path, dataset: Dataset, proof: RecordProof, *, normal: bool) -> tuple[bytes, tuple[str, ...]]:
     """Return the root that a statement gives for a proof of this kind, and the fields of its normal forms."""
-    dataset = Dataset.read(from_json(in_utf8(read_small(path, JSON_BYTES_MAX))))
     commitment, name, fields = dataset.records_root, RECORDS, tuple[str, ...]()
     if isinstance(proof, Placement):
         commitment, name = dataset.order_root, ORDER
@@ -181,31 +283,29 @@ def _read_record(record: list[str] | None, kind: str, value: str | None, digest:
     return read_text(value, kind) if value is not None else read_files(record or [], kind)
 
 
-def _digest(asked: Record | bytes, fields: tuple[str, ...], *, normal: bool) -> bytes:
-    if isinstance(asked, bytes):
-        return asked
-    if not normal:
-        return asked.digest
-    try:
-        return digest_asked(asked.meaning, fields)
-    except JsonError as error:
-        raise OperatingError(error.code, f"the record {error.fact}") from error
+def _say(proof: RecordProof, digest: bytes, root: bytes, asked: _Asked, *, why: str | None = None, json: bool) -> None:
+    """Tell what was proved, and an exclusion at which level: the same text may be there in another form (D1).
 
-
-def _say(proof: RecordProof, digest: bytes, root: bytes, *, normal: bool, json: bool) -> None:
-    """Tell what was proved, and an exclusion at which level: the same text may be there in another form (D1)."""
+    ``why``: the reason for which an exclusion decides nothing.
+    """
+    normal, is_rounded = asked.normal, digest != asked.digest
     what = "by its normal form" if normal else "as exactly this record"
     match proof:
         case Inclusion():
             word, line = "in", f"in the data set, {proof.count} time(s), among {proof.total} records"
         case Placement():
             word, line = "at", f"record {proof.place} of {proof.total} in order"
+        case _ if why is not None:
+            word, line = (
+                "undecided",
+                f"UNDECIDED: it is none of the {proof.total} records, but may be inside one. {why}",
+            )
         case _:
             word, line = "not-in", f"not in the data set of {proof.total} records, {what}"
     if json:
         facts: dict[str, Any] = {
             "verified": True,
-            "status": 0,
+            "status": 0 if why is None else EXIT_UNCONFIRMED,
             "record": digest.hex(),
             "verdict": word,
             "root": root.hex(),
@@ -216,6 +316,6 @@ def _say(proof: RecordProof, digest: bytes, root: bytes, *, normal: bool, json: 
             facts["count"] = proof.count
         if isinstance(proof, Placement):
             facts["place"] = proof.place
-        typer.echo(json_text.dumps(facts))
+        typer.echo(json_text.dumps(facts | ({"rounded": True} if is_rounded else {}) | ({"says": why} if why else {})))
     else:
-        typer.echo(f"record {digest.hex()[:16]}… is {line}")
+        typer.echo(f"record {digest.hex()[:16]}… is {line}" + (_AS_STORED if is_rounded else ""))

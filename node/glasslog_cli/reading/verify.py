@@ -86,14 +86,8 @@ def command(  # noqa: PLR0913  one parameter for each option
     A model is compared, file for file, with its publisher's release. Any other file is recognised by its content, and
     the command says what else it needs. A valid answer about a text that decides nothing ends with 3.
     """
-    demands: dict[str, object] = {
-        "publisher": publisher,
-        "log": log,
-        "name": name,
-        "license": license or None,
-        "require": require or None,
-    }
-    demands |= {"proof": proof, "made_from": made_from or None}
+    demands: dict[str, object] = {"publisher": publisher, "log": log, "name": name, "proof": proof}
+    demands |= {"license": license or None, "require": require or None, "made_from": made_from or None}
     if weights_only or any(value is not None for value in demands.values()) or _is_model(file):
         from glasslog_cli.reading.verify_model import verify_model
 
@@ -101,22 +95,27 @@ def command(  # noqa: PLR0913  one parameter for each option
         if unused := [option for option, value in beside.items() if value]:
             refuse("VERIFY-06", f"a model is not compared with --{unused[0]}", f"leave --{unused[0]} out")
         verify_model(file, json=json, policy=policy, weights_only=weights_only, offline=offline, **demands)
+    _verify_file(file, _Given(Path(file), b"", "", policy, keys, statement, root, content, key or (), json))
+
+
+def _verify_file(file: str, options: _Given) -> NoReturn:
+    """Recognise a proof file and verify it; ``options`` lacks only the file's bytes and what it is."""
 
     def judge() -> Shown | None:
-        data = read_small(Path(file), _BYTES_MAX)
+        data = read_small(options.file, _BYTES_MAX)
         kind = next(kind for kind in _KINDS if kind.beginning.match(data))
-        given = _Given(Path(file), data, kind.what, policy, keys, statement, root, content, key or (), json)
+        given = replace(options, data=data, what=kind.what)
         for option in ("policy", "statement", "root", "content", "key"):
             if kind.takes and getattr(given, option) and option not in kind.takes:
                 fact = f"{file} is {kind.what}, and would not be compared with --{option}"
                 refuse("VERIFY-06", fact, f"leave --{option} out")
-        if "policy" in kind.takes and (setting := resolve_policy(policy)) is not None:
+        if "policy" in kind.takes and (setting := resolve_policy(options.policy)) is not None:
             used.append(describe_policy(setting))
             given = replace(given, policy=setting.path)
         return kind.judge(given)
 
     used: list[PolicyUsed] = []
-    print_shown(judge, json=json, used=used)
+    print_shown(judge, json=options.json, used=used)
 
 
 def _is_model(word: str) -> bool:

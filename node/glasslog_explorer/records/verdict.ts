@@ -1,7 +1,7 @@
 /** What an answer shows of a text in a data set (specs/datasets.md, D1, D22). Python says the same. */
 
 import { type Said, say } from "../sentences.ts";
-import { type Dataset, isSame, type Reach, tellReach } from "./dataset.ts";
+import { type Dataset, explain, isSame, type Reach, tellReach } from "./dataset.ts";
 import type { Answer } from "./mail.ts";
 import { type Asked, type AskedText, LINES_MAX } from "./text.ts";
 
@@ -63,18 +63,20 @@ function judgeAbsence(text: AskedText, proofs: Proofs, reach: Reach, isTextless:
   const needed = [...text.digests].filter((asked) => (isExact(asked) ? reach.exact : reach.normal));
   const missing = needed.filter((asked) => !proofs.has(asked)).length;
   if (missing) return undecided(say("site.text.open.unanswered", { missing, count: needed.length }));
-  const means = say("site.text.out.means");
+  const means = [...(reach.isInferred ? [say("site.text.out.inferred")] : []), say("site.text.out.means")];
   if (!text.isText)
-    return { outcome: "not-in", says: say("site.text.out.file"), more: [say("site.text.binary"), means] };
+    return { outcome: "not-in", says: say("site.text.out.file"), more: [say("site.text.binary"), ...means] };
   const lines = text.lines.size ? [say("site.text.out.lines", { count: text.lines.size })] : [];
   const says = say(isNormal ? "site.text.out.normal" : "site.text.out.exact", { unit: tellReach(reach) });
-  return { outcome: "not-in", says, more: [...lines, ...tellCut(text), ...doubts, means] };
+  return { outcome: "not-in", says, more: [...lines, ...tellCut(text), ...doubts, ...means] };
 }
 
 /** Return why the text could be in the data set, whatever exclusions there are. */
 function findHindrance(text: AskedText, reach: Reach, isTextless: boolean): Said | undefined {
   if (reach.unit === "rows" || reach.unit === "partly") return tellReach(reach);
   if (!text.isText && reach.unit !== "file") return say("site.text.binary");
+  const why = explain(reach, text.isText);
+  if (why) return why;
   if (isTextless) return say("site.text.open.textless");
   if (text.isRow && reach.unit === "field") return say("site.text.open.row", { field: reach.field });
   return reach.unit === "line" ? tellCut(text)[0] : undefined;

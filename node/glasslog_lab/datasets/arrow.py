@@ -6,6 +6,7 @@ need a compiler of their own or pandas.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable, Iterator
 from contextlib import ExitStack
 from importlib import import_module
@@ -20,6 +21,7 @@ from glasslog_lab.datasets.pieces import Piece
 from glasslog_lab.datasets.sources import EXPANSION_FREE_BYTES, Input
 
 _BATCH_ROWS = 1_024
+_BATCH_BYTES = 16 << 20  # batches of large rows, such as pictures, have fewer rows
 _BATCH_BYTES_MAX = 1 << 29
 _PIECE_BYTES = 2 << 20
 _ROW_BYTES = 64  # what a row counts beside its values: its keys
@@ -27,6 +29,7 @@ _LIMITS = {
     "thrift_string_size_limit": 64 << 20,  # of one text in a footer
     "thrift_container_size_limit": 1_000_000,  # of one list in it, such as columns times row groups
 }
+_NARROW_FLOAT = re.compile(r"\b(?:half)?float\b(?!:)")  # as pyarrow names the types, also nested ones
 _SECONDS_MAX = (1 << 63) // 10**9 - 1  # as nanoseconds in 64 bits
 
 _Counted: TypeAlias = tuple[ArrowObject, int]  # a batch, and its size
@@ -48,12 +51,13 @@ def read_parquet(name: str, reading: Input, options: ReadOptions, notes: Notes) 
             return stack.enter_context(file)
 
         def read_batches(file: ArrowObject, columns: list[str] | None) -> Iterator[_Counted]:
-            batches = file.iter_batches(batch_size=_BATCH_ROWS, columns=columns, use_threads=False)
+            batches = file.iter_batches(batch_size=batch_rows, columns=columns, use_threads=False)
             return map(_Bounds(name, size, options.expansion_max).add, batches)
 
         file = open_as("ns")
         size = stream.seek(0, 2)
-        groups = (file.metadata.row_group(at) for at in range(file.metadata.num_row_groups))
+        groups = [file.metadata.row_group(at) for at in range(file.metadata.num_row_groups)]
+        batch_rows = min((_fit_rows(group.num_rows, group.total_byte_size) for group in groups), default=1)
         # An honest bomb is refused before any of it is expanded; one whose footer lies, batch by batch.
         declared = sum(max(one.total_byte_size, one.num_rows) for one in groups)
         _Bounds(name, size, options.expansion_max).check(declared)
@@ -84,12 +88,20 @@ def _slice(batches: Iterable[ArrowObject], rows: Rows, field: str | None) -> Ite
     for batch in batches:
         batch.validate(full=True)  # its bytes are used as they lie: damaged ones would lead out of memory
         chosen = batch if field is None else batch.select(rows.names)
-        for at in range(0, batch.num_rows, _BATCH_ROWS):
-            yield chosen.slice(at, _BATCH_ROWS)
+        step = _fit_rows(batch.num_rows, chosen.nbytes)
+        for at in range(0, batch.num_rows, step):
+            yield chosen.slice(at, step)
+
+
+def _fit_rows(count: int, size: int) -> int:
+    """Return how many rows make a batch, where ``count`` rows have ``size`` bytes."""
+    return max(1, min(_BATCH_ROWS, _BATCH_BYTES * count // size)) if count and size > 0 else _BATCH_ROWS
 
 
 def _gather(source: ColumnsFile, rows: Rows, batches: Iterable[_Counted], notes: Notes) -> Iterator[Piece]:
     """Yield batches some at a time. Take note of columns of one name, and of rows that only say where a picture is."""
+    if _NARROW_FLOAT.search(" ".join(map(str, rows.schema.types))):
+        notes.contents.add("float32")
     held, size, lacks_media = list[ArrowObject](), 0, False
     try:
         for batch, batch_bytes in batches:

@@ -3,19 +3,14 @@
 from __future__ import annotations
 
 import codecs
-import json
 import re
-from bisect import bisect_right
 from dataclasses import dataclass
-from functools import cache
-from importlib.resources import files
-from itertools import accumulate
 from typing import Literal, TypeAlias
-from unicodedata import normalize
 
 from glasslog.records import record_digest
 from glasslog.records.questions import Asked
-from glasslog_lab.datasets.normal import digest_composed
+from glasslog.records.unicode import is_newer
+from glasslog_lab.datasets.normal import digest_normal
 from glasslog_lab.datasets.record import TEXT_BYTES_MAX
 
 LINES_MAX = 256
@@ -60,24 +55,16 @@ def digest_text(data: bytes) -> AskedText | None:
     if _NUMBER.fullmatch(plain):
         doubt = "number"
     else:
-        whole.append(("normal", digest_normal_text(body)))
-        doubt = "newer" if _find_newer(body) else doubt
+        whole.append(("normal", digest_normal(body)))
+        doubt = "newer" if any(map(is_newer, map(ord, set(body)))) else doubt
     lines = _list_lines(body)
     asked = {number: _digest_line(line) for line, number in lines[:LINES_MAX]}
     is_cut, is_row = len(lines) > LINES_MAX, bool(_ROW.fullmatch(plain))
     return AskedText(tuple(whole), asked if "\n" in body else {}, is_cut=is_cut, is_row=is_row, doubt=doubt)
 
 
-def digest_normal_text(text: str) -> bytes:
-    """Return the digest of a text's normal form as Unicode 14 has it, whichever later version is at hand."""
-    text = text.replace("\ufeff", "")
-    newer = _find_newer(text)
-    parts = re.split(f"([{newer}])", text) if newer else [text]
-    return digest_composed("".join(one if at % 2 else normalize("NFC", one) for at, one in enumerate(parts)))
-
-
 def _digest_line(line: str) -> tuple[Asked, ...]:
-    return _exact(line.encode()), ("normal", digest_normal_text(line))
+    return _exact(line.encode()), ("normal", digest_normal(line))
 
 
 def _exact(data: bytes) -> Asked:
@@ -106,14 +93,3 @@ def _list_lines(body: str) -> list[tuple[str, int]]:
         if line not in found and _plain(line):
             found[line] = number
     return list(found.items())
-
-
-def _find_newer(text: str) -> str:
-    """Return the characters that Unicode 14 has not, without later emoji and ideographs."""
-    return "".join(one for one in set(text) if bisect_right(_read_edges(), ord(one)) % 2)
-
-
-@cache
-def _read_edges() -> list[int]:
-    """Return where runs of such characters begin and end; the file has the steps from one edge to the next."""
-    return list(accumulate(json.loads((files("glasslog.records") / "unicode-14.json").read_bytes())))

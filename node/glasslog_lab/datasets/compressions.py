@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import bz2
 import lzma
+import re
 import zlib
 from collections.abc import Callable, Iterator, Mapping
 from typing import Any, NoReturn, Protocol, TypeAlias
@@ -13,8 +14,16 @@ from glasslog_host.texts import quote
 from glasslog_lab.datasets.signatures import HEAD_BYTES, is_text, tell_content, tell_page
 
 CHUNK_BYTES = 1 << 20
-_WINDOW_BYTES_MAX = 1 << 27
+_WINDOW_BYTES_MAX = 1 << 31  # of zstd: what `--long=31` asks for. Memory is used only as far as the window fills
 _MEMORY_BYTES_MAX = 1 << 29  # of xz: its strongest usual setting needs 65 MiB
+_UNREAD = {  # by what the libraries say of a file that is intact
+    "too much memory": "a window of more than 2 GiB, the limit,", "allocation error": "more memory than is free",
+    "memory usage limit": "more than 512 MiB of memory, the limit,", "dictionary mismatch": "a dictionary",
+}  # fmt: skip
+_MAGIC = {
+    ".gz": re.compile(rb"\x1f\x8b\x08"), ".zst": re.compile(rb"\x28\xb5\x2f\xfd|[\x50-\x5f]\x2a\x4d\x18"),
+    ".bz2": re.compile(rb"BZh[1-9](?:1AY&SY|\x17rE8P)"), ".xz": re.compile(rb"\xfd7zXZ\0"),
+}  # fmt: skip
 
 Buffer: TypeAlias = bytes | memoryview
 
@@ -30,6 +39,11 @@ class ByteSource(Protocol):
 
 
 _Step: TypeAlias = Callable[[Any, Buffer], tuple[bytes, Buffer]]  # what an unpacker made of data, and what it left
+
+
+def detect_compression(head: bytes) -> str | None:
+    """Return the usual suffix of the compression that a file's first bytes show."""
+    return next((suffix for suffix, magic in _MAGIC.items() if magic.match(head)), None)
 
 
 def inflate(name: str, reading: ByteSource) -> Iterator[bytes]:
@@ -105,6 +119,10 @@ def _unpack(
 
 def _blame(name: str, what: str, head: bytes, error: Exception) -> NoReturn:
     """Refuse what cannot be unpacked, and say what it is instead where its beginning tells."""
+    for sign, needs in _UNREAD.items():
+        if sign in str(error).lower():
+            step = f"decompress it with {what} and attest the result"
+            raise OperatingError("DATA-20", f"{quote(name)} needs {needs} to be decompressed", step) from error
     found = tell_page(name, head) or tell_content("", head)
     if found is not None and not found.what.endswith(what):
         raise OperatingError("DATA-20", f"{quote(name)} is not {what} but {found.what}", found.step) from error

@@ -61,7 +61,8 @@ def _key(piece: Files | Samples, contents: list[bytes], parts: list[dict[str, by
     from glasslog_kernel.contents import key_contents
 
     secret = b"" if keying.blinding is None else keying.blinding.secret
-    made = key_contents(contents, parts, secret, keying.normal_fields if keying.normal else None, SHAPES_MAX + 1)
+    fields = keying.normal_fields if keying.normal else None
+    made = key_contents(contents, parts, secret, fields, SHAPES_MAX + 1, keying.unassigned)
     left, shapes = key_records(piece.name, [piece.record(at) for at in made.left], keying), SeenShapes()
     shapes.add(piece.record(at) for at in made.unlike)
     places = [at - before for before, at in enumerate(made.left)]

@@ -29,7 +29,7 @@ Facts: TypeAlias = dict[str, Any]  # as JSON: a predicate's members by their nam
 _FACTS_BYTES_MAX = 1 << 20
 MEASURED = frozenset({
     "recordsRoot", "orderRoot", "normalForms", "reading", "blinded", "recordForm", "records", "bytes", "files",
-    "manifest", "metadata", "declaredUnverified", "overlap",
+    "manifest", "metadata", "declaredUnverified", "overlap", "recordContents",
 })  # fmt: skip
 
 # The template's ranges: upper end, and the range in its words. What is above the last has the last words.

@@ -24,8 +24,12 @@ def plan(sources: Sequence[FoundFile], form: RecordFormat, *, described: bool) -
     Raises:
         OperatingError: DATA-13 nothing says what the records are, or they are Arrow's.
     """
-    if form == "arrow":
-        refuse("DATA-13", "the first release read no Arrow files", "leave --reading out")
+    if form in {"arrow", "warc"}:
+        refuse(
+            "DATA-13",
+            f"the first release read no {'Arrow' if form == 'arrow' else 'WARC'} files",
+            "leave --reading out",
+        )
     found: Planned
     if form not in {"auto", "files"}:
         wanted = SUFFIXES[form]

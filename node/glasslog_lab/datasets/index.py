@@ -49,13 +49,17 @@ class DatasetFile:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class MeasuredAs:
-    """What a data set was measured as. ``reading`` is the version of the rules (D16); ``record_form`` as in D3."""
+    """What a data set was measured as. ``reading`` is the version of the rules (D16); ``record_form`` as in D3.
+
+    ``contents`` are the kinds of content in its records (D29); indexes of releases before 0.3.0 have none.
+    """
 
     name: str
     reading: int
     record_form: str
     normal_fields: tuple[str, ...] = ()
     shapes: RecordShapes = field(default_factory=RecordShapes)
+    contents: tuple[str, ...] = ()
 
 
 def write_index(
@@ -198,7 +202,8 @@ def _encode_about(about: MeasuredAs) -> bytes:
         for kind, members in about.shapes.seen
     ]
     fields: list[codec.Value] = [*about.normal_fields]
-    return codec.encode([about.name, about.reading, about.record_form, fields, shapes, about.shapes.one_line])
+    one_line = about.shapes.one_line
+    return codec.encode([about.name, about.reading, about.record_form, fields, shapes, one_line, *about.contents])
 
 
 def _decode_about(data: bytes) -> MeasuredAs:
@@ -214,8 +219,10 @@ def _decode_about(data: bytes) -> MeasuredAs:
         shapes.append((kind, None if one.skip_null() else _read_members(one.array("members"))))
         one.end()
     shown = RecordShapes(shapes, r.value("one line") is True)
-    r.end()
-    return MeasuredAs(name=name, reading=reading, record_form=form, normal_fields=chosen, shapes=shown)
+    contents = tuple(r.text("content", most=64) for _ in range(r.left))
+    return MeasuredAs(
+        name=name, reading=reading, record_form=form, normal_fields=chosen, shapes=shown, contents=contents
+    )
 
 
 def _read_members(members: ArrayReader) -> tuple[tuple[str, str], ...]:

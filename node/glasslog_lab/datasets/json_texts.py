@@ -17,7 +17,7 @@ from glasslog_lab.datasets.options import Above, Notes, ReadOptions
 from glasslog_lab.datasets.pieces import Piece, ReadPiece
 from glasslog_lab.datasets.record import RECORD_BYTES_MAX, Record, in_lists, read_field, read_value
 from glasslog_lab.datasets.rows import cut_lines
-from glasslog_lab.datasets.sources import Expanded, FoundFile, Opener, expand, find_suffix, split_compression
+from glasslog_lab.datasets.sources import Expanded, FoundFile, Opener, expand, find_compression, find_suffix
 
 if TYPE_CHECKING:
     from glasslog_kernel.lines import KeyedLines, Wanted
@@ -37,7 +37,7 @@ def read_json(name: str, stream: Expanded, options: ReadOptions, notes: Notes) -
     stream, converted = read_utf8(name, stream, options, notes)
     if options.reading == 1:
         return cut_lines(name, stream, reader)
-    by_line = find_suffix(name) in _BY_LINE
+    by_line = find_suffix(name, options.reading) in _BY_LINE
     if options.format == "auto" and not by_line:
         notes.add("its JSON values are its records", name)
     head = stream.peek(TEXT_HEAD_BYTES)
@@ -226,7 +226,7 @@ class _Values:
 # --- which files hold records of JSON, and do not say so by their names ------------------------------
 
 
-def hold_json(sources: Sequence[FoundFile], opener: Opener, *, alone: bool) -> bool:
+def hold_json(sources: Sequence[FoundFile], opener: Opener, *, alone: bool, reading: int) -> bool:
     """Whether files hold JSON values, and are no documents; ``alone``: there are no others.
 
     The first stands for all, which are read in the same way, or refused.
@@ -234,11 +234,11 @@ def hold_json(sources: Sequence[FoundFile], opener: Opener, *, alone: bool) -> b
     Raises:
         OperatingError: DATA-13 the only file is one object that holds a table.
     """
-    suffixes = {find_suffix(source.name) for source in sources}
+    suffixes = {find_suffix(source.name, reading) for source in sources}
     if suffixes != {".json"} and not (alone and suffixes == {".txt"}):
         return False
-    text = _read_beginning(sources[0], opener)
-    if _holds_values(text, objects=suffixes == {".txt"}):
+    text = _read_beginning(sources[0], opener, reading)
+    if holds_values(text, objects=suffixes == {".txt"}):
         return True
     if alone and suffixes == {".json"} and (member := _find_table(text)) is not None:
         fact = f"{quote(sources[0].name)} is one JSON object, with its records in {quote(member)}"
@@ -247,17 +247,17 @@ def hold_json(sources: Sequence[FoundFile], opener: Opener, *, alone: bool) -> b
     return False
 
 
-def _read_beginning(source: FoundFile, opener: Opener) -> str:
+def _read_beginning(source: FoundFile, opener: Opener, version: int) -> str:
     try:
         with opener(source) as reading:
-            stream = expand(source.name, split_compression(source.name)[1], reading)
+            stream = expand(source.name, find_compression(source.name, reading.head, version), reading)
             text, _ = read_utf8(source.name, stream, ReadOptions(), Notes())
             return text.peek(TEXT_HEAD_BYTES).decode(errors="replace")
     except (OSError, OperatingError):
         return ""  # whoever reads it says what is wrong
 
 
-def _holds_values(text: str, *, objects: bool) -> bool:
+def holds_values(text: str, *, objects: bool) -> bool:
     """Whether a text begins with an array, or with several values; with ``objects``, none but these count."""
     at = _skip(text, 0)
     if text[at : at + 1] == "[":

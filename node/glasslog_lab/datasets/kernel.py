@@ -11,7 +11,7 @@ import shlex
 from functools import cache
 from pathlib import Path
 
-INTERFACE = 3  # a kernel of another one may make other keys, and is left alone
+INTERFACE = 4  # a kernel of another one may make other keys, and is left alone
 SWITCH = "GLASSLOG_KERNEL"
 _SOURCES = Path(__file__).parents[3] / "protocol" / "kernel"  # where glasslog runs from a checkout
 

@@ -57,6 +57,7 @@ class DatasetMeasured:
     keys_root: bytes | None
     normal_root: bytes | None = None
     normal_fields: tuple[str, ...] = ()
+    contents: tuple[str, ...] = ()
     declared: tuple[DeclaredFile, ...] = ()
     croissant: Croissant | None = None
     notes: tuple[str, ...] = ()
@@ -135,6 +136,7 @@ def measure_dataset(  # noqa: PLR0913  all but two are named, and may be left ou
         if (known := last.find()) is not None:
             means.tell(f"no file has changed since {index} was written, so none was read; --no-cache reads them")
             return _describe(known, _check_declared(described, known.files, {}), described)
+        last.prepare()
     from glasslog_lab.datasets.planning import plan  # not above: what the cache knows takes no reader
     from glasslog_lab.datasets.resuming import open_work
 
@@ -177,7 +179,10 @@ def _make_job(
     options: ReadOptions, blinding: Blinding | None, described: Croissant | None, sequences: SequenceTaker | None
 ) -> Job:
     wanted = None if sequences is None else sequences.keying
-    keying = Keying(blinding=blinding, normal=options.normal, normal_fields=options.normal_fields, sequences=wanted)
+    keying = Keying(
+        blinding=blinding, normal=options.normal, normal_fields=options.normal_fields, sequences=wanted,
+        reading=options.reading,
+    )  # fmt: skip
     options = options if sequences is None else replace(options, texts=True)
     return Job(options, keying, frozenset() if described is None else described.wants_md5)
 
@@ -185,12 +190,19 @@ def _make_job(
 def _say_how(name: str, options: ReadOptions, planned: Planned, found: Found) -> MeasuredAs:
     from glasslog_lab.datasets.planning import name_forms
 
+    shapes = found.shapes.result(one_line=all(form in {None, "lines"} for _, form in planned))
+    contents = found.notes.contents
+    if "tokens" not in contents:
+        contents = contents | shapes.list_contents(options.normal_fields, is_field=options.field is not None)
+    if contents == {"text"} and found.records == 1 and name_forms(planned) in {"file:bytes", "zip:bytes", "tar:bytes"}:
+        contents = {"collection"}  # a corpus in one file
     return MeasuredAs(
         name=name,
         reading=options.reading,
         record_form=name_forms(planned) + (f" field {options.field}" if options.field is not None else ""),
         normal_fields=options.normal_fields,
-        shapes=found.shapes.result(one_line=all(form in {None, "lines"} for _, form in planned)),
+        shapes=shapes,
+        contents=tuple(sorted(contents)),
     )
 
 
@@ -269,6 +281,7 @@ def _describe(found: Indexed, declared: tuple[DeclaredFile, ...], croissant: Cro
         keys_root=exact.keys_root,
         normal_root=None if normal is None else normal.records,
         normal_fields=about.normal_fields,
+        contents=about.contents,
         declared=declared,
         croissant=croissant,
         notes=notes,

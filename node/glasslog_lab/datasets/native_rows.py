@@ -32,7 +32,7 @@ def want_rows(keying: Keying, members: Members, meant: Members, field: str | Non
         return None
     secret = b"" if keying.blinding is None else keying.blinding.secret
     record, meaning = members if field is None else members[field], chosen[fields[0]] if len(fields) == 1 else chosen
-    return Wanted(secret, keying.normal, keying.sequences is not None, record, meaning)
+    return Wanted(secret, keying.normal, keying.sequences is not None, record, meaning, keying.unassigned)
 
 
 def complete_rows(name: str, made: KeyedRows, keying: Keying, read: Callable[[int], Record]) -> Keyed:

@@ -7,10 +7,12 @@ the order of columns, or in whether an empty field is there, have one normal for
 from __future__ import annotations
 
 import re
-from functools import lru_cache
+from collections.abc import Callable
+from functools import lru_cache, partial
+from typing import TypeAlias
 from unicodedata import normalize
 
-from glasslog.records import record_digest
+from glasslog.records import record_digest, unicode
 from glasslog_lab.datasets.canonical_json import Json, JsonError, Literal, order_members, plain_float, write
 from glasslog_lab.datasets.record import Meaning
 
@@ -21,8 +23,11 @@ _NUMBER_CHARACTERS_MAX = 40
 _FLAGS = {"true", "false"}
 _FIRST = frozenset("-0123456789tTfF")  # characters that a number or a flag begins with
 
+_Compose: TypeAlias = Callable[[str], str]
+_compose_unpinned: _Compose = partial(normalize, "NFC")
 
-def digest_normal(meaning: Meaning, fields: tuple[str, ...] = ()) -> bytes:
+
+def digest_normal(meaning: Meaning, fields: tuple[str, ...] = (), reading: int = unicode.PINNED_READING) -> bytes:
     """Return the digest of a record's normal form, of the fields alone that were chosen.
 
     One chosen field is a record by itself, so that its text is found whatever stood beside it.
@@ -34,21 +39,17 @@ def digest_normal(meaning: Meaning, fields: tuple[str, ...] = ()) -> bytes:
         return record_digest("normal", b"\x00" + meaning)  # no JSON begins so
     if fields:
         meaning = _choose(meaning, fields)
-    return record_digest("normal", write(_normalise(meaning)))
+    compose = unicode.compose if reading >= unicode.PINNED_READING else _compose_unpinned
+    return record_digest("normal", write(_normalise(meaning, compose)))
 
 
-def digest_asked(meaning: Meaning, fields: tuple[str, ...]) -> bytes:
+def digest_asked(meaning: Meaning, fields: tuple[str, ...], reading: int) -> bytes:
     """Return the digest of the normal form that is asked for: a row, or already what the one chosen field says.
 
     Raises:
         JsonError: DATA-27 a row without any of the fields.
     """
-    return digest_normal(meaning, fields if isinstance(meaning, dict) else ())
-
-
-def digest_composed(text: str) -> bytes:
-    """Return the digest of the normal form of a text that is in NFC already, and without U+FEFF."""
-    return record_digest("normal", write(_normalise_composed(text)))
+    return digest_normal(meaning, fields if isinstance(meaning, dict) else (), reading)
 
 
 def _choose(value: Json, fields: tuple[str, ...]) -> Json:
@@ -58,17 +59,17 @@ def _choose(value: Json, fields: tuple[str, ...]) -> Json:
     return chosen.get(fields[0]) if len(fields) == 1 else order_members(chosen.items())
 
 
-def _normalise(value: Json) -> Json:
+def _normalise(value: Json, compose: _Compose) -> Json:
     if isinstance(value, str):
-        return _normalise_text(value)
+        return _normalise_text(value, compose)
     if isinstance(value, dict):
-        said: dict[str, Json] = {name: item for name, given in value.items() if (item := _normalise(given))}
-        names = [*map(_normalise_name, said)]
+        said: dict[str, Json] = {name: item for name, given in value.items() if (item := _normalise(given, compose))}
+        names = [_normalise_name(name, compose) for name in said]
         if names == [*said] or len(set(names)) != len(names):
             return said  # in order as the value was
         return order_members(zip(names, said.values(), strict=True))
     if isinstance(value, list):
-        return [_normalise(item) for item in value]
+        return [_normalise(item, compose) for item in value]
     if value is None:
         return ""
     if isinstance(value, bool):
@@ -76,13 +77,9 @@ def _normalise(value: Json) -> Json:
     return str(value) if isinstance(value, int) else _write_number(value)
 
 
-def _normalise_text(text: str) -> str:
+def _normalise_text(text: str, compose: _Compose = unicode.compose) -> str:
     if not text.isascii():
-        text = normalize("NFC", text.replace("\ufeff", ""))
-    return _normalise_composed(text)
-
-
-def _normalise_composed(text: str) -> str:
+        text = compose(text.replace("\ufeff", ""))
     if not text.isprintable() or "  " in text:  # no other white space than U+0020 is printable
         text = " ".join(text.split())
     text = text.strip(" ")

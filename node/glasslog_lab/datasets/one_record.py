@@ -9,10 +9,11 @@ from typing import Literal, TypeAlias
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.texts import quote
 from glasslog_lab.datasets.canonical_json import JsonError, parse
+from glasslog_lab.datasets.content_kinds import ContentKind, classify_file
 from glasslog_lab.datasets.record import RECORD_BYTES_MAX, Record, read_bytes, read_sample, read_value
-from glasslog_lab.datasets.sources import Expanded, FoundFile, read_source
+from glasslog_lab.datasets.sources import Expanded, FoundFile, open_source, read_source
 from glasslog_lab.datasets.tar import split_sample_name
-from glasslog_lab.locations import Where, as_location
+from glasslog_lab.locations import Location, Where, as_location
 
 As: TypeAlias = Literal["bytes", "json", "typed", "sample"]
 KINDS_BY_HAND: tuple[As, ...] = ("bytes", "json", "typed", "sample")
@@ -52,13 +53,7 @@ def read_files(files: Sequence[Where], kind: As) -> Record:
     if len(paths) != 1:
         refuse("DATA-31", f"{len(paths)} files are one record only as a sample")
     path = paths[0]
-    if isinstance(storage := path.storage, Path):
-        source = FoundFile(path.name, storage.resolve())
-    else:
-        source = FoundFile(
-            path.name, storage.single or refuse("DATA-31", f"{path} is a folder, and a record is a file")
-        )
-    with read_source(source) as reading:
+    with read_source(_find_file(path)) as reading:
         chunks = iter(reading.read, b"")
         if kind == "bytes":
             return read_bytes(chunks)
@@ -66,6 +61,18 @@ def read_files(files: Sequence[Where], kind: As) -> Record:
         if len(data) > RECORD_BYTES_MAX:
             refuse("DATA-16", f"{path} is larger than {RECORD_BYTES_MAX} bytes")
     return _read_json(data, kind, str(path))
+
+
+def classify_record_file(file: Where) -> set[ContentKind]:
+    """Return what a file that is asked for contains (D29); raises as ``read_files``."""
+    with open_source(source := _find_file(as_location(file, "dataset"))) as reading:
+        return classify_file(source.name, reading.head, reading.state[0])
+
+
+def _find_file(path: Location) -> FoundFile:
+    if isinstance(storage := path.storage, Path):
+        return FoundFile(path.name, storage.resolve())
+    return FoundFile(path.name, storage.single or refuse("DATA-31", f"{path} is a folder, and a record is a file"))
 
 
 def _read_json(data: bytes, kind: str, what: str) -> Record:

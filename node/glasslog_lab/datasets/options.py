@@ -12,18 +12,18 @@ from glasslog_host.errors import OperatingError
 from glasslog_host.texts import quote
 from glasslog_lab.datasets.sources import EXPANSION_MAX, FoundFile
 
-READING = 2  # of the rules that files are read by (D16); 1 are those of the first release
+READING = 3  # of the rules that files are read by (D16): 1 is that of release 0.1.0, 2 that of 0.2.0
 
 RecordFormat: TypeAlias = Literal[
-    "auto", "files", "json", "lines", "csv", "tsv", "samples", "members", "parquet", "arrow", "unzipped"
+    "auto", "files", "json", "lines", "csv", "tsv", "samples", "members", "parquet", "arrow", "warc", "unzipped"
 ]  # the last: a ZIP archive's files, each as a file beside it would be; nobody has to say so
 FORMATS: tuple[RecordFormat, ...] = (
-    "auto", "files", "json", "lines", "csv", "tsv", "samples", "members", "parquet", "arrow"
+    "auto", "files", "json", "lines", "csv", "tsv", "samples", "members", "parquet", "arrow", "warc"
 )  # fmt: skip
 SUFFIXES: Mapping[RecordFormat, tuple[str, ...]] = {
     "json": (".jsonl", ".ndjson", ".json"), "lines": (".jsonl", ".ndjson", ".txt", ".json"), "csv": (".csv",),
     "tsv": (".tsv",), "samples": (".tar",), "members": (".tar",), "parquet": (".parquet",),
-    "arrow": (".arrow", ".arrows", ".feather"),
+    "arrow": (".arrow", ".arrows", ".feather"), "warc": (".warc", ".wet"),
 }  # fmt: skip
 BY_SUFFIX: Mapping[str, RecordFormat] = {
     ".jsonl": "json", ".ndjson": "json", ".csv": "csv", ".tsv": "tsv", ".tar": "samples", ".parquet": "parquet",
@@ -115,13 +115,15 @@ def _is_encoding(name: str) -> bool:
 class Notes:
     """Collects facts about how files were taken. ``read_otherwise`` is true once rules 1 would give another root (D16).
 
-    ``new``: they refused these files together, whatever they made of each.
+    ``new``: they refused these files together, whatever they made of each. ``contents``: the kinds of content
+    that readers found in records (D29).
     """
 
     def __init__(self) -> None:
         self._files = dict[str, dict[str, None]]()  # by fact, the names of the files in their order
         self.read_otherwise = False
         self.new = False
+        self.contents = set[str]()
 
     def add(self, fact: str, name: str, *, read_otherwise: bool = False) -> None:
         """Take note of ``fact`` about a file, once; ``read_otherwise``: rules 1 took this file too, but otherwise."""
@@ -133,22 +135,24 @@ class Notes:
         for fact, names in later._files.items():
             self._files.setdefault(fact, {}).update(names)
         self.read_otherwise |= later.read_otherwise
+        self.contents |= later.contents
 
     def take(self) -> Notes:
         """Return the facts so far, and forget them."""
         taken = Notes()
         taken._files, taken.read_otherwise, self._files = self._files, self.read_otherwise, {}
+        taken.contents = set(self.contents)
         return taken
 
-    def as_plain(self) -> tuple[dict[str, dict[str, None]], bool]:
+    def as_plain(self) -> tuple[dict[str, dict[str, None]], bool, list[str]]:
         """Return what readers told, as JSON can hold it."""
-        return self._files, self.read_otherwise
+        return self._files, self.read_otherwise, sorted(self.contents)
 
     @classmethod
-    def from_plain(cls, plain: tuple[dict[str, dict[str, None]], bool]) -> Notes:
+    def from_plain(cls, plain: tuple[dict[str, dict[str, None]], bool, list[str]]) -> Notes:
         """Return the notes that ``as_plain`` told of."""
         notes = cls()
-        notes._files, notes.read_otherwise = plain
+        notes._files, notes.read_otherwise, notes.contents = plain[0], plain[1], set(plain[2])
         return notes
 
     def lines(self) -> list[str]:

@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from itertools import pairwise, repeat
 from typing import TYPE_CHECKING, Protocol
 
 from glasslog.records import Blinding, record_digests
+from glasslog.records.unicode import PINNED_READING, is_newer
 from glasslog_host.errors import OperatingError
 from glasslog_host.texts import quote
 from glasslog_lab.datasets.alike_lines import Written
@@ -29,6 +30,12 @@ class Keying:
     normal: bool
     normal_fields: tuple[str, ...]
     sequences: SequenceKeying | None = None  # where those of their word sequences are wanted too
+    reading: int = PINNED_READING
+
+    @property
+    def unassigned(self) -> Callable[[int], bool] | None:
+        """Which code points the kernel has to treat as unassigned, whatever this Python knows of them."""
+        return is_newer if self.reading >= PINNED_READING else None
 
 
 @dataclass(frozen=True, slots=True)
@@ -79,7 +86,7 @@ def key_records(name: str, records: Sequence[Record], keying: Keying) -> Keyed:
     shapes.add(records)
     if keying.normal:
         try:
-            normal = [digest_normal(record.meaning, keying.normal_fields) for record in records]
+            normal = [digest_normal(record.meaning, keying.normal_fields, keying.reading) for record in records]
         except JsonError as error:
             raise OperatingError(error.code, f"{quote(name)} has a record that {error.fact}") from error
     sequences = None if keying.sequences is None else keying.sequences.key_records(records)

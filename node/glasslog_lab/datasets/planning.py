@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import json
+import re
+from codecs import BOM_UTF8
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import TypeAlias, cast
@@ -11,11 +13,21 @@ from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.texts import quote
 from glasslog_lab.datasets import first_release
 from glasslog_lab.datasets.croissant import Croissant
+from glasslog_lab.datasets.decoding import TEXT_HEAD_BYTES
 from glasslog_lab.datasets.folders import FileRole, describes_files, find_versioned, is_beside_rows, tell_parts
-from glasslog_lab.datasets.json_texts import hold_json
+from glasslog_lab.datasets.json_texts import hold_json, holds_values
 from glasslog_lab.datasets.options import BY_SUFFIX, SUFFIXES, Notes, Planned, ReadOptions, RecordFormat, Table
-from glasslog_lab.datasets.signatures import tell_content
-from glasslog_lab.datasets.sources import Expanded, FoundFile, Opener, find_suffix, open_source
+from glasslog_lab.datasets.record import RECORD_BYTES_MAX
+from glasslog_lab.datasets.signatures import detect_container, is_text, tell_content
+from glasslog_lab.datasets.sources import (
+    Expanded,
+    FoundFile,
+    Opener,
+    expand,
+    find_compression,
+    find_suffix,
+    open_source,
+)
 from glasslog_lab.datasets.zips import ZipArchive, open_archive
 
 Forms: TypeAlias = dict[str, RecordFormat | None]
@@ -23,11 +35,13 @@ Forms: TypeAlias = dict[str, RecordFormat | None]
 _RECORD_FORMS: Mapping[RecordFormat, str] = {
     "files": "file:bytes", "json": "jsonl:json", "lines": "line:bytes", "csv": "csv:json", "tsv": "tsv:json",
     "samples": "tar:sample", "members": "tar:bytes", "parquet": "parquet:json", "arrow": "arrow:json",
-    "unzipped": "zip:bytes",
+    "unzipped": "zip:bytes", "warc": "warc:bytes",
 }  # fmt: skip
 _WITH_FIELDS = {None, "json", "csv", "tsv", "parquet", "arrow"}
 _TEXT = {"json", "lines", "csv", "tsv"}
 _WHOLE = {None, "files", "unzipped"}
+_OWN_RULE = {".json", ".txt"}  # whether these hold JSON records depends on the files beside them
+_NUMBERS = re.compile(r"[0-9]+")
 _STATE = "state.json"
 _STATE_BYTES_MAX = 64 << 20
 _SAVED = {"dataset_dict.json", "dataset_info.json", _STATE}  # beside the Arrow files of `save_to_disk`
@@ -42,6 +56,8 @@ def plan(sources: Sequence[FoundFile], options: ReadOptions, described: Croissan
             field of records that have none.
     """
     is_described = described is not None
+    if options.reading == 2 and options.format == "warc":
+        refuse("DATA-13", "reading version 2 reads no WARC files", "leave --reading out")
     if options.reading == 1:
         planned = first_release.plan(sources, options.format, described=is_described)
     else:
@@ -135,11 +151,16 @@ class _Planner:
     def _match(self, data: Sequence[FoundFile]) -> Forms:
         """Return what each file is under a format that was asked for."""
         wanted = SUFFIXES[self._options.format]
-        forms = Forms()
+        others = [] if self._is_sole else [source for source in data if self._find_suffix(source) not in wanted]
+        forms, detected = Forms(), self._detect_all(others)
         for source in data:
             if _is_zip(source.name):
                 forms[source.name] = self._look_into(source)
-            elif self._is_sole or find_suffix(source.name) in wanted:
+            elif (
+                self._is_sole
+                or self._find_suffix(source) in wanted
+                or detected.get(source.name) == self._options.format
+            ):
                 forms[source.name] = self._options.format
             if forms.get(source.name) is None:
                 self._notes.add(f"no records, for its name does not end in {' or '.join(wanted)}", source.name)
@@ -155,6 +176,7 @@ class _Planner:
             fact = f"the folder is {kept[0]}, whose history says which of its files count"
             raise OperatingError("DATA-13", fact, kept[1])
         forms = self._tell_by_names(data)
+        self._add_detected(data, forms)
         if not any(self._has_content(source) for source in data):
             return {name: None if form in _WHOLE else form for name, form in forms.items()}
         rows = [name for name, form in forms.items() if form not in _WHOLE]
@@ -176,16 +198,63 @@ class _Planner:
         if first_release.may_hold_rows(data):
             for one in data:
                 forms[one.name] = self._look_into(one) if _is_zip(one.name) else BY_SUFFIX.get(find_suffix(one.name))
-        elif len(data) > 1 and find_suffix(data[0].name) != ".json":
+        elif len(data) > 1 and self._find_suffix(data[0]) != ".json":
             return forms
         if self._is_described and any(forms.values()):
             return forms
         has_rows = not _WHOLE.issuperset(forms.values())
         closer = [one for one in data if forms[one.name] or not (has_rows and is_beside_rows(one.name))]
         unknown = [one for one in closer if forms[one.name] is None]
-        if hold_json(unknown, self._open, alone=len(closer) == 1):
+        if hold_json(unknown, self._open, alone=len(closer) == 1, reading=self._options.reading):
             forms.update((one.name, "json") for one in unknown)
         return forms
+
+    def _find_suffix(self, source: FoundFile) -> str:
+        return find_suffix(source.name, self._options.reading)
+
+    def _add_detected(self, data: Sequence[FoundFile], forms: Forms) -> None:
+        """Add the files that hold records by their content, unless they are a few among files taken whole."""
+        if self._options.reading < 3:
+            return
+        unknown = [one for one in data if forms[one.name] is None and (self._is_sole or not is_beside_rows(one.name))]
+        detected = self._detect_all(unknown)
+        stays_whole = 0 < len(detected) < len(unknown) and _WHOLE.issuperset(forms.values())
+        for name, form in detected.items():
+            if stays_whole:
+                self._notes.add(f"taken whole like the files beside it; --format {form} reads the records in it", name)
+            else:
+                forms[name] = form
+                self._notes.add(f"read as {form}, by its content; --reading 2 makes the root of release 0.2.0", name)
+
+    def _detect_all(self, sources: Sequence[FoundFile]) -> Forms:
+        """Return the files that hold records by content. The first without any stands for its suffix."""
+        found, plain = Forms(), set[str]()
+        for source in sources if self._options.reading > 2 else ():
+            suffixes = source.name.rpartition("/")[2].partition(".")[2]
+            if suffixes in plain or (kind := _NUMBERS.sub("", ".".join(suffixes.split(".")[-2:]))) in plain:
+                continue
+            if (form := self._detect(source)) is None:
+                plain.add(kind)
+            else:
+                found[source.name] = form
+        return found
+
+    def _detect(self, source: FoundFile) -> RecordFormat | None:
+        suffix = self._find_suffix(source)
+        named: RecordFormat | None = "warc" if suffix in SUFFIXES["warc"] else BY_SUFFIX.get(suffix)
+        try:
+            with self._open(source) as file:
+                compression = find_compression(source.name, file.head, self._options.reading)
+                stream = expand(source.name, compression, file)
+                head = stream.peek(TEXT_HEAD_BYTES)
+                if (form := detect_container(head) or named) is not None or suffix in _OWN_RULE:
+                    return form
+                if not (is_text(head) and head.removeprefix(BOM_UTF8).startswith(b"{")):
+                    return None
+                head = head if head.count(b"\n") > 1 else stream.peek(RECORD_BYTES_MAX)
+        except (OSError, OperatingError):
+            return named  # whoever reads it says what is wrong
+        return "json" if holds_values(head.decode("utf-8-sig", "replace"), objects=True) else None
 
     def _has_content(self, source: FoundFile) -> bool:
         with self._open(source) as stream:

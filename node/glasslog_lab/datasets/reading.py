@@ -2,31 +2,45 @@
 
 from __future__ import annotations
 
+import io
 from collections.abc import Iterator
+from contextlib import suppress
 from dataclasses import replace
+from itertools import islice
 
 from glasslog_host.errors import OperatingError
 from glasslog_host.texts import quote
 from glasslog_lab.datasets import first_release
 from glasslog_lab.datasets.arrow import read_arrow, read_parquet
+from glasslog_lab.datasets.arrow_pieces import Batches
+from glasslog_lab.datasets.content_kinds import (
+    SAMPLE_RECORDS,
+    choose_field,
+    classify_file,
+    classify_later_lines,
+    classify_lines,
+    classify_values,
+)
 from glasslog_lab.datasets.folders import read_partition
 from glasslog_lab.datasets.json_texts import read_json
 from glasslog_lab.datasets.options import Notes, ReadOptions, RecordFormat
 from glasslog_lab.datasets.pieces import Piece, ReadPiece
 from glasslog_lab.datasets.planning import plan_members
-from glasslog_lab.datasets.record import Record, read_file
-from glasslog_lab.datasets.rows import read_text_lines
+from glasslog_lab.datasets.record import Meaning, Record, read_file
+from glasslog_lab.datasets.rows import Lines, read_text_lines
 from glasslog_lab.datasets.signatures import tell_content, tell_page
 from glasslog_lab.datasets.sources import (
     FoundFile,
     Input,
     Reading,
     expand,
+    find_compression,
     refuse_pointer,
-    split_compression,
 )
+from glasslog_lab.datasets.table_pieces import RegularRows
 from glasslog_lab.datasets.tables import read_table
 from glasslog_lab.datasets.tar import read_members, read_samples
+from glasslog_lab.datasets.warc import read_warc
 from glasslog_lab.datasets.whole_files import note_whole
 from glasslog_lab.datasets.zips import open_archive
 
@@ -64,12 +78,56 @@ def _read_archive(name: str, reading: Reading, options: ReadOptions, notes: Note
 
 def _read(name: str, form: RecordFormat, reading: Input, options: ReadOptions, notes: Notes) -> Iterator[Piece]:
     if form in {"files", "unzipped"}:
-        note_whole(name, reading.head, options, notes)
-        return iter([ReadPiece(name, [read_file(name, iter(reading.read, b""), texts=options.texts)])])
+        note_whole(name, head := reading.head, options, notes)
+        record = read_file(name, iter(reading.read, b""), texts=options.texts)
+        notes.contents |= classify_file(name, head, reading.size)
+        return iter([ReadPiece(name, [record])])
+    pieces = _read_container(name, form, reading, options, notes)
+    if form == "lines" or options.field is not None or len(options.normal_fields) == 1:
+        return _classify_first(name, form, pieces, options, notes)
+    if form not in {"members", "warc"}:  # whose readers classify every record
+        notes.contents.add("structured")
+    return pieces
+
+
+def _classify_first(
+    name: str, form: RecordFormat, pieces: Iterator[Piece], options: ReadOptions, notes: Notes
+) -> Iterator[Piece]:
+    """Pass pieces on, and note what their first lines, or the first values of the chosen field, contain (D29)."""
+    values = list[Meaning]()
+    for piece in pieces:
+        if (wanted := SAMPLE_RECORDS - len(values)) > 0:
+            with suppress(OperatingError):  # whoever keys the piece reports it
+                values += [choose_field(record.meaning, options.normal_fields) for record in _first(piece, wanted)]
+            if len(values) == SAMPLE_RECORDS:
+                notes.contents |= classify_lines(name, values) if form == "lines" else classify_values(values)
+        if form == "lines" and isinstance(piece, Lines):
+            notes.contents |= classify_later_lines(piece.data)
+        yield piece
+    notes.contents |= classify_lines(name, values) if form == "lines" else classify_values(values)
+
+
+def _first(piece: Piece, count: int) -> list[Record]:
+    """Return a piece's first records, without parsing all of it where it is easy to cut."""
+    if isinstance(piece, Lines):
+        filled = (line for line in io.BytesIO(piece.data) if line.strip(b" \t\r\n"))
+        piece = replace(piece, data=b"".join(islice(filled, count)))
+    elif isinstance(piece, Batches):
+        piece = replace(piece, batches=[batch.slice(0, count) for batch in piece.batches[:count]])
+    elif isinstance(piece, RegularRows):
+        return [*map(piece.making.choose_maker(), islice(piece.read_rows(), count))]
+    return piece.records()[:count]
+
+
+def _read_container(
+    name: str, form: RecordFormat, reading: Input, options: ReadOptions, notes: Notes
+) -> Iterator[Piece]:
     if options.reading != 1 and form in _IN_COLUMNS and (above := read_partition(name)):
         options = replace(options, above=tuple(above.items()))
         notes.add(f"its folders give its rows the columns {', '.join(above)}", name, read_otherwise=True)
-    compression = first_release.find_compression(name) if options.reading == 1 else split_compression(name)[1]
+    compression = find_compression(name, reading.head, options.reading)
+    if options.reading == 1:
+        compression = first_release.find_compression(name)
     stream = expand(name, compression, reading, options.expansion_max, options.tmp)
     if form in {"parquet", "arrow"}:
         read = read_arrow if form == "arrow" else read_parquet
@@ -83,7 +141,7 @@ def _read(name: str, form: RecordFormat, reading: Input, options: ReadOptions, n
         return read_table(name, stream, "," if form == "csv" else "\t", options, notes)
     if form in {"json", "lines"}:
         return (read_json if form == "json" else read_text_lines)(name, stream, options, notes)
-    return (read_samples if form == "samples" else read_members)(name, stream, options, notes)
+    return {"samples": read_samples, "members": read_members, "warc": read_warc}[form](name, stream, options, notes)
 
 
 def _check_content(name: str, form: RecordFormat, head: bytes) -> None:

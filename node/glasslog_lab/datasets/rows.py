@@ -111,7 +111,8 @@ def _want(keying: Keying) -> Wanted:
     from glasslog_kernel.lines import Wanted
 
     secret = b"" if keying.blinding is None else keying.blinding.secret
-    return Wanted(secret, keying.normal, keying.normal_fields, keying.sequences is not None, SHAPES_MAX + 1)
+    texts = keying.sequences is not None
+    return Wanted(secret, keying.normal, keying.normal_fields, texts, SHAPES_MAX + 1, keying.unassigned)
 
 
 def _read_outline(outline: bytes) -> Record:

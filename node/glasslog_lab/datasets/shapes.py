@@ -110,6 +110,14 @@ class RecordShapes:
             return f"records there are {' or '.join(kinds)}, and this is {kind}"
         return _compare(alike, members)
 
+    def list_contents(self, fields: Sequence[str], *, is_field: bool) -> set[str]:
+        """Return what the types of all records show of their contents (D29): a field that is text in only some."""
+        words = {
+            dict(members or ()).get(fields[0]) for kind, members in self.seen if kind == "json" and len(fields) == 1
+        }
+        is_object = is_field and any(kind == "json" and members for kind, members in self.seen)
+        return {"structured"} if is_object or words & {_WORDS[list], _WORDS[dict]} else set()
+
     def lack_text(self, fields: Sequence[str]) -> bool:
         """Whether it is known that no record is a text; of one chosen field, that this is a text in none."""
         if len(fields) != 1:

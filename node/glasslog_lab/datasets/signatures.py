@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import codecs
 import re
-from typing import NamedTuple
+from typing import Literal, NamedTuple
 
 from glasslog_lab.names import split_suffix
 from glasslog_lab.unfetched import recognise
@@ -54,6 +54,7 @@ _KNOWN: tuple[tuple[int, bytes, Content], ...] = (
     (0, b"<stata_dta>", Content("a Stata file", _LOAD)),
     (0, b"$FL2", Content("an SPSS file", _LOAD)),
     (0, b"\xd0\xcf\x11\xe0\xa1\xb1\x1a\xe1", Content("an old Office file, such as an Excel workbook", _SPREADSHEET)),
+    (0, b"MMIDIDX\x00\x00", Content("an index of Megatron's token ids", "attest the text that was tokenised")),
     (0, b"%PDF-", Content("a PDF file", "attest it as a file, with --format files", holds_rows=False)),
 )
 _ANY_KNOWN = re.compile(
@@ -86,6 +87,17 @@ def tell_content(name: str, head: bytes) -> Content | None:
     if head.startswith(_PICKLES):
         return Content("a pickle of Python", _LOAD)
     return _BY_NAME.get(suffix)
+
+
+def detect_container(head: bytes) -> Literal["warc", "parquet", "arrow", "samples"] | None:
+    """Return the format that reads a file with these first bytes, after any decompression."""
+    if re.match(rb"WARC/[01]\.[0-9]+\r\n", head):
+        return "warc"
+    if head.startswith(b"PAR1\x15"):
+        return "parquet"
+    if head.startswith(b"ARROW1\0\0"):
+        return "arrow"
+    return "samples" if head.startswith((b"ustar\0", b"ustar  \0"), 257) else None
 
 
 def is_text(head: bytes) -> bool:

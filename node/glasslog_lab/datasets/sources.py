@@ -19,9 +19,9 @@ from typing import TYPE_CHECKING, BinaryIO, NamedTuple, Protocol, TypeAlias, cas
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.files import cannot_read, cannot_write
 from glasslog_host.texts import quote
-from glasslog_lab.datasets.compressions import CHUNK_BYTES, SHORT_TARS, UNPACKERS, ByteSource
+from glasslog_lab.datasets.compressions import CHUNK_BYTES, SHORT_TARS, UNPACKERS, ByteSource, detect_compression
 from glasslog_lab.datasets.folders import is_left
-from glasslog_lab.datasets.signatures import HEAD_BYTES
+from glasslog_lab.datasets.signatures import HEAD_BYTES, is_text, tell_page
 from glasslog_lab.locations import Where, as_location, list_link_targets
 from glasslog_lab.names import is_name
 from glasslog_lab.unfetched import recognise_pointer
@@ -35,6 +35,7 @@ EXPANSION_MAX = 200  # times what was read; text of real corpora stays below 20
 EXPANSION_FREE_BYTES = 64 << 20
 MAKE_ROOM = "make room, or name another folder with --tmp"
 _PACKED = {*SHORT_TARS, *UNPACKERS}
+_OTHER_PACKED = (".zstd", ".gzip", ".bgz", ".bzip2", ".bz")  # known since reading version 3
 
 OnRead: TypeAlias = Callable[[int], None]
 
@@ -260,8 +261,10 @@ def refuse_pointer(name: str, head: bytes) -> None:
         raise OperatingError("DATA-22", f"{quote(name)} is {pointer.what}", pointer.next_step)
 
 
-def find_suffix(name: str) -> str:
+def find_suffix(name: str, reading: int = 2) -> str:
     """Return what a file's name ends in without a compression, in lower case: ``.csv``; nothing for ``.csv`` alone."""
+    if reading > 2 and name.lower().endswith(_OTHER_PACKED):
+        name = name.rpartition(".")[0]
     stem, dot, last = name.rpartition("/")[2].rpartition(".")
     if (suffix := dot + last.lower()) not in _PACKED:
         return suffix if stem else ""
@@ -276,6 +279,14 @@ def split_compression(name: str) -> tuple[str, str]:
     if suffix in SHORT_TARS:
         return plain + ".tar", SHORT_TARS[suffix]
     return (plain, suffix) if suffix in UNPACKERS else (name, "")
+
+
+def find_compression(name: str, head: bytes, reading: int) -> str:
+    """Return how a file is compressed: by its content since reading version 3, and by its name where that is silent."""
+    named = split_compression(name)[1]
+    if reading < 3:
+        return named
+    return detect_compression(head) or ("" if named and is_text(head) and tell_page(name, head) is None else named)
 
 
 class Expanded:
@@ -366,6 +377,9 @@ def _check_name(name: str) -> str:
 
 
 def _follow(place: Path, *roots: Path) -> Path:
+    if place.is_symlink() and not place.exists():
+        fact = f"cannot read {place}: it is a dangling link to {quote(str(place.readlink()))}"
+        refuse("FILE-01", fact, "restore the file that it points to, or remove the link")
     real = Path(os.path.realpath(place, strict=True))
     if not any(real.is_relative_to(root) for root in roots):
         refuse("DATA-11", f"{place} is a link out of the folder")

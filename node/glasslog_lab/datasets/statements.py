@@ -91,6 +91,8 @@ def _describe(measured: DatasetMeasured) -> Facts:
         "recordForm": measured.record_form, "reading": measured.reading, "records": measured.records,
         "bytes": measured.size,
     }  # fmt: skip
+    if measured.contents:
+        found["recordContents"] = list(measured.contents)
     if measured.normal_root is not None:
         found["normalForms"] = {
             "root": {"digest": {RECORDS: measured.normal_root.hex()}}, "version": NORMAL_FORM,

@@ -16,11 +16,13 @@ from zlib import adler32
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.texts import quote
 from glasslog_lab.datasets.compressions import CHUNK_BYTES
+from glasslog_lab.datasets.content_kinds import classify_file
 from glasslog_lab.datasets.contents import CONTENT_BYTES_MAX, Files, Samples
 from glasslog_lab.datasets.folders import is_left
 from glasslog_lab.datasets.options import Notes, ReadOptions
 from glasslog_lab.datasets.pieces import Piece, ReadPiece
 from glasslog_lab.datasets.record import Record, read_bytes, read_file, read_sample
+from glasslog_lab.datasets.signatures import HEAD_BYTES
 from glasslog_lab.datasets.sources import Expanded, refuse_pointer
 
 _BLOCK = 512
@@ -193,7 +195,7 @@ class TarReader:
 def read_members(name: str, stream: Expanded, options: ReadOptions, notes: Notes) -> Iterator[Piece]:
     """Yield the files in an archive, as of files in a folder; raises as ``TarReader.members``."""
     members = _list_members(name, stream, options, notes)
-    return _in_pieces(name, stream, members, lambda some: Files(name, some, options.texts))
+    return in_pieces(name, stream, members, lambda some: Files(name, some, options.texts))
 
 
 def read_samples(name: str, stream: Expanded, options: ReadOptions, notes: Notes) -> Iterator[Piece]:
@@ -203,10 +205,10 @@ def read_samples(name: str, stream: Expanded, options: ReadOptions, notes: Notes
         OperatingError: DATA-19 as ``TarReader.members``, or a part twice in a sample, or more than 4,096 of them.
     """
     samples = _list_samples(name, stream, options, notes)
-    return _in_pieces(name, stream, samples, lambda some: Samples(name, some, options.texts))
+    return in_pieces(name, stream, samples, lambda some: Samples(name, some, options.texts))
 
 
-def _in_pieces(
+def in_pieces(
     name: str, stream: Expanded, found: Iterator[T | Record], make: Callable[[list[T]], Piece]
 ) -> Iterator[Piece]:
     """Yield small records some at a time, and those that are read already by themselves."""
@@ -236,6 +238,7 @@ def _list_members(name: str, stream: Expanded, options: ReadOptions, notes: Note
         if options.reading > 1 and is_left(member):
             notes.add(_LEFT, name, read_otherwise=True)
         else:
+            notes.contents |= classify_file(member, stream.peek(min(size, HEAD_BYTES)), size)
             yield _read_member(reader, member, size, options)
 
 

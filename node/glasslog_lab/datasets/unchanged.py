@@ -18,13 +18,13 @@ from typing import NamedTuple
 from blake3 import blake3
 
 from glasslog_host.errors import OperatingError
-from glasslog_lab.cache import Cache, is_settled
+from glasslog_lab.cache import Cache, flush_writes, is_reusable
 from glasslog_lab.datasets.index import DatasetFile, MeasuredAs, RecordsIndex
 from glasslog_lab.datasets.job import Job, identify
 from glasslog_lab.datasets.keys import RecordRoots
 from glasslog_lab.datasets.manifest import FileTotals
 from glasslog_lab.datasets.options import Planned
-from glasslog_lab.walking import Listing, PlainKey, glance_at_all, list_local_devices, look_at, look_at_all
+from glasslog_lab.walking import Listing, PlainKey, glance_at_all, list_trusted_devices, look_at, look_at_all
 
 KEPT_BYTES_MIN = 4 << 20  # less is read anew in less time than it takes to tell the software apart
 _FILE_BYTES = 4 << 10  # what it costs to open one
@@ -54,19 +54,24 @@ class LastPass:
         self._name = blake3(os.fsencode(index.resolve())).hexdigest(16) + ".index"
         self._started_ns, self._record = time.time_ns(), cache.load(self._name)
         self._keys = list[PlainKey | None]()
-        # A key that a network file system gives without asking may be an old one: it then fits no later run.
-        look = glance_at_all if self._record is None else partial(look_at_all, local=list_local_devices())
+        self._trusted = list_trusted_devices()
+        look = glance_at_all if self._record is None else partial(look_at_all, local=self._trusted)
         state = blake3()
         for names, places in files.in_batches():
             self._keys += (keys := look(places))
             state.update(marshal.dumps((keys, "\0".join(names)), _BY_VALUE))
-        is_wanted = self._record is not None or self._is_worth_keeping
+        is_wanted, self._is_flushed = self._is_worth_keeping, False
         self._about = blake3(identify(job) + f"{told!a}\n".encode() + state.digest()).digest() if is_wanted else b""
 
     def list_sizes(self, planned: Planned) -> list[int]:
         """Return about how large these of the files are, so that nobody has to look again."""
         keys = dict(zip((name for names, _ in self._files.in_batches() for name in names), self._keys, strict=True))
         return [0 if (key := keys[source.name]) is None else key[2] for source, _ in planned]
+
+    def prepare(self) -> None:
+        """Make any later write to a file change its key. Call this before the files are read."""
+        places = (place for _, some in self._files.in_batches() for place in some)
+        self._is_flushed = self._is_worth_keeping and flush_writes(places)
 
     def find(self) -> Indexed | None:
         """Return what was found, if the files, the options and the index are as they were; else None."""
@@ -86,15 +91,15 @@ class LastPass:
 
     def keep(self, found: Indexed) -> None:
         """Record the index that was just written, while no other pass can write it."""
-        if self._is_worth_keeping:
+        if self._is_flushed:
             record = {"about": self._about, "totals": found.totals, "notes": found.notes}
             with suppress(OSError, UnicodeEncodeError):
                 self._cache.store(self._name, record | {"index": _digest(self._index)})
 
     @cached_property
     def _is_worth_keeping(self) -> bool:
-        """Whether all files had settled, and are enough. Only then is there a record, so who finds one need not ask."""
-        keys = [key for key in self._keys if key and is_settled(key, self._started_ns)]
+        """Whether the key of every file can be trusted, and they are enough. Only then is a record made or used."""
+        keys = [key for key in self._keys if key and is_reusable(key, self._started_ns, self._trusted)]
         work = sum([size for _, _, size, _, _ in keys]) + _FILE_BYTES * len(keys)
         return len(keys) == len(self._keys) and work >= KEPT_BYTES_MIN
 

@@ -7,6 +7,7 @@ from functools import lru_cache
 from hashlib import sha256
 from mimetypes import guess_type
 
+from glasslog_lab.datasets.content_kinds import classify_file
 from glasslog_lab.datasets.kernel import has_kernel
 from glasslog_lab.datasets.options import Notes, ReadOptions
 from glasslog_lab.datasets.signatures import HEAD_BYTES, is_text, tell_content, tell_page
@@ -36,6 +37,8 @@ def describe_small_files(
         digests, texts = describe_files(contents, HEAD_BYTES)
     else:
         digests, texts = [sha256(data).digest() for data in contents], bytes(len(contents))
+    for name, data in zip(names, contents, strict=True):
+        notes.contents |= classify_file(name, data, len(data))
     if _is_noted(options):
         for name, data, is_sure_text in zip(names, contents, texts, strict=True):
             notes.add(_describe_whole(name, data[:HEAD_BYTES], is_sure_text=is_sure_text == 1), name)

@@ -72,7 +72,7 @@ class Drawing:
 
         self.index = index
         self._draw, self._count = draw, count
-        self._reader = SequenceReader(index.epoch, index.one_in)
+        self._reader = SequenceReader(index.epoch, index.one_in, index.reading)
         self._kept: list[NDArray[np.uint64]] = []
         self._best = dict[int, Place]()  # by rank
         self._largest = -1  # rank that may still be asked for, once there are enough
@@ -80,7 +80,7 @@ class Drawing:
         self._struck = np.unique(np.concatenate([np.zeros(0, np.uint64), *[found for *_, found in self._public]]))
 
     def _read_public(self, path: Path | Location, options: ReadOptions) -> tuple[bytes, NDArray[np.uint64]]:
-        found = SequenceSet(self.index.epoch, self.index.one_in)
+        found = SequenceSet(self.index.epoch, self.index.one_in, self.index.reading)
         root = measure_texts(DataFiles(path=path, options=ReadOptions(tmp=options.tmp)), found.add)
         return root, found.numbers()
 

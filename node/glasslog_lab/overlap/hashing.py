@@ -5,6 +5,7 @@ What a sequence is, and its number, is defined in ``glasslog.detection.overlap.s
 
 from __future__ import annotations
 
+import re
 import sys
 from collections.abc import Sequence
 from functools import lru_cache
@@ -15,11 +16,13 @@ from glasslog.detection.overlap.sequences import (
     MIXING,
     WORDS,
     cut_words,
+    decode_texts,
     fold,
     hash_word,
     largest_kept,
     tell_character,
 )
+from glasslog.records.unicode import PINNED_READING
 from glasslog_host.errors import OperatingError
 from glasslog_host.installation import advise_extra
 from glasslog_lab.datasets.kernel import has_kernel
@@ -30,6 +33,7 @@ if TYPE_CHECKING:
 
     from glasslog_kernel.words import Sequences
 
+_PROSE = re.compile(rb"[A-DF-HJ-MO-Z]")  # no JSON token begins with one of these
 _KNOWN_WORDS_MAX = 1 << 20
 _TOGETHER_CHARACTERS = 4 << 20  # words take some ten times the room of their text
 
@@ -45,7 +49,7 @@ class Kept(NamedTuple):
 class Hasher:
     """Finds the sequences that an index keeps, under one epoch. ``sequences`` counts all that it has seen."""
 
-    def __init__(self, epoch: bytes, one_in: int) -> None:
+    def __init__(self, epoch: bytes, one_in: int, reading: int = PINNED_READING) -> None:
         """Raise OperatingError EXTRA-01 where numpy is not installed."""
         try:
             import numpy as np
@@ -53,7 +57,7 @@ class Hasher:
             step = advise_extra("detect")
             raise OperatingError("EXTRA-01", "sequences are found with the Python package numpy", step) from error
         self._largest = np.uint64(largest_kept(one_in))
-        self._epoch = epoch
+        self._epoch, self._reading = epoch, reading
         self._words = _find_words(epoch)
         self.sequences = 0
 
@@ -74,17 +78,14 @@ class Hasher:
         import numpy as np
 
         if has_kernel():
-            from glasslog_kernel.boundary import pack
-
-            # Half of a surrogate pair separates words, as the mark does that stands for it.
-            found = find_packed(pack(text.encode(errors="replace") for text in texts), self._epoch, int(self._largest))
+            found = find_packed(_pack(texts), self._epoch, int(self._largest), self._reading)
             self.sequences += found.seen
             places, firsts = np.frombuffer(found.texts, np.int64), np.frombuffer(found.words, np.int64)
             return Kept(np.frombuffer(found.numbers, np.uint64), places + first, firsts)
         words, ends = list[str](), list[int]()
         for text in texts:
             before = len(words)
-            words += cut_words(text)
+            words += cut_words(text, self._reading)
             ends.append(len(words))
             self.sequences += max(0, len(words) - before - WORDS + 1)
         if len(self._words) > _KNOWN_WORDS_MAX:
@@ -102,11 +103,32 @@ class Hasher:
         return Kept(numbers[at], places + first, at - bounds[places])
 
 
-def find_packed(texts: bytes, epoch: bytes, largest: int) -> Sequences:
+def decode_packed(texts: bytes, reading: int) -> bytes:
+    """Apply ``decode_texts`` to texts that the kernel has packed: each behind its length, in 8 bytes."""
+    if reading < PINNED_READING or not (b'"' in texts or b"\\" in texts):
+        return texts
+    parts, at = list[bytes](), 0
+    while at < len(texts):
+        end = at + 8 + int.from_bytes(texts[at : at + 8], "little")
+        text = texts[at:end]
+        is_plain = text.find(b"\\", 8) < 0 and (_PROSE.match(text, 8) or text.find(b'"', 8) < 0)
+        parts.append(text if is_plain else _pack(decode_texts([text[8:].decode()], reading)))
+        at = end
+    return b"".join(parts)
+
+
+def _pack(texts: Sequence[str]) -> bytes:
+    from glasslog_kernel.boundary import pack
+
+    # Half of a surrogate pair separates words, as the mark does that stands for it.
+    return pack(text.encode(errors="replace") for text in texts)
+
+
+def find_packed(texts: bytes, epoch: bytes, largest: int, reading: int) -> Sequences:
     """Return what the kernel finds in texts that are packed for it. It is told what this Python knows of Unicode."""
     from glasslog_kernel import words
 
-    folded, characters = fold(words.list_unfolded(texts)), _told.characters
+    folded, characters = fold(words.list_unfolded(texts), reading), _told.characters
     while isinstance(found := words.find_sequences(texts, folded, characters, epoch, largest), str):
         more = bytearray(characters.ljust(sys.maxunicode + 1, b"\0"))
         for character in found:

@@ -1,6 +1,9 @@
 """The index of a data set's sequences: made in the pass that attests it, asked later (specs/overlap.md, H4).
 
-    magic · the sequences' keys, as ``datasets.keys`` has them · a CBOR array: epoch, one in, records root · its length
+    magic · the sequences' keys, as ``datasets.keys`` has them · a CBOR array · its length
+
+The array has the epoch, one in, the records root, and since release 0.3.0 the reading version, the number of records
+and how many of them gave no text.
 
 Sequences are to this index what records are to a data set: the same tree, the same blinding, the same proofs.
 """
@@ -20,6 +23,7 @@ from glasslog import codec
 from glasslog.errors import DecodeError
 from glasslog.predicates.values import RECORDS
 from glasslog.records import Blinding, Exclusion, Inclusion
+from glasslog.records.unicode import PINNED_READING
 from glasslog_host.errors import OperatingError
 from glasslog_host.files import cannot_read, cannot_write
 from glasslog_lab.datasets.facts import Facts
@@ -70,13 +74,14 @@ class IndexMaker:
     """Writes the index of the sequences that ``measure_dataset`` finds; ``check`` may refuse its records root first."""
 
     def __init__(
-        self, path: Path, epoch: bytes, one_in: int, blinding: Blinding | None, check: Callable[[bytes], object]
-    ) -> None:
+        self, path: Path, epoch: bytes, one_in: int, blinding: Blinding | None, check: Callable[[bytes], object],
+        reading: int = PINNED_READING,
+    ) -> None:  # fmt: skip
         """Raise OperatingError EXTRA-01 where numpy is not installed."""
         self._path, self._check = path, check
         from glasslog_lab.overlap.texts import SequenceKeying  # not above: slow, and most passes do without
 
-        self.keying = SequenceKeying(epoch, one_in, blind_index(blinding, epoch))
+        self.keying = SequenceKeying(epoch, one_in, blind_index(blinding, epoch), reading)
         self.keying.key_records([])
         self.made: IndexMade | None = None
 
@@ -89,14 +94,15 @@ class IndexMaker:
         self._check(records_root)
         path, epoch, one_in, blinding = self._path, self.keying.epoch, self.keying.one_in, self.keying.blinding
         if not keys.tell():
-            raise _explain_nothing(found.sequences, one_in)
+            raise _explain_nothing(found, one_in)
         writer = replace(writer, keys_root=hash_bucket_keys(blinding))
         partial = path.with_name(path.name + ".partial")
         try:
             with partial.open("wb") as file:
                 file.write(MAGIC)
                 roots = writer.write(file, keys, order=False)
-                footer = codec.encode([_DOMAIN, epoch, one_in, records_root])
+                about = self.keying.reading, found.records, found.without_text
+                footer = codec.encode([_DOMAIN, epoch, one_in, records_root, *about])
                 file.write(footer + len(footer).to_bytes(4, "big"))
                 file.flush()
                 os.fsync(file.fileno())
@@ -109,16 +115,20 @@ class IndexMaker:
         self.made = IndexMade(path, roots.records, roots.distinct, one_in, epoch, found.sequences, found.without_text)
 
 
-def _explain_nothing(sequences: int, one_in: int) -> OperatingError:
-    if not sequences:
+def _explain_nothing(found: Found, one_in: int) -> OperatingError:
+    if not (sequences := found.sequences):
         fact = "there is no text of eight words in the data set, so nothing of it can be looked for"
+        fact += f": {found.without_text} of its {found.records} records gave no text" if found.without_text else ""
         return OperatingError("OVERLAP-07", fact, "leave --overlap out; text in an unusual encoding is saved as UTF-8")
     fact = f"of {sequences} sequences in the data set none is kept, where one in {one_in} is"
     return OperatingError("OVERLAP-07", fact, f"add --one-in {max(1, sequences // (2 * ENOUGH))}")
 
 
 class OverlapIndex:
-    """An index, open for proofs. ``records_root`` is that of the data set that it was made from."""
+    """An index, open for proofs. ``records_root`` is that of the data set that it was made from.
+
+    ``without_text`` of its ``records`` gave no text; both are 0 where the index does not say.
+    """
 
     def __init__(self, path: Path) -> None:
         """Open an index.
@@ -135,6 +145,8 @@ class OverlapIndex:
             r, end = whole.read_footer(MAGIC, _DOMAIN)
             self.epoch, self.one_in = r.bytes("epoch", exactly=32), r.uint("one in")
             self.records_root = r.bytes("records root", exactly=32)
+            about = [r.uint(name) for name in ("reading", "records", "without text")] if r.left else [2, 0, 0]
+            self.reading, self.records, self.without_text = about
             r.end()
             self._keys = Keys(whole._replace(start=len(MAGIC), size=end - len(MAGIC)))
         except (DecodeError, OperatingError) as error:

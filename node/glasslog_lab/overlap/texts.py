@@ -7,11 +7,12 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from glasslog.detection.overlap.asking import Part, ShownRecord, sequence_digest
-from glasslog.detection.overlap.sequences import find_texts, largest_kept, list_texts
+from glasslog.detection.overlap.sequences import decode_texts, find_texts, largest_kept, list_texts
 from glasslog.records import Blinding
+from glasslog.records.unicode import PINNED_READING
 from glasslog_lab.datasets.canonical_json import write
 from glasslog_lab.datasets.record import Record
-from glasslog_lab.overlap.hashing import Hasher, Kept, find_packed
+from glasslog_lab.overlap.hashing import Hasher, Kept, decode_packed, find_packed
 
 if TYPE_CHECKING:
     import numpy as np
@@ -69,9 +70,9 @@ class Place:
 class SequenceReader:
     """Finds the kept sequences of records; ``without_text`` counts records in which there is nothing to read."""
 
-    def __init__(self, epoch: bytes, one_in: int) -> None:
+    def __init__(self, epoch: bytes, one_in: int, reading: int) -> None:
         """Raise OperatingError EXTRA-01 where numpy is not installed."""
-        self._hasher = Hasher(epoch, one_in)
+        self._hasher, self._reading = Hasher(epoch, one_in, reading), reading
         self.without_text = 0
 
     @property
@@ -85,6 +86,7 @@ class SequenceReader:
         for record in records:
             found = list_record_texts(record)
             self.without_text += not found
+            found = decode_texts(found, self._reading)
             texts += found
             places += [(record, at) for at in range(len(found))]
         return self._hasher.find(texts), places
@@ -109,16 +111,17 @@ class SequenceKeying:
     epoch: bytes
     one_in: int
     blinding: Blinding | None
+    reading: int = PINNED_READING
 
     def key_records(self, records: Sequence[Record]) -> SequenceKeys:
         """Return the keys of the sequences in records that were read with ``ReadOptions.texts``."""
-        reader = SequenceReader(self.epoch, self.one_in)
+        reader = SequenceReader(self.epoch, self.one_in, self.reading)
         numbers = reader.read(records)[0].numbers.tolist()
         return SequenceKeys(self._key(numbers), reader.sequences, reader.without_text)
 
     def key_packed(self, texts: bytes, without_text: int) -> SequenceKeys:
         """Return the keys of the sequences in the texts that the kernel has found in records."""
-        found = find_packed(texts, self.epoch, largest_kept(self.one_in))
+        found = find_packed(decode_packed(texts, self.reading), self.epoch, largest_kept(self.one_in), self.reading)
         return SequenceKeys(self._key(memoryview(found.numbers).cast("Q").tolist()), found.seen, without_text)
 
     def _key(self, numbers: Sequence[int]) -> bytes:
@@ -129,9 +132,9 @@ class SequenceKeying:
 class SequenceSet:
     """Gathers the kept sequences of records, each once: 8 bytes for each that came."""
 
-    def __init__(self, epoch: bytes, one_in: int) -> None:
+    def __init__(self, epoch: bytes, one_in: int, reading: int) -> None:
         """Raise OperatingError EXTRA-01 where numpy is not installed."""
-        self.reader = SequenceReader(epoch, one_in)
+        self.reader = SequenceReader(epoch, one_in, reading)
         self._found: list[NDArray[np.uint64]] = []
 
     def add(self, records: Sequence[Record]) -> None:

@@ -116,6 +116,9 @@ class Dataset(Predicate):
         "True where the roots are keyed, so that a stranger cannot try out guesses.", default=None
     )
     record_form: Name | None = member("What a record is and how it becomes bytes.", default=None)
+    record_contents: tuple[Name, ...] = member(
+        "What the records were measured to contain, such as text or tokens.", default=()
+    )
     reading: Count | None = member("Version of the rules by which files were read; 1 where left out.", default=None)
     records: Count | None = member("How many records.", default=None)
     bytes: Count | None = member("Size of the files.", default=None)

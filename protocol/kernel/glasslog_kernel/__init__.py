@@ -7,6 +7,6 @@ to the functions of the Rust module of its name. All let go of the GIL, and may 
 from glasslog_kernel.boundary import KernelError
 
 # Raised with every change of what a function takes or makes, here and in glasslog_lab/datasets/kernel.py.
-INTERFACE = 3
+INTERFACE = 4
 
 __all__ = ["INTERFACE", "KernelError"]

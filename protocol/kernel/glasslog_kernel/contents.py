@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from array import array
-from collections.abc import Collection, Sequence
+from collections.abc import Callable, Collection, Sequence
 from itertools import chain
 from typing import NamedTuple
 
@@ -26,15 +26,16 @@ def key_contents(
     secret: bytes,
     normal_fields: Sequence[str] | None,
     shapes: int,
+    unassigned: Callable[[int], bool] | None = None,
 ) -> KeyedContents:
     """Return the keys of files; with ``samples``, which has the names of their parts, of the samples that they are.
 
     Without ``normal_fields`` no normal forms are made. An empty ``secret`` blinds nothing. At most so many ``shapes``
-    are told apart.
+    are told apart. ``unassigned`` as in ``describe_unicode``.
     """
     sizes, counts = (array("Q", map(len, some)).tobytes() for some in (contents, samples or ()))
     names = "\0".join(chain.from_iterable(samples or ())).encode()
-    unicode = b"" if normal_fields is None else describe_unicode()
+    unicode = b"" if normal_fields is None else describe_unicode(unassigned)
     fields = pack(name.encode(errors="surrogatepass") for name in normal_fields or ())
     parts = call("key_contents", b"".join(contents), sizes, names, counts, secret, unicode, fields, shapes)
     return KeyedContents(parts[0], parts[1], unpack_numbers(parts[2]), unpack_numbers(parts[3]))

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from typing import NamedTuple
 
 from glasslog_kernel.boundary import Bytes, call, pack, unpack_numbers
@@ -17,6 +17,7 @@ class Wanted(NamedTuple):
     normal_fields: Sequence[str]
     texts: bool
     outlines: int
+    unassigned: Callable[[int], bool] | None = None  # as ``describe_unicode`` takes it
 
 
 class Left(NamedTuple):
@@ -63,7 +64,8 @@ def key_json_lines(data: Bytes, wanted: Wanted, *, field: str | None, above: byt
 
 
 def _key(name: str, data: Bytes, wanted: Wanted, *more: bytes | int) -> KeyedLines:
-    unicode, fields = describe_unicode() if wanted.normal else b"", _pack_names(wanted.normal_fields)
+    unicode = describe_unicode(wanted.unassigned) if wanted.normal else b""
+    fields = _pack_names(wanted.normal_fields)
     parts = call(name, data, wanted.secret, unicode, fields, wanted.texts, wanted.outlines, *more)
     [without_text], left = map(unpack_numbers, parts[3:5])
     lines = [Left(*left[at : at + 4]) for at in range(0, len(left), 4)]

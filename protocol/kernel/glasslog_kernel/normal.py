@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from functools import cache
 from unicodedata import combining, decomposition, is_normalized, normalize
 
@@ -20,13 +20,13 @@ def normalise_texts(texts: Iterable[bytes]) -> list[bytes]:
 
 
 @cache
-def describe_unicode() -> bytes:
+def describe_unicode(unassigned: Callable[[int], bool] | None = None) -> bytes:
     """Return what ``src/unicode.rs`` has to know of characters, in lines.
 
     The first says how many code points are described. The others are a letter and numbers: ``s`` white space, ``c`` a
     mark and its class, ``d`` a character and all its parts, ``p`` one and the pair that is joined to it, ``x`` one that
     NFC replaces. Describing a plane takes time, so the last ones, which hardly a text uses, are left to Python, as long
-    as nothing in them is made of parts.
+    as nothing in them is made of parts. Code points that are ``unassigned`` get no traits.
     """
     planes = [_list_characters(plane) for plane in range(_PLANES)]
     while is_normalized("NFD", planes[-1]):
@@ -37,7 +37,8 @@ def describe_unicode() -> bytes:
     for at in range(0, len(characters), _PAGE):
         if not is_normalized("NFD", page := characters[at : at + _PAGE]):
             lines += _describe_parts(page)
-    return "\n".join(lines).encode()
+    kept = (line for line in lines[1:] if unassigned is None or not unassigned(int(line.split()[1])))
+    return "\n".join([lines[0], *kept]).encode()
 
 
 def _list_characters(plane: int) -> str:

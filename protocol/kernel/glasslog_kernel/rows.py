@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from typing import NamedTuple, TypeAlias
 
 from glasslog_kernel.boundary import Bytes, pack, unpack_numbers
@@ -20,10 +20,11 @@ class Wanted(NamedTuple):
     texts: bool
     record: Form
     meaning: Form
+    unassigned: Callable[[int], bool] | None = None  # as ``describe_unicode`` takes it
 
     def list_arguments(self) -> list[Bytes | int]:
         """Return it as ``Rows::read`` takes it."""
-        unicode = describe_unicode() if self.normal else b""
+        unicode = describe_unicode(self.unassigned) if self.normal else b""
         return [self.secret, unicode, self.texts, *_pack_form(self.record), *_pack_form(self.meaning)]
 
 

@@ -18,6 +18,7 @@ from glasslog.codec import ArrayReader, Value
 from glasslog.detection.overlap.sequences import (
     WORDS,
     cut_words,
+    decode_texts,
     hash_sequence,
     largest_kept,
     list_texts,
@@ -34,6 +35,7 @@ from glasslog.records import (
     sample_content,
     verify_proof,
 )
+from glasslog.records.unicode import PINNED_READING
 
 QUESTIONS_BYTES_MAX = 256 << 20
 ANSWERS_BYTES_MAX = 64 << 20
@@ -86,12 +88,15 @@ class ShownRecord:
         }
         return record_digest(self.kind, sample_content(parts))
 
-    def cut_texts(self) -> list[list[str]]:
+    def cut_texts(self, reading: int = PINNED_READING) -> list[list[str]]:
         """Return the words of each of its texts."""
         if self.content is not None:
-            return [cut_words(text) for text in list_texts(self.kind, self.content)]
-        contents = [part.content for part in self.parts if part.content is not None]
-        return [cut_words(text) for content in contents for text in list_texts("bytes", content)]
+            texts = list_texts(self.kind, self.content)
+        else:
+            texts = [
+                text for part in self.parts if part.content is not None for text in list_texts("bytes", part.content)
+            ]
+        return [cut_words(text, reading) for text in decode_texts(texts, reading)]
 
 
 class Question(NamedTuple):
@@ -165,8 +170,10 @@ class Questions:
             public=public, records=records, asked=asked,
         )  # fmt: skip
 
-    def verify(self) -> list[int]:
+    def verify(self, reading: int = PINNED_READING) -> list[int]:
         """Return the number of each sequence that is asked for, once it is shown to be in the owner's data set.
+
+        ``reading`` is the reading version of the index that is asked.
 
         Raises:
             ProofError: OVERLAP-02, a record is not under the owner's root, or a question names no sequence of it, or
@@ -178,7 +185,7 @@ class Questions:
         found = dict[int, int]()
         for at, record in enumerate(self.records):  # one at a time: words take more room than their text
             _check_record(record, at, self.owner)
-            texts = record.cut_texts()
+            texts = record.cut_texts(reading)
             found |= {place: self._find(texts, place) for place in asked.pop(at, ())}
         if asked:
             raise ProofError("OVERLAP-02", f"question {min(asked.values())[0]} is about a record that is not shown")

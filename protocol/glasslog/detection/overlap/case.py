@@ -16,7 +16,7 @@ from glasslog.errors import MissingError, ProofError
 from glasslog.policy import Policy
 from glasslog.predicates.base import statement_id
 from glasslog.predicates.coins import Beacon
-from glasslog.predicates.dataset import Dataset, OverlapIndex
+from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.values import RECORDS, STATEMENT, Commitment
 from glasslog.sentences import say
 from glasslog.statement import Statement
@@ -58,6 +58,7 @@ class Index:
     one_in: int
     epoch: bytes
     stated: Stated
+    reading: int = 1  # of its dataset, which decides how texts become n-grams
 
 
 @dataclass(frozen=True, slots=True)
@@ -195,16 +196,18 @@ def draw_from(index: Index, random: bytes) -> bytes:
 def _make_side(root: bytes, said: Sequence[tuple[Stated, Dataset]]) -> Side:
     first, dataset = said[0]
     own = [one for one in said if one[0].author == first.author]  # anybody can state a root, and an index with it
-    indexes = [_read_index(stated, dataset.overlap) for stated, dataset in own if dataset.overlap is not None]
+    indexes = [_read_index(stated, dataset) for stated, dataset in own]
     issuer = None if dataset.issuer is None else dataset.issuer.name
     return Side(root, dataset.name, issuer, first, tuple([one for one in indexes if one is not None]))
 
 
-def _read_index(stated: Stated, said: OverlapIndex) -> Index | None:
+def _read_index(stated: Stated, dataset: Dataset) -> Index | None:
+    if (said := dataset.overlap) is None:
+        return None
     root, epoch = _read_digest(said.root, RECORDS), _read_digest(said.epoch, "sha256")
-    return (
-        None if root is None or epoch is None or not said.one_in else Index(root, said.kept, said.one_in, epoch, stated)
-    )
+    if root is None or epoch is None or not said.one_in:
+        return None
+    return Index(root, said.kept, said.one_in, epoch, stated, dataset.reading or 1)
 
 
 def _read_digest(commitment: Commitment | None, name: str) -> bytes | None:

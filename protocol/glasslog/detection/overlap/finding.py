@@ -22,9 +22,10 @@ from glasslog.detection.overlap.shares import (
 from glasslog.errors import MissingError, ProofError
 from glasslog.predicates.examining import GradedFinding, Method, Share, TestedRule, Tries
 from glasslog.predicates.values import RECORDS, Commitment, Organisation, Resource
+from glasslog.records.unicode import PINNED_READING
 from glasslog.sentences import say
 
-METHOD = "word sequences v1 (specs/overlap.md)"
+METHOD = "word sequences v{} (specs/overlap.md)"
 
 
 @dataclass(frozen=True, slots=True)
@@ -81,12 +82,13 @@ def make_finding(
     if outcome == "linked":
         rules = (*rules, _judge_chance(there, count, pairs or 1))
     estimate = min(max(there * WHOLE // count, bounds.low), bounds.high)
+    version = 1 if asked.index.reading < PINNED_READING else 2
     return GradedFinding(
         test="overlap",
         suspect=Resource(name=asked.other.name, digest={RECORDS: asked.other.root}),
         reference=Resource(name=asked.owner.name, digest={RECORDS: asked.owner.root}),
         access="records",
-        method=Method(name=METHOD, parameters=_tell_parameters(questions)),
+        method=Method(name=METHOD.format(version), parameters=_tell_parameters(questions)),
         outcome=outcome,
         grade=grade(outcome, None, rules),
         tries=(Tries(what="pairs of versions", count=str(pairs or 1), note=rules[3].note),),

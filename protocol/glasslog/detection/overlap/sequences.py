@@ -14,6 +14,8 @@ from hashlib import blake2b
 from typing import Any, cast
 from unicodedata import category, name, normalize
 
+from glasslog.records.unicode import PINNED_READING, mask_newer
+
 WORDS = 8  # in a sequence
 NUMBERS = 1 << 64
 FACTOR = 0x9E3779B97F4A7C15
@@ -34,6 +36,12 @@ _MARKS = (  # the longer mark before its own beginning
     (b"\0\0\xfe\xff", "utf-32-be"), (b"\xfe\xff", "utf-16-be"),
 )  # fmt: skip
 _BYTES = "$bytes"  # what a `typed` record calls a value of bytes (specs/datasets.md, D3)
+# JSON, JSON Lines, or a line cut from either: only strings and other tokens. Each attempt is linear in the text.
+_STRING = r'"(?:[^"\\]++|\\["\\/bfnrt]|\\u[0-9a-fA-F]{4})*+"'
+_JSON_TOKENS = rf"(?:[\ufeff \t\r\n{{}}\[\],:0-9+.eE-]++|{_STRING}|true|false|null|NaN|Infinity)*+"
+_STRING_OR_KEY = rf"({_STRING})([ \t\r\n]*+:)?"
+_ESCAPES = r"(?:\\u[0-9a-fA-F]{4})++"
+_NESTING_MAX = 4  # of JSON in a string of JSON
 
 
 class _Characters(dict[int, int | str | None]):
@@ -54,22 +62,22 @@ class _Characters(dict[int, int | str | None]):
 _characters = _Characters()
 
 
-def cut_words(text: str) -> list[str]:
+def cut_words(text: str, reading: int = PINNED_READING) -> list[str]:
     """Return the words of a text, in order (H1)."""
     words, at = list[str](), 0
     while (found := _BEYOND_ASCII.search(text, at)) is not None:  # most lines are plain, and quick to read
         start, end = text.rfind("\n", at, found.start()) + 1 or at, text.find("\n", found.end())
         end = len(text) if end < 0 else end
         words += text[at:start].lower().translate(_characters).split()
-        words += _cut_line(text[start:end])
+        words += _cut_line(text[start:end], reading)
         at = end
     words += text[at:].lower().translate(_characters).split()
     return words
 
 
-def fold(text: str) -> str:
+def fold(text: str, reading: int = PINNED_READING) -> str:
     """Return a text in the form in which its words are cut."""
-    return normalize("NFKC", text).casefold()
+    return normalize("NFKC", mask_newer(text) if reading >= PINNED_READING else text).casefold()
 
 
 def tell_character(character: str) -> tuple[str, int | None]:
@@ -78,8 +86,8 @@ def tell_character(character: str) -> tuple[str, int | None]:
     return character.translate(_characters), _CHARACTERS.get((found and found.lastgroup) or "")
 
 
-def _cut_line(line: str) -> list[str]:
-    folded = fold(line)
+def _cut_line(line: str, reading: int) -> list[str]:
+    folded = fold(line, reading)
     words = folded.translate(_characters).split()
     if _compile(_UNSPACED).search(folded) is None:
         return words
@@ -142,6 +150,18 @@ def list_texts(kind: str, content: bytes) -> list[str]:
         return list(find_texts(json.loads(content), typed=kind == "typed"))
     except (ValueError, RecursionError):
         return []
+
+
+def decode_texts(texts: Iterable[str], reading: int = PINNED_READING) -> list[str]:
+    """Return texts as their reader sees them: of JSON its strings, and no character as an escape sequence (H3)."""
+    return [*texts] if reading < PINNED_READING else [decoded for text in texts for decoded in _decode(text, 0)]
+
+
+def _decode(text: str, depth: int) -> list[str]:
+    if '"' in text and depth < _NESTING_MAX and _compile(_JSON_TOKENS).fullmatch(text):
+        strings = [string for string, colon in _compile(_STRING_OR_KEY).findall(text) if not colon]
+        return [decoded for string in strings for decoded in _decode(json.loads(string, strict=False), depth + 1)]
+    return [_compile(_ESCAPES).sub(lambda found: json.loads(f'"{found[0]}"'), text) if "\\" in text else text]
 
 
 def find_texts(value: Any, *, typed: bool) -> Iterator[str]:  # noqa: ANN401  any JSON
