@@ -8,6 +8,7 @@ from hashlib import sha256
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from glasslog.gate.faults import Waive, read_waivers
 from glasslog.rules import NEWEST
 from glasslog.statement import Statement, encode_statement, to_json
 from glasslog_api.statement_lookup import Places
@@ -74,13 +75,17 @@ class Submitter:
     wait: bool
     as_is: bool
     dry_run: bool
+    waive: Waive = None
 
     def check(self, *outputs: Path | None) -> None:
         """Check the destination, and the folders of the files to be written, before any file is read.
 
         Raises:
-            OperatingError: EMIT-02 ``wait`` without a node; CLIENT-03, CLIENT-06 an unusable node address; FILE-08.
+            OperatingError: EMIT-02 ``wait`` without a node; CLIENT-03, CLIENT-06 an unusable node address; FILE-08;
+                GATE-06 a malformed waiver.
         """
+        with as_operating():
+            read_waivers(self.waive)
         for path in outputs:
             if path is not None and not path.absolute().parent.is_dir():
                 fact = f"cannot write {path}: there is no folder {path.parent}"
@@ -107,5 +112,5 @@ class Submitter:
         for warning in list_warnings([statement], places.node):
             places.on_note(warning)
         with Client(places.node, token_file=places.token_file, spool=places.spool) as client:
-            (receipt,) = client.submit([statement], wait=self.wait, as_is=self.as_is)
+            (receipt,) = client.submit([statement], wait=self.wait, as_is=self.as_is, waive=self.waive)
         return receipt

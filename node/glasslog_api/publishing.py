@@ -12,6 +12,7 @@ from typing import Any
 
 from glasslog.bundle.model_proof import ModelProof
 from glasslog.errors import ProtocolError
+from glasslog.gate.faults import Waive, read_waivers
 from glasslog.gate.holding import GATE
 from glasslog.predicates.base import list_subjects
 from glasslog.predicates.evaluation import Evaluation
@@ -117,7 +118,7 @@ class Publication:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class _Request:
-    """The checked arguments of ``publish`` that decide what is attested."""
+    """The checked arguments of ``publish`` that decide what is attested and sent."""
 
     location: Location
     name: str
@@ -132,8 +133,13 @@ class _Request:
     data: Sequence[str]
     fingerprint: bool
     main: str | None
+    data_source: str | None
+    data_license: str | None
+    dry_run: bool
+    as_is: bool
+    waivers: frozenset[str]
     on_progress: OnProgress
-    on_note: OnNote
+    on_note: NoteCollector
 
     @property
     def names_lineage(self) -> bool:
@@ -153,7 +159,7 @@ def publish(  # noqa: PLR0913  keyword arguments, one for each option of the com
     fingerprint: bool = True, main: str | None = None, proof: StrPath | None = None,
     node: StrPath | None = None, token_file: StrPath | None = None, policy: StrPath | None = None,
     log: StrPath | None = None, dry_run: bool = False, as_is: bool = False, timeout: float = TIMEOUT_SECONDS,
-    ask: Ask | None = None, on_progress: OnProgress | None = None, on_note: OnNote | None = None,
+    waive: Waive = None, ask: Ask | None = None, on_progress: OnProgress | None = None, on_note: OnNote | None = None,
 ) -> Publication:  # fmt: skip
     """Publish a model: attest its datasets, run, weights, fingerprint, evaluations and release, and write its proof.
 
@@ -181,6 +187,7 @@ def publish(  # noqa: PLR0913  keyword arguments, one for each option of the com
         log: Where to read the log, such as the node's data folder. Default: the node.
         dry_run: Send nothing and write no proof; return what would become public.
         as_is: Send even what the pre-submission check takes for a secret or a typo.
+        waive: IDs of single findings of that check to let pass, as its refusal gives them.
         timeout: How many seconds to wait for the validators.
         ask: Asks the user for a dataset's source or licence. Without it, a missing one is an error.
         on_progress: Called with a stage, the units done and the total.
@@ -196,40 +203,51 @@ def publish(  # noqa: PLR0913  keyword arguments, one for each option of the com
         >>> glasslog.publish("out/merged", name="smol-sums@1", license="Apache-2.0").proof
         'out/merged/glasslog.proof'
     """
-    notes = NoteCollector(on_note)
     with _advising(), translate_errors(), as_operating(), ExitStack() as stack:
-        project, target = Project.find(), resolve_node(node)
+        project, target, waivers = Project.find(), resolve_node(node), read_waivers(waive)
         facts = _check_facts(project, name, license, description)
         results = [Result.parse(text) for text in list_values(evaluations)]
-        session = None
-        if target is not None:
-            token = resolve_token_file(token_file, target)
-            client = stack.enter_context(Client(target.value, token_file=None if token is None else token.path))
-            session = LogSession(client, os.fspath(log or target.value), _choose_policy(policy, target), timeout, stack)
-        elif not dry_run:
+        if target is None and not dry_run:
             refuse("CLIENT-03", "no node is named", "add --node with your node's config.toml, or add a context")
+        session = None if target is None else _open_session(stack, target, token_file, log, policy, timeout)
         request = _Request(
-            location=resolve(model), **facts, results=results, harness=harness,
+            location=resolve(model), **facts, results=results, harness=harness, data=list_values(data), main=main,
             run=None if run is True else run if run is None or run is False else Path(run),
-            base=None if base is None else os.fspath(base),
+            base=None if base is None else os.fspath(base), fingerprint=fingerprint,
             adapters=[resolve(each).require_path("adapters are searched locally") for each in list_values(adapter)],
-            data=list_values(data), fingerprint=fingerprint, main=main, on_progress=on_progress or ignore_progress,
-            on_note=notes,
+            data_source=data_source, data_license=data_license, dry_run=dry_run, as_is=as_is, waivers=waivers,
+            on_progress=on_progress or ignore_progress, on_note=NoteCollector(on_note),
         )  # fmt: skip
-        proof_path = _place_proof(request, proof)
-        measured = _measure(request)
-        history = [] if session is None else session.read_history(request.name, request.version)
-        own = OwnEntries("publisher", None) if session is None else session.own
-        given = {key: text for key, text in (("source", data_source), ("license", data_license)) if text is not None}
-        plan = ReleasePlan(request.name, request.version, request.license, measured, own, notes, history)
-        _fill(plan, request, ReleaseDatasets(project, given, own.find, ask, notes))
-        planned = compare_with_log(plan.statements, own)
-        plan.check_is_corrected(any(each.logged is None and not each.retracted for each in planned[:-1]))
-        pending = [each for each in planned if each.logged is None]
-        gaps = _check([each.statement for each in pending], own, as_is=as_is)
-        if session is not None and not dry_run:
-            session.send(pending, as_is=as_is)
-            planned = _write_proof(plan, session.own, request.location, proof_path)
+        return _release(request, project, session, _place_proof(request, proof), ask)
+
+
+def _open_session(
+    stack: ExitStack, node: Setting, token_file: StrPath | None, log: StrPath | None, policy: StrPath | None,
+    timeout: float,
+) -> LogSession:  # fmt: skip
+    token = resolve_token_file(token_file, node)
+    client = stack.enter_context(Client(node.value, token_file=None if token is None else token.path))
+    return LogSession(client, os.fspath(log or node.value), _choose_policy(policy, node), timeout, stack)
+
+
+def _release(
+    request: _Request, project: Project, session: LogSession | None, proof_path: Path | None, ask: Ask | None
+) -> Publication:
+    """Plan the attestations and check them; unless it is a dry run, send them and write the proof."""
+    notes, dry_run, measured = request.on_note, request.dry_run, _measure(request)
+    history = [] if session is None else session.read_history(request.name, request.version)
+    own = OwnEntries("publisher", None) if session is None else session.own
+    terms = {"source": request.data_source, "license": request.data_license}
+    given = {key: text for key, text in terms.items() if text is not None}
+    plan = ReleasePlan(request.name, request.version, request.license, measured, own, notes, history)
+    _fill(plan, request, ReleaseDatasets(project, given, own.find, ask, notes))
+    planned = compare_with_log(plan.statements, own)
+    plan.check_is_corrected(any(each.logged is None and not each.retracted for each in planned[:-1]))
+    pending = [each for each in planned if each.logged is None]
+    gaps = _check([each.statement for each in pending], own, request)
+    if session is not None and not dry_run:
+        session.send(pending, as_is=request.as_is, waivers=request.waivers)
+        planned = _write_proof(plan, session.own, request.location, proof_path)
     new = {each.id for each in pending}
     return Publication(
         name=request.name, version=request.version, publisher=None if session is None else session.author,
@@ -384,10 +402,10 @@ def _take_fingerprint(request: _Request, measured: ModelMeasured) -> Statement |
     return state_imprint(taken, request.name)
 
 
-def _check(statements: Sequence[Statement], own: OwnEntries, *, as_is: bool) -> tuple[str, ...]:
+def _check(statements: Sequence[Statement], own: OwnEntries, request: _Request) -> tuple[str, ...]:
     """Run the pre-submission check and the custody rules, and return the gaps that remain."""
-    if not as_is:
-        GATE.hold([encode_statement(statement, NEWEST) for statement in statements])
+    if not request.as_is:
+        GATE.hold([encode_statement(statement, NEWEST) for statement in statements], request.waivers)
     problems = precheck(statements, own.author, own.lookup)
     if contradictions := [problem for problem in problems if problem.is_contradiction]:
         found = "; ".join(f"{problem.rule}: {problem.fact}" for problem in contradictions[:5])

@@ -99,7 +99,7 @@ class LogSession:
                 return history
             self._wait([key])
 
-    def send(self, pending: Sequence[Planned], *, as_is: bool) -> None:
+    def send(self, pending: Sequence[Planned], *, as_is: bool, waivers: frozenset[str] = frozenset()) -> None:
         """Submit attestations in order, and wait until a checkpoint covers them all.
 
         Raises:
@@ -111,7 +111,7 @@ class LogSession:
             key = sha256(item + b"".join(index.to_bytes(8, "big") for index in planned.retracted)).hexdigest()
             keys.append(self._release_key if planned.statement["predicateType"] == Release.type_uri() else key)
             try:
-                self._client.submit_packed(replace(next(pack([item])), key=keys[-1], as_is=as_is))
+                self._client.submit_packed(replace(next(pack([item])), key=keys[-1], as_is=as_is, waivers=waivers))
             except ClientError as error:
                 if error.code != "SUBMIT-09":
                     raise

@@ -10,8 +10,8 @@ What is submitted goes under a key made from its bytes (``glasslog_lab.spool``),
 another, never enters it twice. With a spool it is durable there before anything is sent, and stays there until a node
 has taken it. Without one, what no node takes is an error.
 
-Before anything is kept or sent, the gate looks at it (specs/statements.md, V11). ``as_is=True`` says that statements
-are meant as they stand, whatever it finds.
+Before anything is kept or sent, the gate looks at it (specs/statements.md, V11). ``waive=[ID]`` lets one finding
+pass, by the ID that the refusal gives; ``as_is=True`` turns the check off.
 """
 
 from __future__ import annotations
@@ -27,16 +27,16 @@ import httpx
 import tenacity
 
 from glasslog.errors import ProtocolError
-from glasslog.gate.faults import Fault, GateError
+from glasslog.gate.faults import LISTED_MAX, Fault, GateError, Waive, read_waivers, spell_query, spell_waivers
 from glasslog.gate.holding import GATE
 from glasslog.rules import FIRST, Rules
 from glasslog.statement import Statement, encode_statement
 from glasslog_host.commands import spell_command
-from glasslog_host.errors import OperatingError
+from glasslog_host.errors import OperatingError, as_operating
 from glasslog_host.node_address import UNIX_PREFIX
 from glasslog_host.plain_http import NO_TLS
 from glasslog_lab.node_address import NodeAddress, find_node, spell_for_node
-from glasslog_lab.spool import BATCH_BYTES_MAX, BATCH_STATEMENTS_MAX, Spool, Waiting, cut_items, is_ours, pack
+from glasslog_lab.spool import BATCH_BYTES_MAX, BATCH_STATEMENTS_MAX, Spool, Waiting, is_ours, pack
 
 ArtifactError = OperatingError  # its first name, by which programs import it from here
 
@@ -192,7 +192,9 @@ class Client:
         if self._node is not None:
             self._node.close()
 
-    def submit(self, statements: Sequence[Statement], *, wait: bool = False, as_is: bool = False) -> list[Receipt]:
+    def submit(
+        self, statements: Sequence[Statement], *, wait: bool = False, as_is: bool = False, waive: Waive = None
+    ) -> list[Receipt]:
         """Submit statements, in as few submissions as they fit in; with ``wait`` return once they are published.
 
         Raises:
@@ -204,7 +206,7 @@ class Client:
             items = self.encode(statements)
         except ProtocolError as error:
             raise OperatingError(error.code, error.fact, "correct it; nothing was sent") from error
-        return self.submit_encoded(items, wait=wait, as_is=as_is)
+        return self.submit_encoded(items, wait=wait, as_is=as_is, waive=waive)
 
     def encode(self, statements: Sequence[Statement]) -> list[bytes]:
         """Return statements as they enter the node's log; without a node, as they may enter any.
@@ -229,11 +231,12 @@ class Client:
         return FIRST if self._node is None else Rules.of(self._node.ask_version())
 
     def submit_encoded(
-        self, items: Sequence[bytes], *, wait: bool = False, apart: bool = False, as_is: bool = False
-    ) -> list[Receipt]:
+        self, items: Sequence[bytes], *, wait: bool = False, apart: bool = False, as_is: bool = False,
+        waive: Waive = None,
+    ) -> list[Receipt]:  # fmt: skip
         """Submit statements that are canonical CBOR already, ``apart`` each for itself; otherwise as ``submit``."""
         packed = [batch for item in items for batch in pack([item])] if apart else list(pack(items))
-        batches = [replace(batch, as_is=as_is) for batch in packed]
+        batches = [replace(batch, as_is=as_is, waivers=_read_waivers(waive)) for batch in packed]
         self._hold(batches)
         if self.spool is not None:
             for batch in batches:
@@ -284,7 +287,7 @@ class Client:
         """
         faults, count = list[Fault](), 0
         for batch in batches:
-            found = _judge(batch, count)
+            found = batch.judge(count)
             count += len(batch.ids)
             if found and not self._has_taken(batch.key):
                 faults += found
@@ -296,9 +299,11 @@ class Client:
         except ClientError:
             return False
 
-    def stream(self, *, count: int = BATCH_STATEMENTS_MAX, seconds: float = 1.0, as_is: bool = False) -> Stream:
+    def stream(
+        self, *, count: int = BATCH_STATEMENTS_MAX, seconds: float = 1.0, as_is: bool = False, waive: Waive = None
+    ) -> Stream:
         """Return a stream: statements given one by one, submitted ``count`` at a time or after ``seconds``."""
-        return Stream(self, count, seconds, as_is=as_is)
+        return Stream(self, count, seconds, as_is=as_is, waive=waive)
 
     def fetch(self, path: str) -> bytes:
         """Return what the node answers where a path of its HTTP interface is asked for, such as a bundle.
@@ -309,18 +314,22 @@ class Client:
         return self._require_node().fetch(path)
 
     def send_spool(
-        self, *, wait: bool = False, on_receipt: Callable[[Receipt], None] = lambda _: None, as_is: bool = False
-    ) -> Drained:
+        self, *, wait: bool = False, on_receipt: Callable[[Receipt], None] = lambda _: None, as_is: bool = False,
+        waive: Waive = None,
+    ) -> Drained:  # fmt: skip
         """Send everything in the spool, oldest first; what is damaged or refused does not keep the rest.
 
         Can be stopped anywhere and called again. With ``wait``, submissions that an earlier call left with the node
-        are followed too. ``as_is``: all of it is meant as it stands, not only what was kept so.
+        are followed too. ``as_is``: all of it is meant as it stands, not only what was kept so. ``waive`` also
+        applies to submissions that the check refused earlier: those whose refusal names it are tried again.
 
         Raises:
             OperatingError: SPOOL-01, SPOOL-02; ClientError where the node does not answer or lets nobody write.
         """
         if self.spool is None or self._node is None:
             raise OperatingError("CLIENT-03", "sending a spool needs the spool and a node", "name both")
+        waivers = _read_waivers(waive)
+        self.spool.restore_waived(waivers)
         problems = self.spool.take_in()
         if problems and (rules := self.find_rules()) != FIRST:
             problems = self.spool.take_in(rules)
@@ -331,6 +340,7 @@ class Client:
             try:
                 item = self.spool.read(name)
                 if item is not None:
+                    item = replace(item, waivers=item.waivers | waivers)
                     if not as_is:
                         self._hold_back(item)
                     receipts.append(self._send(item, as_is=as_is))
@@ -358,12 +368,15 @@ class Client:
         """
         assert self._node is not None, "asked only where there is a node"
         assert self.spool is not None, "asked only where there is a spool"
-        faults = _judge(item)
+        faults = item.judge()
         if not faults or self._node.knows(item.key):
             return
-        anyway = spell_for_node("submit", self.spool.refused_path(item), "--as-is", key=item.key)
+        needed = spell_waivers(item.waivers | {fault.waiver for fault in faults[:LISTED_MAX]})
+        waived = spell_for_node("submit", self.spool.folder, *needed)
+        unchecked = spell_for_node("submit", self.spool.refused_path(item), "--as-is", key=item.key)
+        step = f"attest it again, corrected; or waive these findings: {waived}; or skip every check: {unchecked}"
         try:
-            _refuse(faults, len(item.ids), f"state it anew without that; if it is meant as it stands: {anyway}")
+            _refuse(faults, len(item.ids), step)
         except OperatingError as error:
             self.spool.refuse(item, error)
             raise
@@ -395,9 +408,10 @@ class Stream:
     Nothing runs in the background: time is looked at when a statement is given.
     """
 
-    def __init__(self, client: Client, count: int, seconds: float, *, as_is: bool = False) -> None:
+    def __init__(self, client: Client, count: int, seconds: float, *, as_is: bool = False, waive: Waive = None) -> None:
         self._client = client
         self._as_is = as_is
+        self._waivers = _read_waivers(waive)
         self._count = count
         self._seconds = seconds
         self._items = list[bytes]()
@@ -421,7 +435,7 @@ class Stream:
         except ProtocolError as error:
             raise OperatingError(error.code, error.fact, "correct it; it was not taken") from error
         if not self._as_is:
-            _refuse(GATE.judge([item]), 1)
+            _refuse(GATE.judge([item], waivers=self._waivers), 1)
         if not self._items:
             self._since = monotonic()
         self._items.append(item)
@@ -431,19 +445,14 @@ class Stream:
 
     def flush(self) -> list[Receipt]:
         """Submit what was given; what fails is still there to be flushed again. Raises as ``Client.submit``."""
-        receipts = self._client.submit_encoded(self._items, as_is=self._as_is)
+        receipts = self._client.submit_encoded(self._items, as_is=self._as_is, waive=self._waivers)
         self._items, self._bytes = [], 0
         return receipts
 
 
-def _judge(waiting: Waiting, first: int = 0) -> list[Fault]:
-    """Return what the gate says to a submission, items counted from ``first``. To what is none, the node says it."""
-    if waiting.as_is:
-        return []
-    try:
-        return GATE.judge(list(cut_items(waiting.body, waiting.media_type)), first)
-    except ProtocolError:
-        return []
+def _read_waivers(waive: Waive) -> frozenset[str]:
+    with as_operating():
+        return read_waivers(waive)
 
 
 def _refuse(faults: Sequence[Fault], count: int, next_step: str | None = None) -> None:
@@ -502,7 +511,7 @@ class _Node:
     def post(self, item: Waiting, *, as_is: bool) -> None:
         """Submit; returns once it is durably taken."""
         headers = {"content-type": item.media_type, "idempotency-key": item.key}
-        path = "/v1/submissions?as_is=true" if as_is else "/v1/submissions"
+        path = "/v1/submissions" + spell_query(item.waivers, as_is=as_is)
         answer = self._ask("POST", path, content=item.body, headers=headers)
         if answer.get("submission") != item.key or (item.ids and answer.get("count") != len(item.ids)):
             raise _strange(self.name, 200)

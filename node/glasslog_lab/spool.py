@@ -5,6 +5,7 @@
     SPOOL/<digest>.cbor                     statements, canonical CBOR one after another (RFC 8742): one submission
     SPOOL/<digest>.sealed, <digest>.cose    sealed items; a third party's signed statement
     SPOOL/<digest>.as-is.cbor               one that is meant as it stands, whatever the gate says to it
+    SPOOL/waivers/<digest>                  the waivers that a submission was spooled with, one on each line
     SPOOL/done/                             what a node has taken, beside <digest>.taken.json or <digest>.published.json
     SPOOL/refused/                          what a node refused for good, beside <digest>.json, which says why
 
@@ -29,6 +30,8 @@ from pathlib import Path
 from glasslog.codec import read_item
 from glasslog.cose import parse_signed_statement
 from glasslog.errors import DecodeError, ProtocolError
+from glasslog.gate.faults import Fault, read_waivers
+from glasslog.gate.holding import GATE
 from glasslog.rules import FIRST, NEWEST, Rules
 from glasslog.sealing.sealed import SEALED_ITEM
 from glasslog.statement import decode_statement, encode_statement, from_json
@@ -57,6 +60,7 @@ class Waiting:
     """One submission: its idempotency ``key``, its ``body``, and the ids of its statements, none where it is sealed.
 
     ``as_is``: it is meant as it stands (specs/statements.md, V14); its file's name says so to whoever sends it.
+    ``waivers`` are the findings that the check lets pass; they travel beside the body, never in it.
     """
 
     key: str
@@ -64,6 +68,14 @@ class Waiting:
     media_type: str
     ids: tuple[str, ...]
     as_is: bool = False
+    waivers: frozenset[str] = frozenset()
+
+    def judge(self, first: int = 0) -> list[Fault]:
+        """Return the check's findings, with items counted from ``first``. A malformed body is the node's to refuse."""
+        try:
+            return [] if self.as_is else GATE.judge(list(cut_items(self.body, self.media_type)), first, self.waivers)
+        except ProtocolError:
+            return []
 
 
 class Spool:
@@ -79,6 +91,9 @@ class Spool:
             OperatingError: SPOOL-01, it cannot be written.
         """
         path = self._path(item)
+        if item.waivers:  # first, so that the submission never waits without them
+            with _writing(self.folder), _writing(self.folder / "waivers"):
+                write_whole(self.folder / "waivers" / item.key, "\n".join([*sorted(item.waivers), ""]).encode())
         with _writing(self.folder):
             if item.as_is:  # said of what waits already
                 with suppress(FileNotFoundError):
@@ -143,7 +158,29 @@ class Spool:
         key = path.stem.removesuffix(AS_IS_ENDING)
         if sha256(body).hexdigest() != key:
             raise OperatingError("SPOOL-03", f"{path} is damaged: its bytes are not those of its name")
-        return Waiting(key, body, MEDIA_TYPES[path.suffix], _list_ids(path, body), _is_as_is(path))
+        ids = _list_ids(path, body)
+        return Waiting(key, body, MEDIA_TYPES[path.suffix], ids, _is_as_is(path), self.read_waivers(key))
+
+    def read_waivers(self, key: str) -> frozenset[str]:
+        """Return the waivers that a submission was spooled with. A damaged file waives nothing."""
+        try:
+            return read_waivers(_read(self.folder / "waivers" / key).decode().split())
+        except (OSError, ValueError, ProtocolError, OperatingError):
+            return frozenset()
+
+    def restore_waived(self, waivers: frozenset[str]) -> None:
+        """Queue again each refused submission whose refusal names one of these waivers. It is checked again.
+
+        Raises:
+            OperatingError: SPOOL-01, SPOOL-02.
+        """
+        refused = self.folder / "refused"
+        for path in sorted(filter(is_ours, refused.glob("*"))) if waivers else ():
+            reason = refused / f"{path.name.partition('.')[0]}.json"
+            with _writing(self.folder), suppress(FileNotFoundError):
+                if not waivers.isdisjoint(re.findall(r"--waive (\w+)", reason.read_text(errors="replace"))):
+                    self._move(path, self.folder)
+                    reason.unlink()
 
     def settle(self, item: Waiting, receipt: Mapping[str, object]) -> None:
         """Record durably that a node has taken a submission, then move it to ``done``.

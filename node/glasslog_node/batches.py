@@ -7,7 +7,7 @@ validates every piece with the validators' own code.
 from __future__ import annotations
 
 import json
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from hashlib import sha256
 
@@ -65,7 +65,7 @@ class Batch:
     ``statements`` may be cut by guess, which is right for every batch whose pieces all prove canonical: one
     statement's bytes are never the beginning of another's. Where a piece is refused, ``exactly`` cuts again,
     slowly and surely, so that the refusal names the statement that deserves it. ``sealed``: sealed items may stand
-    among them (specs/secrecy.md, X2). ``as_is``: they are meant as they stand (statements.md, V14).
+    among them (specs/secrecy.md, X2). ``as_is``: no check; ``waivers``: findings to pass (statements.md, V14).
     """
 
     statements: Sequence[bytes]
@@ -73,6 +73,7 @@ class Batch:
     exactly: Callable[[], Sequence[bytes]] = field(repr=False)
     sealed: bool = False
     as_is: bool = False
+    waivers: frozenset[str] = frozenset()
 
 
 def batch_of(statements: Sequence[bytes], *, as_is: bool = False) -> Batch:
@@ -205,14 +206,14 @@ def list_items(body: bytes, media_type: str) -> Sequence[bytes]:
     return items
 
 
-def hold_back(items: Sequence[bytes]) -> None:
+def hold_back(items: Sequence[bytes], waivers: Collection[str] = ()) -> None:
     """Ask the gate about items that a node would take.
 
     Raises:
         HeldBackError: GATE-nn, they are not to enter the log as they stand.
     """
     try:
-        GATE.hold(items)
+        GATE.hold(items, waivers)
     except GateError as error:
         raise HeldBackError(error) from error
 

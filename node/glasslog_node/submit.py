@@ -134,7 +134,7 @@ class Author(Desk):
             raise RequestError("SUBMIT-02", fact, status=429)
         items = tuple(self._validated(batch))
         if not batch.as_is:
-            await _hold(items)
+            await _hold(items, batch.waivers)
         weight = self._weigh(items)
         self._waiting_bytes += weight  # before it is spooled: the press may take it before this task runs again
         try:
@@ -386,7 +386,7 @@ class Author(Desk):
         self._changed = trio.Event()
 
 
-async def _hold(items: Sequence[bytes]) -> None:
+async def _hold(items: Sequence[bytes], waivers: frozenset[str]) -> None:
     """Ask the gate about the items, and let the rest of the node run in between.
 
     Raises:
@@ -396,7 +396,7 @@ async def _hold(items: Sequence[bytes]) -> None:
     for start in range(0, len(items), _HELD_AT_ONCE):
         if start:
             await trio.lowlevel.checkpoint()
-        faults += GATE.judge(items[start : start + _HELD_AT_ONCE], start)
+        faults += GATE.judge(items[start : start + _HELD_AT_ONCE], start, waivers)
     if faults:
         raise HeldBackError(GateError(faults, len(items)))
 

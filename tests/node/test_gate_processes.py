@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import re
+import shlex
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from itertools import count
 from pathlib import Path
@@ -10,7 +12,7 @@ from typing import Any
 import httpx
 import pytest
 
-from gate_cases import make_faulty
+from gate_cases import make_faulty, make_run, make_word
 from glasslog.statement import Statement, encode_statement, to_json
 from glasslog_cli.lab.emit import Destination, emit
 from glasslog_host.errors import OperatingError
@@ -149,6 +151,68 @@ def test_faulty_statement_enters_no_way_but_as_it_stands(network: testnets.Testn
     entered = read_log(network, len(taken))
     assert [one for one in refused if is_in(one, entered)] == []
     assert [one for one in taken if not is_in(one, entered)] == []
+
+
+def send_waived(network: testnets.Testnet, way: str, folder: Path, statement: Statement, waivers: list[str]) -> str:
+    """Send a statement with waivers, and return what was said."""
+    lab, options = network.labs[0], "".join(f" --waive {waiver}" for waiver in waivers)
+    config = str(lab.config_path)
+    if way == "submit":
+        return run_command(f"submit {write(folder, statement)}{options} --config {config}")[2]
+    if way == "attest":
+        return catch(lambda: emit([statement], Destination(as_json=True, node=config, waive=waivers)))
+    if way == "spool":  # the waivers stay in the spool for whoever sends it
+        said = catch(lambda: emit([statement], Destination(as_json=True, spool=folder, waive=waivers)))
+        if not said:
+            assert run_command(f"submit {folder} --show-public")[0] == 0
+        return said or run_command(f"submit {folder} --config {config}")[2]
+    if way == "stream":
+        with Client(config) as to:
+            return catch(lambda: to.stream(count=1, waive=waivers).send(statement))
+    node = lab if way == "/v1/submissions" else network.validators[0]
+    headers = {"authorization": f"Bearer {read_token(node.config.token_path)}", "content-type": "application/cose"}
+    url, query = f"http://{node.config.http.bind}{way}", {"waive": waivers}
+    answer = httpx.post(url, params=query, content=sign(statement), headers=headers, timeout=30, trust_env=False)
+    return answer.content.decode("utf-8", "replace")
+
+
+@pytest.mark.processes
+def test_waiver_passes_one_finding_every_way_and_stays_out_of_the_log(
+    network: testnets.Testnet, tmp_path: Path
+) -> None:
+    taken, refused, used = list[Statement](), list[Statement](), set[str]()
+    for way in ("submit", "attest", "spool", "stream", "/v1/submissions", "/entries"):
+        folder = tmp_path / f"{next(NUMBERS)}"
+        folder.mkdir()
+        flagged, other = (make_run(next(NUMBERS), key=make_word(32, seed=seed)) for seed in (1, 2))
+        (waiver,) = set(re.findall(r"--waive (\w+)", send_waived(network, way, folder, flagged, [])))
+        assert "GATE-05" in send_waived(network, way, folder, other, [waiver]), way
+        assert "GATE-06" in send_waived(network, way, folder, flagged, ["all"]), way
+        assert "GATE-" not in send_waived(network, way, folder, flagged, [waiver]), way
+        taken.append(flagged)
+        refused.append(other)
+        used.add(waiver)
+    wait_until(lambda: all(is_in(statement, read_log(network, 0)) for statement in taken))
+    entered = read_log(network, 0)
+    assert not any(is_in(statement, entered) for statement in refused)
+    assert not any(waiver.encode() in leaf for waiver in used for leaf in entered)
+
+
+@pytest.mark.processes
+def test_statement_spooled_before_the_check_was_stricter_is_sent_by_the_printed_command(
+    network: testnets.Testnet, tmp_path: Path
+) -> None:
+    statement, config = make_run(next(NUMBERS), key=make_word(32), other_key=make_word(32)), network.labs[0].config_path
+    Spool(tmp_path).put(next(pack([encode_statement(statement)])))
+    status, _, said = run_command(f"submit {tmp_path} --config {config}")
+    assert status == 1
+    first = re.findall(r"--waive (\w+)", said)[0]
+    status, _, said = run_command(f"submit {tmp_path} --waive {first} --config {config}")
+    assert (status, said.count("[--waive ")) == (1, 1)
+    (printed,) = re.findall(r"waive these findings: glasslog (.*?) --config CONFIG", said)
+    assert run_command(f"{printed} --config {shlex.quote(str(config))}")[0] == 0
+    assert list((tmp_path / "refused").iterdir()) == []
+    wait_until(lambda: is_in(statement, read_log(network, 0)))
 
 
 def find_token(statement: Any) -> str:

@@ -20,7 +20,7 @@ from example_counts import few
 from gate_cases import make_faulty, make_run, make_word
 from glasslog import codec
 from glasslog.codes import list_families
-from glasslog.gate.faults import SHOWN_MAX, Fault, GateError
+from glasslog.gate.faults import LISTED_MAX, Fault, GateError
 from glasslog.gate.holding import Gate, judge_item, judge_statement
 from glasslog.gate.searching import search, search_text
 from glasslog.predicates.base import Predicate
@@ -276,13 +276,15 @@ def test_signed_statement_is_judged_by_what_it_signs() -> None:
 # --- refusals -------------------------------------------------------------------------------------------
 
 
-def test_refusal_lists_the_first_faults_and_counts_the_others() -> None:
+def test_refusal_names_each_finding_once_and_counts_those_past_the_limit() -> None:
     items = [encode_statement(one) for number in range(4) for one in (make_run(number), *make_faulty(number).values())]
     with pytest.raises(GateError) as refusal:
         Gate().hold(items)
     assert refusal.value.fact.startswith("statement 1: predicate.buildDefinition.")
-    assert refusal.value.fact.endswith(f"; and {12 - SHOWN_MAX} more")
+    assert refusal.value.fact.count("[--waive ") == 4 + 2, "four tokens, and two typos that all statements share"
     assert [fault.statement for fault in refusal.value.faults] == [1, 2, 3, 5, 6, 7, 9, 10, 11, 13, 14, 15]
+    with pytest.raises(GateError, match=r"; and 7 more$"):
+        Gate().hold([encode_statement(make_run(tokens=[TOKEN] * (LISTED_MAX + 7)))])
 
 
 def test_manual_has_every_code_of_the_gate() -> None:
@@ -295,10 +297,23 @@ def test_manual_has_every_code_of_the_gate() -> None:
 # --- forms ------------------------------------------------------------------------------------------------
 
 texts = st.sampled_from(
-    ["step 1", "step 2", "--token", TOKEN, make_word(37), "x" * 37, "a" * 37, "L0", "L2", "2026-12-01T00:00:00Z"]
+    [
+        "step 1",
+        "step 2",
+        "--token",
+        "api_key",
+        TOKEN,
+        make_word(37),
+        "x" * 37,
+        "a" * 37,
+        "L0",
+        "L2",
+        "2026-12-01T00:00:00Z",
+    ]
 )
 members = st.dictionaries(
-    st.sampled_from(["name", "value", "token", "note", "kty", "d", "level", "license", "started", "worldSize"]),
+    st.sampled_from(["name", "value", "token", "note", "key", "wandb", "kty", "d", "level", "license", "started",
+                     "worldSize"]),
     texts | st.integers(0, 1 << 40) | st.lists(texts, max_size=3) | st.floats(0, 1), max_size=4,
 )  # fmt: skip
 kinds = st.sampled_from(["urn:x:y", "urn:glasslog:predicate:training-run:v1", "urn:glasslog:predicate:withdrawal:v1"])

@@ -23,12 +23,13 @@ import typer
 from glasslog_cli.output import print_error, print_json, print_line
 from glasslog_host.commands import spell_command
 from glasslog_host.contexts import PolicyUsed, resolve_node
-from glasslog_host.errors import OperatingError
+from glasslog_host.errors import OperatingError, as_operating
 from glasslog_host.files import write_whole
 from glasslog_lab.node_address import NodeAddress as Address
 from glasslog_lab.node_address import find_node, spell_for_node
 
 if TYPE_CHECKING:
+    from glasslog.gate.faults import Waive
     from glasslog.rules import Rules
     from glasslog.statement import Statement
     from glasslog_lab.client import Drained, Receipt
@@ -66,6 +67,10 @@ Wait = Annotated[bool, typer.Option("--wait", help="With --node: wait until a pu
 AsIs = Annotated[
     bool, typer.Option("--as-is", help="Publish what the gate refuses: it is meant so, and stays in the log for ever.")
 ]
+Waivers = Annotated[
+    list[str] | None,
+    typer.Option("--waive", metavar="ID", help="Let one finding of the pre-submission check pass. Repeatable."),
+]
 AuthorName = Annotated[
     str | None, typer.Option("--author", envvar="GLASSLOG_AUTHOR", help="With --show-public: your member name.")
 ]
@@ -84,6 +89,7 @@ class Destination:
     token_file: TokenFile = None
     author: AuthorName = None
     as_is: AsIs = False
+    waive: Waivers = None
     from_environment: set[str] = field(default_factory=set[str], compare=False)
     """Not an option: the fields that an environment variable set, until the user has been told."""
 
@@ -149,8 +155,6 @@ def emit(
             cannot be written; SPOOL-nn, CLIENT-nn or the node's own, where it could not be spooled or sent.
     """
     from glasslog.errors import ProtocolError
-    from glasslog.gate.faults import GateError
-    from glasslog.gate.holding import GATE
     from glasslog_host.showing import describe_item
 
     if not statements:
@@ -158,12 +162,9 @@ def emit(
     check_destination(to)
     try:
         items = _encode(statements, to)
-        if not to.as_is:
-            GATE.hold(items)
-    except GateError as error:
-        raise OperatingError(error.code, error.fact, error.next_step) from error
     except ProtocolError as error:
         raise OperatingError(error.code, error.fact, "correct what the statement is made from") from error
+    check_items(items, to)
     if to.show_public:
         _show(items, to, beside or {})
         return
@@ -182,6 +183,26 @@ def emit(
         typer.echo(json.dumps(json.loads(text), indent=2, ensure_ascii=False) if len(items) == 1 else text.rstrip("\n"))
     for line in _lines(items, receipts, to):
         typer.echo(line, err=here)
+
+
+def check_items(items: Sequence[bytes], to: Destination) -> None:
+    """Run the pre-submission check on encoded statements, as ``--as-is`` and ``--waive`` say.
+
+    Raises:
+        OperatingError: GATE-nn.
+    """
+    from glasslog.gate.holding import GATE
+
+    if not to.as_is:
+        with as_operating():
+            GATE.hold(items, _read_waivers(to))
+
+
+def _read_waivers(to: Destination) -> frozenset[str]:
+    from glasslog.gate.faults import read_waivers
+
+    with as_operating():
+        return read_waivers(to.waive)
 
 
 def _warn_of_contradictions(statements: Sequence[Statement], to: Destination, *, apart: bool) -> None:
@@ -279,8 +300,11 @@ def check_destination(to: Destination, *beside: Path | None) -> None:
     """Check where statements are to go, and the files ``beside`` them, before the work of making them.
 
     Raises:
-        OperatingError: EMIT-02 options that do not go together, FILE-08 no folder to write into; CLIENT-03, CLIENT-06.
+        OperatingError: EMIT-02 options that do not go together, FILE-08 no folder to write into; CLIENT-03, CLIENT-06;
+            GATE-06 a malformed waiver.
     """
+    if to.waive:
+        _read_waivers(to)
     if to.wait and to.node is None and not to.show_public:
         raise OperatingError("EMIT-02", "--wait needs a node")
     for path in (None if to.show_public else to.output, *beside):
@@ -322,10 +346,12 @@ def _send(items: Sequence[bytes], to: Destination, *, apart: bool) -> list[Recei
     from glasslog_lab.client import Client
 
     with _using_spool(), Client(to.node, token_file=to.token_file, spool=to.spool) as client:
-        return client.submit_encoded(items, wait=to.wait, apart=apart, as_is=to.as_is)
+        return client.submit_encoded(items, wait=to.wait, apart=apart, as_is=to.as_is, waive=to.waive)
 
 
-def send_folder(folder: Path, address: str, token: str | None, *, wait: bool, json: bool, as_is: bool = False) -> None:
+def send_folder(
+    folder: Path, address: str, token: str | None, *, wait: bool, json: bool, as_is: bool = False, waive: Waive = None
+) -> None:
     """Send a spool to a node and say what became of it. Status: 0 all sent, 1 something is damaged or refused.
 
     Raises:
@@ -339,7 +365,7 @@ def send_folder(folder: Path, address: str, token: str | None, *, wait: bool, js
                 typer.echo(line)
 
     with _using_spool(), Client(Address(address, token), spool=folder, patience=_SPOOL_PATIENCE_SECONDS) as client:
-        drained = client.send_spool(wait=wait, on_receipt=tell, as_is=as_is)
+        drained = client.send_spool(wait=wait, on_receipt=tell, as_is=as_is, waive=waive)
     if json:
         typer.echo(_describe_drained(drained))
     else:
@@ -373,7 +399,7 @@ def _lines(items: Sequence[bytes], receipts: Sequence[Receipt], to: Destination)
     lines = [f"statement {_id(item)}" for item in items]
     if to.output is None:
         return [*lines, "Next: send it with --node ADDRESS, or keep it with --spool FOLDER"]
-    meant = ["--as-is"] if to.as_is else []
+    meant = ["--as-is"] if to.as_is else [word for waiver in to.waive or () for word in ("--waive", waiver)]
     spell = spell_command if _has_default_node() else spell_for_node
     return [*lines, f"Next: {spell('submit', to.output, '--wait', *meant)}"]
 

@@ -64,6 +64,7 @@ def command(  # noqa: PLR0913  one parameter for each option
     ] = None,
     dry_run: Annotated[bool, typer.Option("--dry-run", help="Show everything that would become public.")] = False,
     as_is: Annotated[bool, typer.Option("--as-is", help="Send what looks like a secret or a typo.")] = False,
+    waive: Annotated[list[str] | None, typer.Option(metavar="ID", help="Let one finding pass. Repeatable.")] = None,
     timeout: Annotated[float, typer.Option(min=1, help="Seconds to wait for the validators.")] = 600.0,
     json: Annotated[bool, typer.Option("--json", help="Print one JSON object.")] = False,
 ) -> None:
@@ -84,7 +85,7 @@ def command(  # noqa: PLR0913  one parameter for each option
             run=False if no_run else run, base=base, adapter=adapter, data=data, data_source=data_source,
             data_license=data_license, fingerprint=fingerprint, main=main, proof=proof, node=node,
             token_file=token_file, policy=policy, log=log, dry_run=dry_run, as_is=as_is, timeout=timeout,
-            ask=terminal.ask if sys.stdin is not None and sys.stdin.isatty() else None,
+            waive=waive, ask=terminal.ask if sys.stdin is not None and sys.stdin.isatty() else None,
             on_progress=terminal.show_progress, on_note=terminal.note,
         )  # fmt: skip
     if json:

@@ -15,14 +15,13 @@ from glasslog.bundle.disclosure import check_openings, disclosure_statement
 from glasslog.bundle.form import BUNDLE_BYTES_MAX, Bundle
 from glasslog.bundle.verifying import read_policy
 from glasslog.entry import SealedEntry, decode_leaf, read_prefix
-from glasslog.gate.holding import GATE
 from glasslog.policy import POLICY_BYTES_MAX
 from glasslog.sealing import bars
 from glasslog.sealing.envelope import ENVELOPE_BYTES_MAX, Reader, ReaderKey
 from glasslog.sealing.openings import encode_openings
 from glasslog.sealing.sealed import SEALED_ITEM, FieldOpening, StatementOpening, open_field
 from glasslog.statement import JSON_BYTES_MAX, Statement, decode_statement, encode_statement, from_json, to_json
-from glasslog_cli.lab.emit import AsIs, Destination, emit, with_destination
+from glasslog_cli.lab.emit import AsIs, Destination, Waivers, check_items, emit, with_destination
 from glasslog_host.commands import spell_command
 from glasslog_host.contexts import describe_policy
 from glasslog_host.errors import OperatingError, as_operating
@@ -72,12 +71,12 @@ def seal(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an argument
     author: Annotated[str, typer.Option(help="With --show-public: your member name.")] = "author",
     json: Json = False,
     as_is: AsIs = False,
+    waive: Waivers = None,
 ) -> None:
     """Seal a statement: content and salts go into the vault, 69 bytes go to the node."""
     value = from_json(in_utf8(read_small(statement, JSON_BYTES_MAX)))
     encoded = encode_statement(value)
-    if not as_is:
-        GATE.hold([encoded])
+    check_items([encoded], Destination(as_is=as_is, waive=waive))
     if public:
         typer.echo("\n  ".join(show_entry(SEALED_ITEM + bytes(66), author)))
         return

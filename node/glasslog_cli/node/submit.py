@@ -9,11 +9,12 @@ from typing import Annotated, Any
 
 import typer
 
+from glasslog.gate.faults import read_waivers, spell_query
 from glasslog.sealing.sealed import SEALED_ITEM
 from glasslog_cli.node.connection import CONFIG_HELP, TOKEN_HELP, URL_HELP, NodeClient, connect, locate
 from glasslog_cli.output import print_error, print_json, print_line
 from glasslog_host.commands import spell_command
-from glasslog_host.errors import RequestError
+from glasslog_host.errors import RequestError, as_operating
 from glasslog_host.showing import AS_IS_ENDING, describe_item, show_entry
 from glasslog_host.texts import in_utf8
 from glasslog_node.batches import HeldBackError, hold_back, list_items
@@ -45,6 +46,10 @@ def command(  # noqa: PLR0913, PLR0917 - a command's options
     wait: Annotated[bool, typer.Option("--wait", help="Wait until a published checkpoint covers it.")] = False,
     json: Annotated[bool, typer.Option("--json", help="Print one JSON object.")] = False,
     as_is: Annotated[bool, typer.Option("--as-is", help=AS_IS_HELP)] = False,
+    waive: Annotated[
+        list[str] | None,
+        typer.Option(metavar="ID", help="Let one finding of the pre-submission check pass. Repeatable."),
+    ] = None,
     show_public: Annotated[
         bool, typer.Option("--show-public", help="Print the exact bytes that others will see, and send nothing.")
     ] = False,
@@ -53,8 +58,11 @@ def command(  # noqa: PLR0913, PLR0917 - a command's options
     ] = None,
 ) -> None:
     """Submit in-toto statements to your node: one, an array, one a line, or all that waits in a spool."""
+    with as_operating():
+        waivers = read_waivers(waive)
     if show_public:
-        _show([item for name in _list_files(file) for item in _read_items(name, as_is=as_is)], author, json=json)
+        items = [item for name in _list_files(file) for item in _read_items(name, waivers, as_is=as_is)]
+        _show(items, author, json=json)
         return
     if Path(file).is_dir():
         if key is not None:
@@ -62,14 +70,14 @@ def command(  # noqa: PLR0913, PLR0917 - a command's options
         address, token = locate(config, url, token_file)
         from glasslog_cli.lab.emit import send_folder
 
-        send_folder(Path(file), address, token, wait=wait, json=json, as_is=as_is)
+        send_folder(Path(file), address, token, wait=wait, json=json, as_is=as_is, waive=waivers)
         return
     body, media_type = _read(file)
     headers = {"content-type": media_type, **({} if key is None else {"idempotency-key": key})}
     with connect(config, url, token_file, write=True) as node:
         if not as_is:
-            _hold_unless_known(body, media_type, file, lambda: key is not None and _is_known(node, key))
-        path = "/v1/submissions?as_is=true" if as_is else "/v1/submissions"
+            _hold_unless_known(body, media_type, file, waivers, lambda: key is not None and _is_known(node, key))
+        path = "/v1/submissions" + spell_query(waivers, as_is=as_is)
         answer: dict[str, Any] = node.post(path, body, headers).json()
         submission = str(answer["submission"])
         if wait:
@@ -97,27 +105,29 @@ def _read(file: str) -> tuple[bytes, str]:
 # --- before anything is sent ----------------------------------------------------------------------
 
 
-def _hold(items: Sequence[bytes], file: str) -> None:
+def _hold(items: Sequence[bytes], file: str, waivers: frozenset[str]) -> None:
     """Ask the gate here already: what is not to be published need not travel (specs/statements.md, V11).
 
     Raises:
         RequestError: GATE-nn, with the file's name.
     """
     try:
-        hold_back(items)
+        hold_back(items, waivers)
     except HeldBackError as error:
         where = "" if file == "-" else f"{file}: "
         raise RequestError(error.code, where + error.fact, error.next_step, status=error.status) from error
 
 
-def _hold_unless_known(body: bytes, media_type: str, file: str, is_known: Callable[[], bool]) -> None:
+def _hold_unless_known(
+    body: bytes, media_type: str, file: str, waivers: frozenset[str], is_known: Callable[[], bool]
+) -> None:
     """Ask the gate about what is to be sent, but for what the node has already: it answers as it did before."""
     try:
         items = list_items(body, media_type)
     except RequestError:
         return  # what is no statement is the node's to refuse, after it has seen the token
     try:
-        _hold(items, file)
+        _hold(items, file, waivers)
     except RequestError:
         if not is_known():
             raise
@@ -141,10 +151,12 @@ def _list_files(file: str) -> Iterator[str]:
     yield from map(str, sorted(waiting, key=lambda path: (path.stat().st_mtime_ns, path.name)))
 
 
-def _read_items(file: str, *, as_is: bool) -> Sequence[bytes]:
-    items = list_items(*_read(file))
-    if not as_is and not Path(file).stem.endswith(AS_IS_ENDING):
-        _hold(items, file)
+def _read_items(file: str, waivers: frozenset[str], *, as_is: bool) -> Sequence[bytes]:
+    from glasslog_lab.spool import Spool
+
+    items, path = list_items(*_read(file)), Path(file)
+    if not as_is and not path.stem.endswith(AS_IS_ENDING):
+        _hold(items, file, waivers | Spool(path.parent).read_waivers(path.stem))
     return items
 
 

@@ -1,173 +1,312 @@
-"""What keys, tokens and passwords look like: by their own form, or by the name that they are given.
+"""Recognises keys, tokens and passwords in one string: by their format, or by the name they are assigned to.
 
-Forms of tokens are those that their issuers document and that the rules of gitleaks (commit b58d3f1) look for; lengths
-here are lower bounds, since a token that is cut short still tells whose it is.
+Prefixes are the issuers' own, as public scanners (gitleaks, TruffleHog) list them. Lengths are lower bounds, because a
+truncated key is still a leak. Every pattern runs in linear time: a repetition is bounded, or is consumed by its match,
+or stops at a character that every new attempt has to contain.
 """
 
 from __future__ import annotations
 
 import re
-from typing import NamedTuple
+from collections.abc import Callable
+from functools import lru_cache, partial
+from typing import Literal, NamedTuple, TypeAlias
+
+# What a name says of its value. A ``key`` may as well be a lookup key; a ``token`` may be a tokenizer's.
+Role: TypeAlias = Literal["password", "secret", "token", "key"]
 
 
 class Credential(NamedTuple):
-    """What a text looks like: ``kind`` with its article; ``begins`` is what everybody knows of such texts, or empty."""
+    """A suspected secret: its ``kind`` with an article, and the public prefix of that kind, if it has one.
+
+    ``identity`` tells it from every other finding in the same field; ``glasslog.gate.searching`` sets it.
+    """
 
     kind: str
-    begins: str
+    begins: str = ""
+    identity: str = ""
 
 
-_WORD, _DASHED = "[A-Za-z0-9]{16}", "[A-Za-z0-9_-]{16}"
-# What it is; how it begins, which is no secret; what follows.
+# --- generated or written by a person? -------------------------------------------------------------
+
+_UUID = "[0-9A-Fa-f]{8}(?:-[0-9A-Fa-f]{4}){3}-[0-9A-Fa-f]{12}"
+_HEXADECIMAL = re.compile(f"{_UUID}|(?<![A-Za-z0-9])(?![0-9]+(?![A-Za-z0-9]))[0-9A-Fa-f]{{16,}}+(?![A-Za-z0-9])")
+_FILLER = re.compile(r"xxxxxx|XXXXXX|0{12}|EXAMPLE|1234567890|(?i:abcdefgh)")
+_PIECE = re.compile("[A-Za-z0-9]{4,}")
+_SEGMENT = re.compile("[A-Z]+(?![a-z])|[A-Z]?[a-z]+|[0-9]+")
+_UNPRONOUNCEABLE = re.compile("(?i)^.?.$|^[^aeiouy]+$|[^aeiouy]{5}|[jvz][^aeiouy]|q[^uw]|[^aeiouny]x|^x")
+_NOISE_MIN = 6
+_TOKEN_MIN = 16
+
+
+def _is_generated(value: str, share: float = 0.25) -> bool:
+    """Whether a value is hexadecimal, or at least this share of it is neither words nor a number that ends a word."""
+    if _FILLER.search(value):
+        return False
+    if _HEXADECIMAL.search(value):
+        return True
+    noise = total = 0
+    for piece in _PIECE.findall(value):
+        segments: list[str] = _SEGMENT.findall(piece)
+        if segments[-1].isdigit():
+            segments.pop()
+        total += sum(map(len, segments))
+        if len(segments) == 1 and len(segments[0]) < _TOKEN_MIN:
+            continue  # one word or acronym, however odd: xformers, GPTQ
+        for segment in segments:
+            if segment.isdigit():
+                noise += min(len(segment), 2)
+            elif segment.isupper() or _UNPRONOUNCEABLE.search(segment):
+                noise += len(segment)
+    return noise >= max(_NOISE_MIN, share * total)
+
+
+# --- by format ------------------------------------------------------------------------------------
+
+_WORD, _DASHED, _BASE64 = "[A-Za-z0-9]{16,}", "[A-Za-z0-9_-]{16,}", "[A-Za-z0-9+/]{30,}"
+# The kind, the public prefix, and the rest, which has to look generated.
 _TOKENS = (
-    ("a Hugging Face token", "hf_|api_org_", _WORD),
+    ("a Hugging Face token", "hf_(?:oauth_)?|api_org_", f"(?=[a-z0-9]{{0,40}}[A-Z]){_WORD}"),
     ("an Anthropic key", "sk-ant-", _DASHED),
-    ("an OpenAI key", "sk-proj-|sk-svcacct-|sk-admin-|sk-or-v1-", _DASHED),
-    ("an OpenAI key", "sk-", "[A-Za-z0-9]{20}"),
-    ("a GitHub token", "gh[opsur]_", _WORD),
-    ("a GitHub token", "github_pat_", "[A-Za-z0-9_]{16}"),
-    ("a GitLab token", "gl(?:pat|dt|rt|ptt|ft|soat|imt|oas|agent|cbt|ffct)-", _DASHED),
-    ("a Slack token", "xox[abeoprs][.-]|xapp-", "[A-Za-z0-9.-]{10}"),
-    ("an npm token", "npm_", "[A-Za-z0-9]{30}"),
-    ("a PyPI token", "pypi-Ag", _DASHED),
+    ("an OpenRouter key", "sk-or-v1-", _WORD),
+    ("a Langfuse key", "sk-lf-", _UUID),
+    ("an OpenAI key", "sk-proj-|sk-svcacct-|sk-admin-|sk-None-", _DASHED),
+    ("an OpenAI key", "sk-", "[A-Za-z0-9]{20,}"),
     ("a Weights & Biases key", "wandb_v1_", _DASHED),
-    ("a Google API key", "AIza", "[A-Za-z0-9_-]{30}"),
-    ("a Google token", r"ya29\.|GOCSPX-", _DASHED),
-    ("an AWS key id", "A(?:KIA|SIA|BIA|CCA)", "[A-Z0-9]{16}(?![A-Za-z0-9])"),
-    ("an Amazon Bedrock key", "ABSK", "[A-Za-z0-9+/]{60}"),
-    ("a Databricks token", "dapi", "[0-9a-f]{32}"),
-    ("a Stripe key", "[rs]k_(?:live|test|prod)_", "[A-Za-z0-9]{10}"),
-    ("a SendGrid key", r"SG\.", r"[A-Za-z0-9_-]{16,}\.[A-Za-z0-9_-]{16}"),
-    ("a Vault token", r"hv[bs]\.", "[A-Za-z0-9_-]{60}"),
-    ("a DigitalOcean token", "do[opr]_v1_", "[0-9a-f]{32}"),
-    ("a Perplexity key", "pplx-", "[A-Za-z0-9]{30}"),
-    ("a Postman key", "PMAK-", "[0-9a-f]{24}-"),
-    ("a Notion token", "ntn_", "[A-Za-z0-9]{30}"),
-    ("a Linear key", "lin_api_", "[A-Za-z0-9]{30}"),
-    ("a Prefect token", "pnu_", "[A-Za-z0-9]{30}"),
-    ("a Grafana token", "glsa_|glc_", "[A-Za-z0-9+/]{30}"),
-    ("a Doppler token", r"dp\.pt\.", "[A-Za-z0-9]{30}"),
-    ("a RubyGems key", "rubygems_", "[0-9a-f]{32}"),
-    ("an Artifactory key", "AKCp", "[A-Za-z0-9]{60}"),
+    ("a Weights & Biases key", "(?<![_-])local-", "[0-9a-f]{40}(?![A-Za-z0-9])"),
+    ("a Kaggle token", "KGAT_", _WORD),
+    ("an NVIDIA NGC key", "nvapi-", _DASHED),
+    ("a Replicate token", "r8_", "(?=[a-z0-9_-]{0,36}[A-Z])[A-Za-z0-9]{8}[A-Za-z0-9_-]{22,}"),
+    ("a Groq key", "gsk_", _WORD),
+    ("a Together key", "tgp_v1_", _DASHED),
+    ("an xAI key", "xai-", "[A-Za-z0-9]{40,}"),
+    ("a Perplexity key", "pplx-", "[A-Za-z0-9]{30,}"),
+    ("a Pinecone key", "pcsk_", _DASHED),
+    ("a LangSmith key", "lsv2_(?:pt|sk)_|ls__", _DASHED),
+    ("a Databricks token", "dapi|dose", "[0-9a-f]{32}"),
+    ("a Docker token", "dckr_[po]at_", _DASHED),
+    ("a GitHub token", "gh[opsur]_", _WORD),
+    ("a GitHub token", "github_pat_", _DASHED),
+    ("a GitLab token", "gl(?:pat|dt|rt|ptt|ft|soat|imt|oas|agent|cbt|ffct)-", _DASHED),
+    ("a Slack token", "xox[abceoprs][.-]|xapp-", "[A-Za-z0-9.-]{10,}"),
+    ("an npm token", "npm_", "[A-Za-z0-9]{30,}"),
+    ("a PyPI token", "pypi-Ag", _DASHED),
+    ("a Google API key", "AIza", "[A-Za-z0-9_-]{30,}"),
+    ("a Google token", r"ya29\.(?:c\.)?|GOCSPX-|1//0", _DASHED),
+    ("an AWS session token", "IQoJb3JpZ2lu|F[Qw]o[DG][YZ]X", _BASE64),
+    ("an Amazon Bedrock key", "ABSK|bedrock-api-key-", _BASE64),
+    ("a Stripe key", "[rs]k_(?:live|test|prod)_", "[A-Za-z0-9]{10,}"),
+    ("a SendGrid key", r"SG\.", rf"{_DASHED}+\.{_DASHED}"),
+    ("a Vault token", r"hv[bs]\.", "[A-Za-z0-9_-]{60,}"),
+    ("a DigitalOcean token", "do[opr]_v1_", _WORD),
+    ("a Postman key", "PMAK-", _DASHED),
+    ("a Notion token", "ntn_", "[A-Za-z0-9]{30,}"),
+    ("a Linear key", "lin_api_", "[A-Za-z0-9]{30,}"),
+    ("a Prefect token", "pnu_", "[A-Za-z0-9]{30,}"),
+    ("a Grafana token", "glsa_|glc_", _BASE64),
+    ("a Doppler token", r"dp\.pt\.", "[A-Za-z0-9]{30,}"),
+    ("a RubyGems key", "rubygems_", "[0-9a-f]{32,}"),
+    ("an Artifactory key", "AKCp", "[A-Za-z0-9]{60,}"),
     ("an Alibaba key id", "LTAI", "[A-Za-z0-9]{20}(?![A-Za-z0-9])"),
-    ("a JSON Web Token", "eyJ", r"[A-Za-z0-9_-]{8,}\.eyJ[A-Za-z0-9_-]{8,}\."),  # RFC 7519
+    ("a JSON Web Token", "(?<![_-])eyJ", r"[A-Za-z0-9_-]{8,}+\.ey[A-Za-z0-9_-]{8,}+\.[A-Za-z0-9_-]*"),  # RFC 7519
 )
-# What it is; what stands in each such text, in small letters; its form, of which no part is to be shown.
-_OTHERS = (
-    ("a private key", "private key", r"-{4,5} ?BEGIN [A-Z0-9 ]{0,60}PRIVATE KEY"),  # PEM, OpenSSH, PGP, cosign
-    ("a private key", "putty-user-key-file-", r"PuTTY-User-Key-File-\d"),
-    ("an age key", "age-", "(?i:AGE-(?:SECRET-KEY|PLUGIN-[A-Z0-9]+)-1[A-Z0-9]{20})"),
-    ("a note signer's key", "private+key+", r"PRIVATE\+KEY\+[^\s+]+\+[0-9a-f]{8}\+"),  # C2SP signed-note
-    ("a glasslog reader's key", "private+glasslog", r"PRIVATE\+glasslog-reader-key-v1"),
-    ("a glasslog key", "glasslog-key/v1", r"glasslog-key/v1\s+[a-z0-9-]+\s+\S+\s+[0-9a-f]{32}"),
-    ("an Azure client secret", "q~", r"(?<![\w.~-])[\w.~-]{3}\dQ~[\w.~-]{31,34}(?![\w.~-])"),
-    ("an Azure storage key", "key=", "(?:Account|SharedAccess)Key=[A-Za-z0-9+/]{40}"),
-    ("a Slack webhook", "hooks.slack.com/", "/(?:services|workflows|triggers)/[A-Za-z0-9+/]{20}"),
-    # user:password@host (RFC 3986, 3.2.1); an image's name:tag@sha256:... is none
-    ("a URL with a password", "://", r"://[^\s/?#:@\"']*:(?![*<${%]|x+@)[^\s/?#@\"']+@(?!sha\d+:)"),
-    ("a signed URL", "sig", r"[?&;](?:X-(?:Amz|Goog)-Signature|[Ss]ig|Signature)=[A-Za-z0-9%/+=_~-]{16}"),
-    ("a signed URL", "x-amz-security-token", r"[?&;]X-Amz-Security-Token=[A-Za-z0-9%/+=_~-]{16}"),
-    (
-        "a login header",
-        "authorization",
-        r"(?i:authorization)[\"']?\s*[:=]\s*[\"']?[A-Za-z][\w-]{2,20}\s+[A-Za-z0-9._~+/=:-]{8}",
-    ),
-    ("a login header", "bearer", r"(?i:\bbearer)\s+(?=[A-Za-z._~+/=-]*[0-9])[A-Za-z0-9._~+/=-]{16}"),  # RFC 6750
-)
-# All tokens are words of at least so many characters: most words of a text are spared the rest by that.
 _TOKEN = re.compile(
-    "(?<![A-Za-z0-9])(?=[A-Za-z0-9_.+/~-]{14})(?:"
+    r"(?:(?<![A-Za-z0-9])|(?<=\\[nrt]))(?=[A-Za-z0-9_.+/~-]{14})(?:"  # the look-ahead skips ordinary words quickly
     + "|".join(f"(?P<n{number}>{begins})(?:{rest})" for number, (_, begins, rest) in enumerate(_TOKENS))
-    + ")"
+    + "|(?P<aws>A(?:KIA|SIA|BIA|CCA))[A-Z0-9]{16}(?![A-Za-z0-9]))"
 )
-# What each form has in it, whatever else: a long word, a sign between a name and its value, or the dashes of PEM.
-LIKELY = "(?<![A-Za-z0-9_.+/~%=-])[A-Za-z0-9_.+/~%=-]{14}|[:=]|--"
+_PREFIX_SHOWN = 8
+_ARGUMENT = r"[\"']?(?P<password>[^\s\"']{4,200})"
+# The kind, a lowercase substring without which the pattern is not tried, and the pattern. A group named ``password``
+# must be no placeholder, and one named ``random`` must look generated.
+_FORMATS = (
+    ("a private key", "private key", r"-{4,5} ?BEGIN [A-Z0-9 ]{0,60}PRIVATE KEY(?:[A-Z -]{0,12}[\s\\\w+/=]*)"),
+    ("a private key", "putty-user-key-file-", r"PuTTY-User-Key-File-\d"),
+    ("an age key", "age-", "(?i:AGE-(?:SECRET-KEY|PLUGIN-[A-Z0-9]+)-1[A-Z0-9]{20,})"),
+    ("a note signer's key", "private+key+", r"PRIVATE\+KEY\+[^\s+]+\+[0-9a-f]{8}\+[\w+/]*"),  # C2SP signed-note
+    ("a glasslog reader's key", "private+glasslog", r"PRIVATE\+glasslog-reader-key-v1[\w+/]*"),
+    ("a glasslog key", "glasslog-key/v1", r"glasslog-key/v1\s+[a-z0-9-]+\s+\S+\s+[0-9a-f]{32,}"),
+    ("an Azure client secret", "q~", r"(?<![\w.~-])[\w.~-]{3}\dQ~[\w.~-]{31,34}(?![\w.~-])"),
+    ("an Azure storage key", "key=", "(?:Account|SharedAccess)Key=(?P<random>[A-Za-z0-9+/]{40,})"),
+    ("an Azure storage key", "+ast", r"(?<![\w+/])[A-Za-z0-9+/]{76}\+ASt[A-Za-z0-9+/]{6}=="),
+    ("an Azure API key", "jqqj99", r"(?<!\w)[A-Za-z0-9]{52}JQQJ99[A-Za-z0-9]{26}"),
+    ("an NVIDIA NGC key", ":", f"^[a-z0-9]{{26}}:{_UUID}$"),  # legacy keys are this in base64
+    ("a Slack webhook", "hooks.slack.com/", "/(?:services|workflows|triggers)/(?P<random>[A-Za-z0-9+/]{20,})"),
+    ("a Weights & Biases key", "wandb", r"wandb(?:\.login\(| login)\s{0,9}(?:--\S{1,60} ){0,3}[\"']?[0-9a-f]{40}\b"),
+    # user:password@host (RFC 3986, 3.2.1), but neither host:port/a@b nor an image's name:tag@sha256:...
+    (
+        "a URL with a password",
+        "@",
+        r"://[^\s/?#:@\"'\[]*:(?!\d*/|\d{2,5}[?#])(?P<password>[^\s@\"']{1,200}+)@(?!sha\d+:)",
+    ),
+    ("a URL with a token", "@", "://(?P<random>[A-Za-z0-9]{20,200}+):?@"),
+    ("a signed URL", "sig", r"(?:^|[?&;=])(?:X-(?:Amz|Goog)-Signature|[Ss]ig|Signature)=(?P<random>[\w%/+=~-]{16,})"),
+    ("a login header", "basic", r"(?i:authorization\W{1,6}basic) {1,4}(?![A-Z]?[a-z]+\b|[A-Z_]+\b)[A-Za-z0-9+/]{8,}"),
+    ("a login header", "bearer", r"(?i:\bbearer)\s{1,4}(?P<random>[A-Za-z0-9._~+/=-]{16,})"),  # RFC 6750
+    ("a password", "login", rf"\b(?:docker|podman|registry|az) login\b[^\n|;&]{{0,200}}? -p[ =]{_ARGUMENT}"),
+    ("a password", "curl", rf"\bcurl\b[^\n|;&]{{0,200}}? (?:-u|--user)[ =][^\s:]{{0,80}}:{_ARGUMENT}"),
+)
+# Thirty bytes in base64 are no common digest, so this key is recognised without a name. Lines of PEM are left alone.
+_FORTY = re.compile(r"(?:^|(?<=[ ,\"']))(?=[^a-z]{0,39}[a-z])(?=[^A-Z]{0,39}[A-Z])[A-Za-z0-9+/]{40}(?=$|[ ,\"'])")
+_FORTY_NOISE = 0.4
+# Every text with a finding has one of these: a long word, a sign between name and value, an option.
+LIKELY = "(?<![A-Za-z0-9_.+/~%=-])[A-Za-z0-9_.+/~%=-]{14}|[:=]|--| -p"
 _LIKELY = re.compile(LIKELY)
-_BEGINS_SHOWN = 8
+_REDACTED = "***"
 
 
 def may_hold_secret(text: str) -> bool:
-    """Whether a text is worth a closer look: told in a fraction of the time."""
+    """Whether a text needs a closer look; this takes a fraction of the time of ``redact``."""
     return _LIKELY.search(text) is not None
 
 
-def find_credential(text: str) -> Credential | None:
-    """Return what a text holds that looks like a key, a token or a URL with a password by its own form."""
-    if (found := _TOKEN.search(text)) is not None and found.lastgroup is not None:
-        return Credential(_TOKENS[int(found.lastgroup[1:])][0], found[found.lastgroup][:_BEGINS_SHOWN])
-    small = text.lower()
-    kinds = (kind for kind, has, form in _OTHERS if has in small and re.search(form, text) is not None)
-    return next((Credential(kind, "") for kind in kinds), None)
+def redact(text: str, role: Role | None = None) -> tuple[str, list[Credential]]:
+    """Return a text without the secrets that it contains, and what they were. ``role`` is that of the text's name."""
+    found, lowered = list[Credential](), text.lower()
+
+    def remove(pattern: re.Pattern[str], judge: Callable[[re.Match[str]], Credential | None], text: str) -> str:
+        def replace(match: re.Match[str]) -> str:
+            if (credential := judge(match)) is None:
+                return match[0]
+            found.append(credential)
+            return _REDACTED
+
+        return pattern.sub(replace, text)
+
+    text = remove(_TOKEN, _judge_token, text)
+    for kind, needs, pattern in _FORMATS:
+        if needs in lowered:
+            text = remove(re.compile(pattern), partial(_judge_format, kind), text)
+    if _SOUNDS.search(lowered):
+        text = _redact_assignments(text, found)
+    if role is not None and not (found and role == "password") and _fits(role, text):
+        return _REDACTED, [*found, Credential(f"a {role}")]
+    return remove(_FORTY, _judge_forty, text), found
+
+
+def _judge_token(match: re.Match[str]) -> Credential | None:
+    group = str(match.lastgroup)
+    prefix, rest = match[group], match.string[match.end(group) : match.end()]
+    if group == "aws":
+        return None if _FILLER.search(rest) else Credential("an AWS key id", prefix)
+    return Credential(_TOKENS[int(group[1:])][0], prefix[:_PREFIX_SHOWN]) if _is_generated(rest, 0.0) else None
+
+
+def _judge_format(kind: str, match: re.Match[str]) -> Credential | None:
+    if match.lastgroup == "password" and _PLACEHOLDER.fullmatch(match["password"]):
+        return None
+    return None if match.lastgroup == "random" and not _is_generated(match["random"]) else Credential(kind)
+
+
+def _judge_forty(match: re.Match[str]) -> Credential | None:
+    is_key = not _REFERENCE.fullmatch(match[0]) and _is_generated(match[0], _FORTY_NOISE)
+    return Credential("an AWS secret key or another API key") if is_key else None
 
 
 # --- by name --------------------------------------------------------------------------------------
 
-_PASSWORDS = frozenset(("password", "passwords", "passwd", "pwd", "passphrase"))
-_SECRETS = frozenset(
-    ("secret", "secrets", "apikey", "accesskey", "secretkey", "privatekey", "credential", "credentials")
+_SERVICES = (
+    "wandb|comet|neptune|clearml|mlflow|kaggle|ngc|nvidia|openai|anthropic|claude|gemini|google|azure|aws|mistral|"
+    "cohere|together|groq|replicate|fireworks|deepseek|huggingface|langsmith|langchain|databricks|roboflow"
 )
-_TOKEN_NAMES = frozenset(("token", "authtoken", "accesstoken", "auth", "authorization", "bearer", "pat", "pass", "sas"))
-_SECRET_KEYS = frozenset(("api", "access", "secret", "private", "auth", "account", "encryption", "master"))
-_NAME_PARTS = re.compile("[A-Z]+(?![a-z])|[A-Z]?[a-z]+")
-_SOUNDS = re.compile("(?i)pass|pwd|secret|key|cred|token|auth|bearer|pat$|sas$")  # spares most names the rest
-_ASSIGNED_SOUNDS = ("pass", "pwd", "secret", "key", "credential", "token")  # one is in each name below
-_ASSIGNED = re.compile(  # name=value, "name": "value", --name value
-    r"(?i)(--[a-z_-]{0,40}?)?((?:api|access|secret|private|auth|account|master)[_ -]?key|passw(?:or)?d|(?<![a-z])pwd"
-    r"|passphrase|secret|credentials?|token)[\"']?(?:\s?[:=]\s?|(?(1)\s|(?!)))[\"']?([^\s\"',;&<>)]{6,})"
+_SOUNDS = re.compile(f"pass|pwd|secret|key|cred|token|auth|bearer|cookie|login|pat\\b|sas\\b|{_SERVICES}")
+_NAME_WORD = re.compile("[A-Z]+(?![a-z])|[A-Z]?[a-z]+")
+_QUALIFIERS = "(?: (?:prod|dev|test|staging|read|write|ro|rw|old|new|backup|default|value|val|str|string|b|base|v))*$"
+# Patterns over a name's lowercase words, joined by spaces; the first match decides. The last word counts most:
+# ``tokenizer``, ``token_count`` and ``password_policy`` name no secrets.
+_ROLES: tuple[tuple[Role | None, re.Pattern[str]], ...] = tuple(
+    (role, re.compile(pattern + _QUALIFIERS))
+    for role, pattern in tuple[tuple[Role | None, str], ...]((
+        ("password", r"(?:passwords?|passwd|passphrase|\bpwd)"),
+        (None, r"\b(?:public|pub|cache|sort|partition|primary|foreign|idempotency|dedup|hash|object|row|run) ?keys?"),
+        ("secret", r"(?:secrets?|credentials?|\bcreds)"),
+        ("secret", r"(?:api|access|secret|private|auth|account|encryption|master|subscription|storage) ?keys?"),
+        ("secret", r"\bazure account key .*"),  # Hadoop puts the account's host name last
+        ("token", rf"(?:{_SERVICES})(?: [a-z]+)? ?(?:keys?|api|login)"),
+        ("token", r"(?:token|\b(?:auth|authorization|bearer|cookie|pat|pass|sas))"),
+        ("key", rf"(?:keys?|\btokens|\b(?:{_SERVICES}))"),
+    ))
+)  # fmt: skip
+_CONTAINER = re.compile(r"(?i)(?:secrets|credentials|keys|tokens)$")
+_IDENTIFIER = re.compile(r"(?i)(?:ids?|name|commit|revision|version|sha\d*|hash|digest|fingerprint)$")
+_NAME_MAX = 100
+
+_PLACEHOLDER = re.compile(
+    r"(?i)[*x.#…-]+|<.*>|\$\{.*|\$\(.*|\$(?-i:[A-Z_0-9]+|[a-z_]+)(?:/.*)?|\{.*\}|%.*%|%\(?\w*\)?s|\[.*\]|"
+    r"redacted|hidden|masked|removed|omitted|none|null|nil|true|false|yes|no|unset|unknown|empty|required|optional|"
+    r"(?:not|no|from|see|asked) .*|os\.(?:environ|getenv).*|(?:env|file|vault|ssm|ref|arn)[:.].*|\d{4}-\d\d-\d\d.*|"
+    r"change_?me|string|(?:(?:your|my|the|db)[a-z_.-]{0,20})?(?:pass(?:word|wd|phrase)?|pwd|token|secret)(?:[_-]here)?|"
+    r"(?-i:[A-Z_]{1,40}_(?:PASSWORD|TOKEN|KEY))"
 )
-_STAND_IN = re.compile(
-    r"(?i)[*x.#-]+|<.*|\$.*|\{.*|%.*%|\[.*\]|(?:redacted|hidden|masked|removed|omitted|none|null|nil|true|false|yes|no|"
-    r"unset|unknown|empty|required|optional|not .*|no .*|from .*|see .*|asked .*|os\.environ.*|sha\d.*|"
-    r"(?:env|file|vault|ssm|ref|arn)[:.].*|\d{4}-\d\d-\d\d.*)"  # where it is kept; a time
+# Says where a secret is kept: a URL, a path, a resource name, a digest.
+_REFERENCE = re.compile(
+    r"[A-Za-z][A-Za-z0-9+.-]{0,20}://\S*|(?:arn|sha\d+|file|vault|ssm|ref):\S*|(?:~|\.\.?|\$\{?\w+\}?)/\S*|"
+    r"/(?:[a-z_.-]{3,}|Users)(?:/\S*)?|(?:projects|secrets?)/\S*|[A-Z]:\\.*|\S*\.(?:json|pem|key|txt|ya?ml|env|pub)"
 )
-_PLACE = re.compile(r"[A-Za-z][A-Za-z0-9+.-]*://.*|[~.]?/?(?:[\w.-]{1,24}/)+[\w.-]{0,40}")  # a URL, a file's path
-_PLAIN_PIECE = re.compile("[A-Za-z]+[0-9]?|[A-Za-z]?[0-9]{0,4}")
-_MIXED = re.compile("(?=[^0-9]*[0-9])(?=[^A-Za-z]*[A-Za-z])|(?=[^a-z]*[a-z])(?=[^A-Z]*[A-Z])")
-_DIGIT = re.compile("[0-9]")
-_UUID = re.compile("[0-9A-Fa-f]{8}(?:-[0-9A-Fa-f]{4}){3}-[0-9A-Fa-f]{12}")
+_RUN = re.compile(r"[A-Za-z0-9+/_~.-]{8,}")
+_KEY = re.compile("[A-Za-z0-9]{24,40}")  # shorter than a public key or a SHA-256 digest, in any encoding
+_ASSIGNMENT = re.compile(  # name=value, "name": "value", env["NAME"] = "value", --name value
+    r"(?i)(?:key|token|secret|pass|pwd|cred|auth|cookie|pat\b|sas\b)[\w-]{0,24}+"
+    r"(?=[\"'\\\]]{0,4}+(?P<sign> {0,4}+(?:=>|:=|[:=])\s{0,8}+| is | {1,4}+)(?P<quote>[\"'\\]{0,4}+)"
+    r"(?:(?:token|api-?key|key) )?(?P<value>[^\s\"'\\,;&]{4,200}+))"
+)
+_VALUE_END = re.compile(r"[^\s\"'\\,;&]*")
+_NOT_PROSE = re.compile(r"[0-9!#%^]|[a-z][A-Z]|[A-Z]{2}[a-z]")
 
 
-def names_secret(name: str) -> str | None:
-    """Return what a name says that its value is: ``password``, ``secret`` or ``token``; None where none of them.
-
-    Its last word counts: a ``tokenizer``, a ``token_count`` and a ``password_policy`` are no secrets.
-    """
-    if _SOUNDS.search(name) is None:
-        return None
-    words = [word.lower() for word in _NAME_PARTS.findall(name[-100:])]
-    last = words[-1] if words else ""
-    if last in _PASSWORDS:
-        return "password"
-    if last in _SECRETS or (last in ("key", "keys") and len(words) > 1 and words[-2] in _SECRET_KEYS):
-        return "secret"
-    return "token" if last in _TOKEN_NAMES else None
+def names_secret(name: str, parent: str = "") -> Role | None:
+    """Return what a field's name, below a field named ``parent``, says that its value is; None if nothing secret."""
+    return _find_role(name[-_NAME_MAX:], parent[-_NAME_MAX:])
 
 
-def is_secret_value(says: str, value: str) -> bool:
-    """Whether a value looks like what its name says; ``says`` as from ``names_secret``."""
-    if len(value) < 4 or _STAND_IN.fullmatch(value) or _PLACE.fullmatch(value):
-        return False
-    if says == "password":
-        return True
-    if any(character.isspace() for character in value):
-        return False
-    if _UUID.fullmatch(value):
-        return True
-    pieces = re.split(r"[-_.:]", value)
-    if all(_PLAIN_PIECE.fullmatch(piece) for piece in pieces):  # words with hyphens, a version
-        return says == "secret" and len(value) >= 16 and len(pieces) == 1 and _MIXED.match(value) is not None
-    return len(value) >= (8 if says == "secret" else 16) and _MIXED.match(value) is not None
-
-
-def find_assigned(text: str) -> str | None:
-    """Return the name, of those that say secret, to which a text gives a value that looks like one: ``token=...``."""
-    small = text.lower()
-    if not any(sound in small for sound in _ASSIGNED_SOUNDS):
-        return None
-    for found in _ASSIGNED.finditer(text):
-        name, value = found[2], found[3]
-        says = names_secret(name) or "token"
-        # In running text "password: required" and names of types are more likely than a secret without a digit.
-        if _DIGIT.search(value) and is_secret_value(says, value):
-            return name
+@lru_cache(maxsize=4_096)
+def _find_role(name: str, parent: str) -> Role | None:
+    if _SOUNDS.search(name.lower()) or name == "value":
+        words = " ".join(_NAME_WORD.findall(f"{parent} {name}" if name.lower() in ("key", "value") else name)).lower()
+        for role, pattern in _ROLES:
+            if pattern.search(words):
+                return "token" if role == "key" and _CONTAINER.search(parent) and _is_secret(parent) else role
+    if _CONTAINER.search(parent) and not _IDENTIFIER.search(name) and (role := _find_role(parent, "")):
+        return "token" if _is_secret(parent) else "key"  # api_keys: {"judge": ...}
     return None
+
+
+def _is_secret(name: str) -> bool:
+    return _find_role(name, "") == "secret"
+
+
+def _fits(role: Role, value: str) -> bool:
+    """Whether a value looks like what its name says."""
+    value = value.strip()
+    if len(value) < 4 or _REFERENCE.fullmatch(value):
+        return False
+    if role == "password":
+        return _PLACEHOLDER.fullmatch(value) is None
+    if role == "key":
+        return _KEY.fullmatch(value) is not None and _is_generated(value)
+    runs: list[str] = _RUN.findall(value)
+    is_certain = role == "secret" or value.startswith("Basic ")
+    return any(_is_generated(run) for run in runs if is_certain or len(run) >= _TOKEN_MIN)
+
+
+def _redact_assignments(text: str, found: list[Credential]) -> str:
+    """Return a text without the secrets that it assigns to names, and add them to ``found``."""
+    kept, done = list[str](), 0
+    for match in _ASSIGNMENT.finditer(text):
+        if match.start() < done:
+            continue
+        start = max(done, match.start() - 40)
+        name = re.split(r"[^\w.-]", text[start : match.end()])[-1]
+        role, value = names_secret(name), match["value"]
+        if role is None:
+            continue
+        if match["sign"] in (" is ", " " * len(match["sign"])) and not name.startswith("--"):
+            role = "key" if role == "key" else "token"  # a sentence, or .netrc
+        elif role == "password" and match["sign"] != "=" and not match["quote"] and not _NOT_PROSE.search(value):
+            continue  # "password: forgotten"
+        if _fits(role, value if role == "password" else value.rstrip(").}]`")):
+            found.append(Credential(f"a {role}"))
+            kept += (text[done : match.start("value")], _REDACTED)
+            rest = _VALUE_END.match(text, match.end("value"))
+            done = match.end("value") if rest is None else rest.end()
+    return "".join((*kept, text[done:]))

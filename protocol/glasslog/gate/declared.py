@@ -89,17 +89,18 @@ def _judge_member(kind: ValueKind, value: Value, path: str) -> Iterator[Fault]:
             yield wrong
         elif isinstance(kind, TextKind) and kind.objection is not None and isinstance(value, str):
             objection = kind.objection(value)
-            if objection is not None and search_text(value) is None:
+            if objection is not None and search_text(value) is not None:
+                yield Fault("GATE-03", path, f"{path} is not {kind.what}")
+            elif objection is not None:
                 yield Fault("GATE-03", path, f"{path} is {value[:60]!r}, which is not {kind.what} ({objection})")
 
 
 def _judge_loading(load: Callable[[], object], value: Value, path: str) -> Iterator[Fault]:
-    """Yield what a reader says against a value. Its words may quote the value: of a secret nothing is said here."""
+    """Yield what a reader says against a value. Its words may quote the value, so they are left out for a secret."""
     try:
         load()
     except DecodeError as error:
-        if next(search(value), None) is None:
-            yield Fault("GATE-01", path, error.fact)
+        yield Fault("GATE-01", path, f"{path} is not as declared" if any(search(value)) else error.fact)
 
 
 def judge_digests(value: Value, place: Place = ()) -> Iterator[Fault]:

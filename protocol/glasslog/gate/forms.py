@@ -29,7 +29,9 @@ from glasslog.predicates.vocabulary import BY_TYPE
 _LEARNT_BYTES_MAX = 2_048  # larger statements are few
 _LIKELY = re.compile(LIKELY.encode())
 _BYTES, _TEXT, _MAP = 2, 3, 5  # major types of CBOR
-_TOGETHER = frozenset(("value", "kty"))  # members that make others of their map secret (glasslog.gate.searching)
+_TOGETHER = frozenset(
+    ("value", "Value", "kty")
+)  # members that make others of their map secret (glasslog.gate.searching)
 
 
 @dataclass(frozen=True, slots=True)
@@ -53,7 +55,7 @@ class Form:
         if self.choose(parts) != self.choose(known):
             return False
         changed = [parts[at] for at in self.texts if parts[at] != known[at]]
-        if _LIKELY.search(b"\n".join(changed)) is not None and not all(map(_is_harmless, changed)):
+        if _LIKELY.search(b"\n".join(changed)) is not None and any(search_text(text.decode()) for text in changed):
             return False
         if self.ours is not None:
             try:
@@ -70,11 +72,6 @@ class Form:
         if self.layout.unpack(items[-1]) != parts:
             return False
         return countOf(self.layout.iter_unpack(b"".join(items)), parts) == len(items)
-
-
-def _is_harmless(text: bytes) -> bool:
-    """Whether a text is no secret, nor an option that would make one of the next text."""
-    return not text.startswith(b"--") and search_text(text.decode()) is None
 
 
 @cache
@@ -130,7 +127,9 @@ class _Cutter:
                 after = self._walk(one, name_at + size, is_digest=name == "digest", in_digest=is_digest, fixed=keeps)
         elif isinstance(value, list):
             listed = cast("list[object]", value)
-            fixed = fixed or any(isinstance(one, str) and one.startswith("--") for one in listed)
+            fixed = fixed or (
+                len(listed) > 1 and any(isinstance(item, str) for item in listed)
+            )  # one may name the next
             for one in listed:
                 after = self._walk(one, after, fixed=fixed)
         elif major in (_BYTES, _TEXT):

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from typing import cast
@@ -14,7 +14,7 @@ from glasslog.codec import Tagged, Value
 from glasslog.cose import SIGNED_START, parse_signed_statement
 from glasslog.errors import ProtocolError
 from glasslog.gate.declared import judge_digests, judge_members, judge_predicate
-from glasslog.gate.faults import Fault, GateError, Place
+from glasslog.gate.faults import Fault, GateError, Place, make_waiver
 from glasslog.gate.forms import Form, learn_form
 from glasslog.gate.searching import is_text, search, spell_place
 from glasslog.rules import FIRST
@@ -40,16 +40,15 @@ def judge_item(item: bytes) -> Iterator[Fault]:
 def judge_statement(statement: Statement) -> Iterator[Fault]:
     """Yield what is wrong with a statement: secrets first, for they cannot be called back."""
     yield from _judge_secrets(statement)
-    yield from judge_members(statement)
-    yield from judge_predicate(statement)
-    yield from judge_digests(statement)
+    for fault in (*judge_members(statement), *judge_predicate(statement), *judge_digests(statement)):
+        yield replace(fault, waiver=make_waiver(fault.code, fault.fact))
 
 
 def _judge_secrets(value: object, place: Place = ()) -> Iterator[Fault]:
     for found_at, found in search(value, place):
         shown = f" ({found.begins}…)" if found.begins else ""
         where = spell_place(found_at)
-        yield Fault("GATE-05", where, f"{where} looks like {found.kind}{shown}")
+        yield Fault("GATE-05", where, f"{where} looks like {found.kind}{shown}", 0, make_waiver(where, found.identity))
 
 
 def _judge_signed(item: bytes) -> Iterator[Fault]:
@@ -99,25 +98,25 @@ class Gate:
         self._count = 0
         self._passed: bytes | None = None  # its form is learnt when another comes: most commands state one thing
 
-    def hold(self, items: Sequence[bytes]) -> None:
+    def hold(self, items: Sequence[bytes], waivers: Collection[str] = ()) -> None:
         """Let items of a submission pass, each known to be one that the log takes, if they may enter as they stand.
 
         Raises:
             GateError: GATE-nn, with what is wrong with all of them.
         """
-        if faults := self.judge(items):
+        if faults := self.judge(items, waivers=waivers):
             raise GateError(faults, len(items))
 
-    def judge(self, items: Sequence[bytes], first: int = 0) -> list[Fault]:
-        """Return what is wrong with the items; they are counted from ``first``."""
+    def judge(self, items: Sequence[bytes], first: int = 0, waivers: Collection[str] = ()) -> list[Fault]:
+        """Return the findings that are not waived; the items are counted from ``first``."""
         faults = list[Fault]()
         if self._are_alike(items):
             return faults
         for position, item in enumerate(items, first):
             if self._find(item) is None:
                 found = [replace(fault, statement=position) for fault in judge_item(item)]
-                faults += found
-                if not found:
+                faults += [fault for fault in found if fault.waiver not in waivers]
+                if not found:  # an item that needed a waiver is no model for others
                     self._passed = item
         return faults
 

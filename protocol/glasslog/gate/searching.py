@@ -8,22 +8,19 @@ from __future__ import annotations
 import json
 import re
 from base64 import b64decode
-from binascii import Error as Base64Error
 from collections.abc import Iterator, Mapping
-from typing import cast
+from contextlib import suppress
+from hashlib import sha256
+from typing import TypeAlias, cast
 
-from glasslog.gate.credentials import (
-    Credential,
-    find_assigned,
-    find_credential,
-    is_secret_value,
-    may_hold_secret,
-    names_secret,
-)
+from glasslog.gate.credentials import Credential, Role, may_hold_secret, names_secret, redact
 from glasslog.gate.faults import Place
 from glasslog.limits import CBOR_DEPTH_MAX
 
+_Found: TypeAlias = tuple[Place, Credential]
+
 _DEPTH_MAX = 3
+_NAME_SEARCHED_MAX = 300  # a longer name is not shown: searching it for each finding below it would take quadratic time
 _STEP_CHARACTERS_MAX = 60
 _BASE64 = re.compile(r"[A-Za-z0-9+/_-]{24,}={0,2}")
 _URL_SAFE = str.maketrans("-_", "+/")
@@ -38,87 +35,87 @@ _JWK_SECRETS = ("d", "k")  # RFC 7518, 6.2.2 to 6.4.1
 
 
 def search(value: object, place: Place = ()) -> Iterator[tuple[Place, Credential]]:
-    """Yield what looks like a key, a token or a password anywhere in a value, with its place."""
+    """Yield everything that looks like a key, a token or a password anywhere in a value, with its place."""
+    return _search(value, place, "", None, _DEPTH_MAX)
+
+
+def search_text(text: str) -> Credential | None:
+    """Return the first thing in a text that looks like a key, a token or a password."""
+    return next(iter(_search_text(text, None, _DEPTH_MAX)), None)
+
+
+def _search(value: object, place: Place, name: str, role: Role | None, depth: int) -> Iterator[_Found]:
+    """Search the value of the field ``name``, which has ``role``. Encoded texts are decoded ``depth`` more times."""
     if isinstance(value, str):
-        if (found := search_text(value)) is not None:
-            yield place, found
+        yield from _identify(_search_text(value, role, depth), value, place)
     elif len(place) > CBOR_DEPTH_MAX:
         return  # only JSON inside a text is nested deeper, and that was searched as a text
     elif isinstance(value, Mapping):
-        yield from _search_members(cast("Mapping[object, object]", value), place)
+        yield from _search_fields(cast("Mapping[object, object]", value), place, name, depth)
     elif isinstance(value, list):
-        before: object = None
-        for index, item in enumerate(cast("list[object]", value)):
-            # A command's arguments: --token, and then the token.
-            named = isinstance(before, str) and before.startswith("--")
-            yield from _search_named(before if named else None, item, (*place, index))
-            before = item
+        items = cast("list[object]", value)
+        for index, item in enumerate(items):
+            yield from _search(item, (*place, index), name, role or _find_argument_role(items, index), depth)
 
 
-def _search_members(members: Mapping[object, object], place: Place) -> Iterator[tuple[Place, Credential]]:
-    is_key = "kty" in members
-    title = members.get("name", members.get("key"))  # {"name": "HF_TOKEN", "value": "..."}
-    for name, value in members.items():
-        here = (*place, str(name))
-        if isinstance(name, str) and (found := search_text(name)) is not None:
-            yield here, found
-        if is_key and name in _JWK_SECRETS and isinstance(value, str) and value:
-            yield here, Credential("a private key", "")
-        else:
-            yield from _search_named(title if name == "value" else name, value, here)
-
-
-def _search_named(name: object, value: object, place: Place) -> Iterator[tuple[Place, Credential]]:
-    """Search a value, and judge each text in it by the name that it is given."""
-    says = names_secret(name) if isinstance(name, str) else None
-    if says is None or len(place) > CBOR_DEPTH_MAX or not isinstance(value, str | list):
-        yield from search(value, place)
-    elif isinstance(value, list):
-        for index, item in enumerate(cast("list[object]", value)):
-            yield from _search_named(name, item, (*place, index))
-    elif (found := search_text(value) or find_credential(f"{name}: {value}")) is not None:
-        yield place, found
-    elif is_secret_value(says, value):
-        yield place, Credential(f"a {says}", "")
-
-
-def search_text(text: str, depth: int = _DEPTH_MAX) -> Credential | None:
-    """Return what a text holds that looks like a key, a token or a password, the first that is found."""
-    if not may_hold_secret(text):
+def _find_argument_role(items: list[object], index: int) -> Role | None:
+    """Return what the preceding items say of one: ``--token X``, ``wandb login X``, or a pair of name and value."""
+    before, item = items[index - 1] if index else None, items[index]
+    if not isinstance(before, str) or "=" in before or (isinstance(item, str) and item.startswith("--")):
         return None
-    found = find_credential(text)
-    if found is None and (name := find_assigned(text)) is not None:
-        found = Credential(f"a {names_secret(name) or 'token'}", "")
-    return found or (_search_inside(text, depth - 1) if depth else None)
+    if before.startswith("--"):
+        return names_secret(before)
+    if before == "login" and index > 1 and isinstance(program := items[index - 2], str):
+        return names_secret(f"{program} login")
+    role = None if " " in before else names_secret(before)
+    return "token" if role in ("password", "secret") else role  # it may as well be a list of words
 
 
-def _search_inside(text: str, depth: int) -> Credential | None:
+def _search_fields(fields: Mapping[object, object], place: Place, parent: str, depth: int) -> Iterator[_Found]:
+    title = fields.get("name", fields.get("key", fields.get("Name")))  # {"name": "HF_TOKEN", "value": "..."}
+    for key, value in fields.items():
+        name = str(key)
+        here = (*place, name)
+        yield from _identify(_search_text(name, None, depth), name, here)
+        if "kty" in fields and name in _JWK_SECRETS and isinstance(value, str) and value:
+            yield from _identify([Credential("a private key")], value, here)
+            continue
+        name = title if name in ("value", "Value") and isinstance(title, str) else name
+        yield from _search(value, here, name, names_secret(name, parent), depth)
+
+
+def _identify(found: list[Credential], text: str, place: Place) -> Iterator[_Found]:
+    """Tie each finding to the whole text that it was found in, so that a waiver covers no other text."""
+    digest = sha256(text.encode(errors="surrogatepass")).hexdigest() if found else ""
+    for number, credential in enumerate(found):
+        yield place, credential._replace(identity=f"{digest}/{number}")
+
+
+def _search_text(text: str, role: Role | None, depth: int) -> list[Credential]:
+    if role is None and not may_hold_secret(text):
+        return []
+    rest, found = redact(text, role)
+    return [*found, *_search_inside(rest, depth - 1)] if depth else found
+
+
+def _search_inside(text: str, depth: int) -> list[Credential]:
     if text.lstrip()[:1] in ("{", "[", '"'):
-        try:
-            inside: object = json.loads(text)
-        except (ValueError, RecursionError):
-            inside = None
-        if isinstance(inside, dict | list):
-            return next((found for _, found in search(cast("object", inside))), None)
-        if isinstance(inside, str):
-            return search_text(inside, depth)
-    if "%" in text and (plain := _PERCENT.sub(lambda one: chr(int(one[1], 16)), text)) != text:
-        return search_text(plain, depth)
-    for one in _BASE64.finditer(text):
-        if (found := _search_base64(one[0], depth)) is not None:
-            return found
-    return None
+        with suppress(ValueError, RecursionError):
+            return [found for _, found in _search(json.loads(text), (), "", None, depth)]
+    if "%" in text and (plain := _PERCENT.sub(lambda match: chr(int(match[1], 16)), text)) != text:
+        return _search_text(plain, None, depth)
+    return [found for match in _BASE64.finditer(text) for found in _search_base64(match[0], depth)]
 
 
-def _search_base64(text: str, depth: int) -> Credential | None:
+def _search_base64(text: str, depth: int) -> list[Credential]:
     plain = text.rstrip("=").translate(_URL_SAFE)
     try:
         data = b64decode(plain + "=" * (-len(plain) % 4))
-    except (Base64Error, ValueError):
-        return None
+    except ValueError:
+        return []
     if _DER_KEY.match(data):
-        return Credential("a private key", "")
-    return search_text(data.decode(), depth) if is_text(data) else None
+        return [Credential("a private key")]
+    return _search_text(data.decode(), None, depth) if is_text(data) else []
 
 
 def is_text(data: bytes) -> bool:
@@ -139,7 +136,7 @@ def spell_place(place: Place) -> str:
 
 def spell_name(name: str) -> str:
     """Return a member's name on one line, cut short where it is long, and none where it looks like a secret."""
-    if search_text(name) is not None:
+    if len(name) > _NAME_SEARCHED_MAX or search_text(name) is not None:
         return "(a name that is not shown)"
     shown = name if name.isprintable() else ascii(name)[1:-1]
     return shown if len(shown) <= _STEP_CHARACTERS_MAX else f"{shown[:_STEP_CHARACTERS_MAX]}…"
