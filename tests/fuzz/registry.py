@@ -9,6 +9,7 @@ from fuzz.target import Target
 from fuzz.targets import (
     agreement,
     coins,
+    connection,
     custody,
     formats,
     http,
@@ -36,6 +37,7 @@ TARGETS: dict[str, Target] = {
         network,
         node,
         http,
+        connection,
         weights,
         custody,
         formats,

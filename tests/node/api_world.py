@@ -1,4 +1,4 @@
-"""A node's HTTP interface on a real Hypercorn, over a real spool, with a plain list for a log."""
+"""A node's HTTP interface on the real server, over a real spool, with a plain list for a log."""
 
 from __future__ import annotations
 

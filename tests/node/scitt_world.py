@@ -1,4 +1,4 @@
-"""A node's SCITT paths on a real Hypercorn, over a real store and the real author's pipeline."""
+"""A node's SCITT paths on the real server, over a real store and the real author's pipeline."""
 
 from __future__ import annotations
 

@@ -3,16 +3,13 @@
 from __future__ import annotations
 
 import json
-import re
 from collections.abc import Iterator
 from pathlib import Path
 
-import httpx
 import pytest
 import trio
 import trio.testing
 
-from glasslog_node.api.plain import read_head
 from node.api_world import Api, check_problem, open_api, open_stream, request_head, with_api
 from node.author_world import Office
 from node.store_world import statement
@@ -41,66 +38,17 @@ def test_requests_sent_ahead_are_answered_whole_and_in_order(office: Office) -> 
     with_api(office, work)
 
 
-def test_a_client_of_http_2_is_answered_beside_its_own_long_poll(office: Office) -> None:
-    async def work(api: Api) -> None:
-        async with httpx.AsyncClient(base_url=api.client.base_url, http1=False, http2=True, trust_env=False) as client:
-            api.client, states = client, list[str]()
-            taken = await api.post(statement(0), CBOR)
-            assert (taken.status_code, taken.http_version) == (202, "HTTP/2")
-
-            async def follow() -> None:
-                states.append((await client.get(taken.headers["location"] + "?wait=published")).json()["state"])
-
-            async with trio.open_nursery() as nursery:
-                nursery.start_soon(follow)
-                assert (await client.get(taken.headers["location"] + "?wait=sealed")).json()["state"] == "sealed"
-                api.publish()
-            assert states == ["published"]
-
-    with_api(office, work)
-
-
-@pytest.mark.parametrize("odd", ["", "\r\nx: 1\r\nx: 2"])
-def test_a_node_that_ends_under_a_request_hangs_up_and_claims_no_bug(office: Office, odd: str) -> None:
+def test_a_node_that_ends_under_a_request_hangs_up_and_claims_no_bug(office: Office) -> None:
     async def main() -> bytes:
         async with open_api(office) as api:
             stream = await open_stream(api.address)
-            await stream.send_all(request_head("content-length: 1000" + odd))
+            await stream.send_all(request_head("content-length: 1000"))
             await trio.testing.wait_all_tasks_blocked(0.05)
         with trio.fail_after(10):
             async with stream:
                 return b"".join([part async for part in stream])
 
     assert trio.run(main) == b""
-
-
-def test_a_websocket_is_refused_and_is_no_bug(office: Office) -> None:
-    async def work(api: Api) -> None:
-        head = b"GET /health HTTP/1.1\r\nhost: n\r\nconnection: upgrade\r\nupgrade: websocket\r\n"
-        head += b"sec-websocket-version: 13\r\nsec-websocket-key: %s==\r\n\r\n" % (b"A" * 22)
-        async with await open_stream(api.address) as stream:
-            await stream.send_all(head)
-            assert (await stream.receive_some()).startswith(b"HTTP/1.1 403")
-
-    with_api(office, work)
-
-
-@pytest.mark.parametrize(
-    "line", ["GET /health", "HEAD /health", "GET /v1/entries/%30?a=%ff", "GET /no", "POST /health"]
-)
-def test_plain_requests_are_answered_as_hypercorn_answers_the_others(office: Office, line: str) -> None:
-    async def work(api: Api) -> None:
-        api.publish()
-        answers = []
-        for odd in ("", "x: 1\r\nx: 2\r\n"):
-            request = f"{line} HTTP/1.1\r\nhost: n\r\n{odd}connection: close\r\n\r\n".encode()
-            assert (read_head(request) is None) == bool(odd)
-            head, _, body = (await api.raw(request)).partition(b"\r\n\r\n")
-            answers.append((sorted(re.sub(rb"date: .* gmt", b"date", head.lower()).split(b"\r\n")), body))
-        assert answers[0] == answers[1]
-        assert b"date" in answers[0][0]
-
-    with_api(office, work)
 
 
 @pytest.mark.parametrize("size", [100, 300_000])
@@ -125,7 +73,7 @@ def test_a_client_that_sends_a_large_body_before_it_reads_hears_why_it_was_refus
 
 @pytest.mark.parametrize("requests", [0, 1])
 def test_client_that_says_nothing_is_cut_off(office: Office, monkeypatch: pytest.MonkeyPatch, requests: int) -> None:
-    monkeypatch.setattr("glasslog_node.api.app.HEADER_SECONDS_MAX", 0.5)
+    monkeypatch.setattr("glasslog_node.api.connections.HEAD_SECONDS_MAX", 0.5)
 
     async def work(api: Api) -> None:
         async with await open_stream(api.address) as stream:
@@ -153,7 +101,7 @@ def test_client_that_goes_away_mid_body_leaves_nothing(office: Office) -> None:
 
 
 def test_client_that_never_ends_its_head_is_cut_off(office: Office, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("glasslog_node.api.app.HEADER_SECONDS_MAX", 0.1)
+    monkeypatch.setattr("glasslog_node.api.connections.HEAD_SECONDS_MAX", 0.1)
 
     async def work(api: Api) -> None:
         assert await api.raw(b"POST /v1/submissions HTTP/1.1\r\nhost: n\r\nx-slow: ") == b""
@@ -161,16 +109,80 @@ def test_client_that_never_ends_its_head_is_cut_off(office: Office, monkeypatch:
     with_api(office, work)
 
 
-@pytest.mark.parametrize(
-    "data", [b"\x00\xff garbage\r\n\r\n", b"GET / HTTP/9.9\r\n\r\n", b"G" * 70_000, b"GET / HTTP/1.1\r\n: x\r\n\r\n"]
-)
-def test_bytes_that_are_not_http_end_the_connection_only(
-    office: Office, monkeypatch: pytest.MonkeyPatch, data: bytes
-) -> None:
-    monkeypatch.setattr("glasslog_node.api.app.HEADER_SECONDS_MAX", 0.3)
+HEALTH = b"GET /health HTTP/1.1\r\nhost: n\r\n\r\n"
+LAST = b"GET /health HTTP/1.1\r\nhost: n\r\nconnection: close\r\n\r\n"
+CHUNKED = request_head("transfer-encoding: chunked")
+REFUSED = {
+    "binary": (b"\x00\xff garbage\r\n\r\n", 400),
+    "tls": (b"\x16\x03\x01\x02\x00\x01", 400),
+    "version": (b"GET / HTTP/9.9\r\n\r\n", 400),
+    "no-host": (b"GET /health HTTP/1.1\r\n\r\n", 400),
+    "no-name": (b"GET / HTTP/1.1\r\n: x\r\n\r\n", 400),
+    "space-before-colon": (request_head("content-length : 0"), 400),
+    "non-ascii": ("GET /ü HTTP/1.1\r\nhost: n\r\n\r\n".encode(), 400),
+    "relative": (b"GET health HTTP/1.1\r\nhost: n\r\n\r\n", 400),
+    "connect": (b"CONNECT n:1 HTTP/1.1\r\nhost: n\r\n\r\n", 400),
+    "length-and-chunked": (request_head("content-length: 5\r\ntransfer-encoding: chunked") + b"0\r\n\r\n", 400),
+    "two-lengths": (request_head("content-length: 0\r\ncontent-length: 1"), 400),
+    "chunked-in-1.0": (b"GET /health HTTP/1.0\r\ntransfer-encoding: chunked\r\n\r\n0\r\n\r\n", 400),
+    "unknown-coding": (request_head("transfer-encoding: gzip"), 400),
+    "bad-chunk": (CHUNKED + b"1\r\nxyz\r\n", 400),
+    "endless-line": (b"G" * 70_000, 431),
+    "many-headers": (request_head("x: 1\r\n" * 256 + "x: 1"), 431),
+    "huge-header": (request_head("x: " + "x" * 33_000), 431),
+}
 
+
+@pytest.mark.parametrize(("data", "status"), REFUSED.values(), ids=list(REFUSED))
+def test_malformed_request_is_refused_and_nothing_behind_it_is_read(office: Office, data: bytes, status: int) -> None:
     async def work(api: Api) -> None:
-        assert b"Traceback" not in await api.raw(data)
+        head, _, body = (await api.raw(data + HEALTH)).partition(b"\r\n\r\n")
+        check_problem(int(head.split()[1]), body, status, "HTTP-04" if status == 431 else "HTTP-13")
+        assert b"connection: close" in head.lower()
         assert (await api.client.get("/health")).json() == {"health": "ok"}
+
+    with_api(office, work)
+
+
+def with_target(target: bytes, fields: bytes = b"") -> bytes:
+    return b"GET %s HTTP/1.1\r\nhost: n\r\n%s\r\n" % (target, fields)
+
+
+ANSWERED = {
+    "1.0-is-last": (b"GET /health HTTP/1.0\r\n\r\n", [200]),
+    "1.0-keep-alive": (b"GET /health HTTP/1.0\r\nconnection: keep-alive\r\n\r\n", [200]),
+    "close-is-last": (LAST, [200]),
+    "empty-lines": (b"\r\n" + HEALTH + b"\r\n", [200, 200]),
+    "absolute-form": (with_target(b"HTTP://n:1/health?a=%ff"), [200, 200]),
+    "percent-encoded": (with_target(b"/%68ealth"), [200, 200]),
+    "odd-escapes": (with_target(b"/%ff%%00%zz") + with_target(b"/health%0a"), [404, 404, 200]),
+    "asterisk": (b"OPTIONS * HTTP/1.1\r\nhost: n\r\n\r\n", [404, 200]),
+    "large-header": (with_target(b"/health", b"x: %s\r\n" % (b"x" * 32_000)), [200, 200]),
+    "h2c": (
+        with_target(b"/health", b"connection: upgrade\r\nupgrade: h2c\r\nhttp2-settings: AAMAAABkAAQCAAAA\r\n"),
+        [200, 200],
+    ),
+    "websocket": (with_target(b"/health", b"connection: upgrade\r\nupgrade: websocket\r\n"), [200, 200]),
+    "unread-chunks": (with_target(b"/health", b"transfer-encoding: chunked\r\n"), [200]),
+    "unwanted-body": (with_target(b"/health", b"expect: 100-continue\r\ncontent-length: 9\r\n"), [200]),
+}
+
+
+@pytest.mark.parametrize(("data", "statuses"), ANSWERED.values(), ids=list(ANSWERED))
+def test_unusual_request_is_answered(office: Office, data: bytes, statuses: list[int]) -> None:
+    async def work(api: Api) -> None:
+        answers = (await api.raw(data + LAST)).split(b"HTTP/1.1 ")[1:]
+        assert [int(answer[:3]) for answer in answers] == statuses
+
+    with_api(office, work)
+
+
+def test_client_that_expects_100_continue_is_asked_for_its_body(office: Office) -> None:
+    async def work(api: Api) -> None:
+        async with await open_stream(api.address) as stream:
+            await stream.send_all(request_head(f"expect: 100-continue\r\ncontent-length: {len(statement(0))}"))
+            assert (await stream.receive_some()).startswith(b"HTTP/1.1 100")
+            await stream.send_all(statement(0))
+            assert (await stream.receive_some()).startswith(b"HTTP/1.1 202")
 
     with_api(office, work)

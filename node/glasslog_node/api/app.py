@@ -8,7 +8,6 @@ from the validator. ``node_app`` adds the rest. Both are made of the same routes
 from __future__ import annotations
 
 import errno
-import logging
 import os
 import socket
 import stat
@@ -17,8 +16,6 @@ from pathlib import Path
 
 import structlog
 import trio
-from hypercorn.config import Config as HypercornConfig
-from hypercorn.logging import Logger
 from starlette.routing import BaseRoute, Router
 from starlette.types import ASGIApp, Receive, Scope, Send
 
@@ -26,7 +23,7 @@ from glasslog_host.errors import OperatingError, RequestError
 from glasslog_host.files import give_reason
 from glasslog_host.genesis import load_genesis
 from glasslog_host.node_address import UNIX_PREFIX, split_address
-from glasslog_node.api.connections import serve_connections
+from glasslog_node.api.connections import Server
 from glasslog_node.api.node_routes import Writes, node_routes
 from glasslog_node.api.problems import Guard
 from glasslog_node.api.reads import read_routes
@@ -38,8 +35,6 @@ from glasslog_node.scitt.relay import relay_to
 from glasslog_node.site import open_site
 from glasslog_node.store.store import Store
 
-HEADER_SECONDS_MAX = 10.0
-GRACE_SECONDS = 3.0
 _BACKLOG = 256
 
 
@@ -74,14 +69,6 @@ def _guarded(public: Sequence[BaseRoute], private: Sequence[BaseRoute], refused:
 
 async def _no_such_path(_scope: Scope, _receive: Receive, _send: Send) -> None:
     raise RequestError("HTTP-10", "no such path", status=404)
-
-
-class _Log(Logger):
-    """Hypercorn's log, in ours: it would otherwise write to standard error in a form of its own."""
-
-    def __init__(self, config: HypercornConfig) -> None:
-        super().__init__(config)
-        self.error_logger = logging.getLogger("glasslog.http")  # has no handler: passes all on to the root's
 
 
 def open_listener(bind: str) -> socket.socket:
@@ -142,23 +129,14 @@ async def serve(
 ) -> None:
     """Serve until ``stop`` returns, then let requests in progress finish for a moment. Started when listening.
 
-    A connection is closed after 10 s without a request, and 10 s after a head that did not end; bodies have a limit
-    of their own. Unless it ``is_last``, the address stays: whoever connects meanwhile is served by the next.
+    Unless it ``is_last``, the address stays: whoever connects meanwhile is served by the next.
     """
-    config = HypercornConfig()
-    config.logger_class = _Log
-    config.accesslog = config.errorlog = None
-    config.include_server_header = False
-    config.keep_alive_timeout = HEADER_SECONDS_MAX  # also bounds how slowly a request's head may come
-    config.keep_alive_max_requests = 1_000_000
-    config.graceful_timeout = GRACE_SECONDS
-    config.h11_max_incomplete_size = 32 << 10
     address = listener.getsockname()
     listener.listen(_BACKLOG)
     try:
         accepting = trio.SocketListener(trio.socket.from_stdlib_socket(listener))
         task_status.started()
-        await serve_connections(app, config, accepting, stop)
+        await Server(app).run(accepting, stop)
     finally:
         listener.close()
         if is_last:

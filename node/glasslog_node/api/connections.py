@@ -1,197 +1,286 @@
-"""Clients' connections. Plain requests are answered here, one after the other and by one task.
+"""The HTTP/1.1 server (RFC 9112): h11 parses and frames, an ASGI application answers, one task per connection.
 
-A head is looked at before it is read. So at the first that is not plain, Hypercorn gets the connection for good, with
-every byte of that request still in it.
+An error in a connection ends only that connection, and every wait for a client is bounded. The limits are listed in
+specs/operating.md.
 """
 
 from __future__ import annotations
 
+import math
+import os
+import re
+import resource
 import socket
+import struct
 from collections.abc import Awaitable, Callable, Generator
 from contextlib import contextmanager, suppress
 from functools import partial
+from urllib.parse import unquote
+from wsgiref.handlers import format_date_time
 
+import h11
 import structlog
 import trio
-from hypercorn.config import Config
-from hypercorn.trio.tcp_server import TCPServer
-from hypercorn.trio.worker_context import WorkerContext
-from hypercorn.utils import suppress_body, wrap_app  # pyright: ignore[reportUnknownVariableType] - half typed there
-from starlette.types import ASGIApp, Message
+from starlette.requests import ClientDisconnect
+from starlette.types import ASGIApp, Message, Scope
 
-from glasslog_node.api.plain import HEAD_BYTES_MAX, PlainRequest, format_head, read_head
-from glasslog_node.network.sockets import write_all
+from glasslog_host.errors import RequestError
+from glasslog_node.api.problems import problem
+from glasslog_node.network.sockets import write_some
+
+HEAD_BYTES_MAX = 32 << 10
+HEADERS_MAX = 256  # a parsed header takes far more memory than its bytes
+HEAD_SECONDS_MAX = 10.0  # from the connection's start, or the previous response, to the end of a request's head
+WRITE_SECONDS_MAX = 20.0  # for each _WRITE_BYTES of a response
+GRACE_SECONDS = 3.0
+CONNECTIONS_MAX = 4_096
+UNSENT_BYTES_MAX = 256 << 20  # of all responses that wait for their clients to read
 
 _READ_BYTES = 256 << 10
-_SKIPPED_BYTES_MAX = 1 << 20  # of a body that nobody read; after a longer one the connection ends
-_LINGER_SECONDS = 1.0  # to close with unread bytes would reset the connection, and could cost the client its answer
-_GONE = (trio.BrokenResourceError, trio.ClosedResourceError, OSError)
+_WRITE_BYTES = 64 << 10
+_SKIPPED_BYTES_MAX = 1 << 20  # of a body that the application did not read; a longer one ends the connection
+_LINGER_SECONDS = 1.0
+_ABSOLUTE_FORM = re.compile(rb"https?://[^/?]+/?", re.IGNORECASE)
+_HTTP2_SETTINGS = re.compile(rb"(?:[\w+/-]{8})*")  # base64 of six bytes per setting
+_QUOTED_INPUT = re.compile(r": (?:bytearray\()?b['\"].*", re.DOTALL)
 
 
-async def serve_connections(
-    app: ASGIApp, config: Config, listener: trio.SocketListener, stop: Callable[[], Awaitable[None]]
-) -> None:
-    """Serve until ``stop`` returns, and then requests that are in progress for ``config.graceful_timeout``."""
-    context = WorkerContext(None)
-    wrapped = wrap_app(app, config.wsgi_max_body_size, "asgi")  # type: ignore[arg-type]  # Starlette's types are wider
+class Server:
+    """Serves an application. At a limit it drops the connections that have waited longest for their clients."""
 
-    async def serve_one(stream: trio.SocketStream) -> None:
+    def __init__(self, app: ASGIApp) -> None:
+        self.app = app
+        self.is_stopping = False
+        # Half of the descriptors stay free: a node that cannot open its own files has to stop.
+        files = resource.getrlimit(resource.RLIMIT_NOFILE)[0]
+        self._connections_max = CONNECTIONS_MAX if files < 0 else min(CONNECTIONS_MAX, files // 2)
+        self._connections: set[_Connection] = set()
+        self._waiting: dict[_Connection, tuple[trio.CancelScope, int]] = {}  # oldest first, with the bytes each holds
+        self._unsent_bytes = 0
+
+    async def run(self, listener: trio.SocketListener, stop: Callable[[], Awaitable[None]]) -> None:
+        """Serve until ``stop`` returns, then give the requests in progress ``GRACE_SECONDS`` to finish."""
+        async with trio.open_nursery() as clients:
+            async with trio.open_nursery() as accepting:
+                # Trio pauses and retries when accept() runs out of descriptors or memory.
+                accepting.start_soon(partial(trio.serve_listeners, self.serve, [listener], handler_nursery=clients))
+                await stop()
+                accepting.cancel_scope.cancel()
+            self.is_stopping = True
+            for connection in [connection for connection in self._waiting if connection.is_idle]:
+                self._drop(connection)
+            clients.cancel_scope.deadline = trio.current_time() + GRACE_SECONDS
+
+    async def serve(self, stream: trio.SocketStream) -> None:
+        """Serve one connection until it ends. The caller closes the stream."""
+        connection = _Connection(self, stream)
+        self._connections.add(connection)
         try:
-            await converse(stream)
+            while len(self._connections) > self._connections_max and self._waiting:
+                self._drop(next(iter(self._waiting)))
+            await connection.run(is_admitted=len(self._connections) <= self._connections_max)
+        except ClientDisconnect:
+            pass
         except Exception:  # noqa: BLE001 - the boundary: an error in one connection ends only that connection
-            structlog.get_logger().exception("connection failed")
+            structlog.get_logger().exception("bug: connection failed")
+        finally:
+            self._connections.discard(connection)
 
-    async def converse(stream: trio.SocketStream) -> None:
-        if await _Connection(stream, app, config, context).serve_plain():
-            async with trio.open_nursery() as nursery:
-                nursery.start_soon(_close_when_cancelled, stream)
-                await TCPServer(wrapped, config, context, {}, stream).run()  # type: ignore[arg-type]  # TLS is optional
-                nursery.cancel_scope.cancel()
+    @contextmanager
+    def wait_for_client(self, connection: _Connection, seconds: float, unsent_bytes: int = 0) -> Generator[None]:
+        """Bound a wait for a client. Only this wait is ever cancelled, never the application's work.
 
-    async with trio.open_nursery() as clients:
-        async with trio.open_nursery() as accepting:
-            accepting.start_soon(partial(trio.serve_listeners, serve_one, [listener], handler_nursery=clients))
-            await stop()
-            accepting.cancel_scope.cancel()
-        await context.terminated.set()
-        clients.cancel_scope.deadline = trio.current_time() + config.graceful_timeout
+        Raises:
+            ClientDisconnect: the connection broke, the time ran out, or the connection was dropped to make room.
+        """
+        if connection not in self._connections:
+            raise ClientDisconnect
+        if unsent_bytes and self._unsent_bytes + unsent_bytes > UNSENT_BYTES_MAX:
+            for other, (_, held) in list(self._waiting.items()):
+                if held and self._unsent_bytes + unsent_bytes > UNSENT_BYTES_MAX:
+                    self._drop(other)
+        with trio.move_on_after(seconds) as scope:
+            self._waiting[connection] = (scope, unsent_bytes)
+            self._unsent_bytes += unsent_bytes
+            try:
+                yield
+            except (OSError, trio.BrokenResourceError, trio.ClosedResourceError) as error:
+                raise ClientDisconnect from error
+            finally:
+                self._unsent_bytes -= self._waiting.pop(connection, (scope, 0))[1]
+        if scope.cancelled_caught or connection not in self._connections:
+            raise ClientDisconnect
 
-
-async def _close_when_cancelled(stream: trio.SocketStream) -> None:
-    """Hypercorn shields its writes: a client that reads nothing would keep the node from ending."""
-    async with stream:
-        await trio.sleep_forever()
+    def _drop(self, connection: _Connection) -> None:
+        scope, unsent_bytes = self._waiting.pop(connection)
+        self._unsent_bytes -= unsent_bytes
+        self._connections.discard(connection)
+        scope.cancel()
 
 
 class _Connection:
-    def __init__(self, stream: trio.SocketStream, app: ASGIApp, config: Config, context: WorkerContext) -> None:
+    """One client's requests, answered in order."""
+
+    def __init__(self, server: Server, stream: trio.SocketStream) -> None:
+        self._server = server
         self._stream = stream
-        self._app = app
-        self._patience = config.keep_alive_timeout
-        self._ended = context.terminated
-        self._idle_since: float | None = trio.current_time()  # None: a request is in progress
+        self._http = h11.Connection(h11.SERVER)
+        self._response_head = b""  # is sent with the body, in one write
+        self._is_head_request = False
+        self._may_skip_body = False
+        self.is_idle = True
 
-    async def serve_plain(self) -> bool:
-        """Answer plain requests. True: another kind comes next; False: the connection is over."""
-        is_other = False
-        async with trio.open_nursery() as nursery:
-            nursery.start_soon(self._end_when_idle, nursery.cancel_scope)
-            # Trio's own sockets would first try in vain, and give up their turn at every call.
-            with suppress(*_GONE), _borrow(self._stream) as plain:
-                is_other = await self._answer_all(plain)
-            nursery.cancel_scope.cancel()
-        return is_other
-
-    async def _answer_all(self, plain: socket.socket) -> bool:
-        while data := await _receive(plain, HEAD_BYTES_MAX, socket.MSG_PEEK):
-            if (request := read_head(data)) is None:
-                return True
-            self._idle_since = None
-            first = plain.recv(min(len(data), request.head_bytes + request.body_bytes))[request.head_bytes :]
-            exchange = _Exchange(self._stream, plain, request, first)
-            await exchange.answer(self._app)
-            self._idle_since = trio.current_time()
-            if exchange.is_last or self._ended.is_set():
-                if exchange.unread:
-                    await self._linger(plain)
-                break
-            await exchange.skip_body()
-        return False
-
-    async def _linger(self, plain: socket.socket) -> None:
-        plain.shutdown(socket.SHUT_WR)
-        with trio.move_on_after(_LINGER_SECONDS):
-            while await _receive(plain, _READ_BYTES):
+    async def run(self, *, is_admitted: bool) -> None:
+        """Answer requests until one is the last or is refused, then close without losing the last response."""
+        try:
+            if not is_admitted:
+                fact = "the server has as many requests in progress as it takes"
+                raise RequestError("HTTP-08", fact, "try again in a moment", status=503)  # noqa: TRY301 - one way out
+            while await self._answer_next():
+                pass
+        except RequestError as error:
+            if self._http.our_state in (h11.IDLE, h11.SEND_RESPONSE):
+                await problem(error, {"connection": "close"})({"type": "http"}, self._receive, self._send)
+        # Closing with unread input resets the connection, which can discard the response (RFC 9112, 9.6).
+        with self._server.wait_for_client(self, _LINGER_SECONDS):
+            await self._stream.send_eof()
+            while await self._read():
                 pass
 
-    async def _end_when_idle(self, serving: trio.CancelScope) -> None:
-        """End after ``keep_alive_timeout`` without a request, or where the server stops between two."""
-        while not self._ended.is_set():
-            since = self._idle_since
-            if since is not None and trio.current_time() >= since + self._patience:
-                break
-            with trio.move_on_at((trio.current_time() if since is None else since) + self._patience):
-                await self._ended.wait()
-        if self._idle_since is not None:
-            serving.cancel()
+    async def _answer_next(self) -> bool:
+        """Answer one request, and return whether another may follow."""
+        self.is_idle, self._is_head_request = True, False
+        if self._server.is_stopping:
+            return False
+        with self._server.wait_for_client(self, HEAD_SECONDS_MAX):
+            request = await self._read_head()
+        self.is_idle, self._is_head_request = False, request.method == b"HEAD"
+        scope = _make_scope(request)
+        fields = dict(scope["headers"])
+        is_short = int(fields.get(b"content-length", 0)) <= _SKIPPED_BYTES_MAX
+        self._may_skip_body = is_short and b"transfer-encoding" not in fields and b"expect" not in fields
+        await self._server.app(scope, self._receive, self._send)
+        return self._http.our_state is h11.DONE  # not after "connection: close", or an incomplete response
 
+    async def _read_head(self) -> h11.Request:
+        while self._http.their_state is h11.SEND_BODY:  # what the application left of the previous body
+            await self._next_event()
+        data = self._http.trailing_data[0]
+        # A parser per request, because h11 refuses the empty lines that may precede one (RFC 9112, 2.2).
+        self._http = h11.Connection(h11.SERVER, HEAD_BYTES_MAX)
+        if data:
+            await trio.lowlevel.checkpoint()  # pipelined requests must not starve the node's other tasks
+        while not (data := data.lstrip(b"\r\n")):
+            data = await self._read()
+            if not data:
+                raise ClientDisconnect
+        self._http.receive_data(data)
+        request = await self._next_event()
+        assert isinstance(request, h11.Request)
+        return request
 
-class _Exchange:
-    """One plain request and its answer, as ASGI has them."""
+    async def _next_event(self) -> object:
+        """Return the next part of the request.
 
-    def __init__(self, stream: trio.SocketStream, plain: socket.socket, request: PlainRequest, first: bytes) -> None:
-        self._stream = stream
-        self._plain = plain
-        self._scope = request.scope
-        self._first: bytes | None = first  # of the body, until the application has it
-        self.unread = request.body_bytes - len(first)
-        self._head = b""  # of the answer: it leaves with the body, in one write
-        self._has_body = True
-        self._is_answered = False
-        self.is_last = request.is_last
-
-    async def answer(self, app: ASGIApp) -> None:
-        """Run the application. Where it leaves no whole answer, only the connection's end can tell the client."""
+        Raises:
+            RequestError: HTTP-13 (400), it is malformed; HTTP-04 (431), its head is too large.
+            ClientDisconnect: the client closed before the request was complete.
+        """
         try:
-            await app(self._scope, self._receive, self._send)
-        except Exception:  # noqa: BLE001 - the boundary: a client's request must not end the node
-            structlog.get_logger().exception("bug: request failed", path=self._scope["path"])
-        self.is_last |= not self._is_answered
-
-    async def skip_body(self) -> None:
-        """Read what the application did not, so that the next request comes next."""
-        while self.unread and await self._read():
-            pass
+            while (event := self._http.next_event()) is h11.NEED_DATA:
+                if not (data := await self._read()):
+                    raise ClientDisconnect
+                self._http.receive_data(data)
+        except h11.RemoteProtocolError as error:
+            if error.error_status_hint == 431:
+                raise _head_too_large() from error
+            raise _malformed(_QUOTED_INPUT.sub("", str(error))[:200]) from error
+        return event
 
     async def _read(self) -> bytes:
-        data = await _receive(self._plain, min(self.unread, _READ_BYTES))
-        self.unread -= len(data)
-        return data
+        """Wait, then read: ``receive_some`` would first try in vain, which costs a turn of the scheduler."""
+        while True:
+            await trio.lowlevel.wait_readable(self._stream.socket)
+            with suppress(BlockingIOError):
+                return os.read(self._stream.socket.fileno(), HEAD_BYTES_MAX if self.is_idle else _READ_BYTES)
 
     async def _receive(self) -> Message:
-        body, self._first = self._first, None
-        if body is None and not self.unread:
-            await trio.sleep_forever()  # only the client's leaving could follow, and that shows at the next write
-        if not body and self.unread:
-            with suppress(*_GONE):
-                body = await self._read()
-            if not body:
-                return {"type": "http.disconnect"}
-        return {"type": "http.request", "body": body, "more_body": self.unread > 0}
+        """Return the next part of the body (ASGI). The application limits its size and its total time."""
+        if self._http.their_state is not h11.SEND_BODY:
+            await trio.sleep_forever()  # only a disconnect could follow, and the next write reports that
+        if self._http.they_are_waiting_for_100_continue:
+            await self._write(self._http.send(h11.InformationalResponse(status_code=100, headers=[])))
+        with self._server.wait_for_client(self, math.inf):
+            event = await self._next_event()
+        if not isinstance(event, h11.Data):
+            return {"type": "http.request", "body": b"", "more_body": False}
+        if event.chunk_start:
+            await trio.lowlevel.checkpoint()  # one read can hold thousands of chunks
+        return {"type": "http.request", "body": bytes(event.data), "more_body": True}
 
     async def _send(self, message: Message) -> None:
+        """Send a part of the response (ASGI)."""
         if message["type"] == "http.response.start":
-            self._begin(message["status"], message.get("headers", []))
+            fields = [*message.get("headers", ()), (b"date", format_date_time(None).encode())]
+            is_stuck = self._http.their_state is h11.SEND_BODY and not self._may_skip_body
+            if (is_stuck or self._http.their_state is h11.ERROR) and (b"connection", b"close") not in fields:
+                fields.append((b"connection", b"close"))
+            self._response_head = self._http.send(h11.Response(status_code=message["status"], headers=fields))
             return
-        data, self._head = self._head + message.get("body", b"") if self._has_body else self._head, b""
+        pieces, self._response_head = [self._response_head], b""
+        if message.get("body") and not self._is_head_request:
+            pieces += self._http.send_with_data_passthrough(h11.Data(message["body"])) or ()
+        if not message.get("more_body"):
+            pieces.append(self._http.send(h11.EndOfMessage()))
+        for piece in pieces if sum(map(len, pieces)) > _WRITE_BYTES else [b"".join(pieces)]:
+            await self._write(piece)
+
+    async def _write(self, data: bytes) -> None:
         try:
-            await write_all(self._stream, data)
-        except _GONE:
-            self.is_last = True
-        self._is_answered = not message.get("more_body", False)
-
-    def _begin(self, status: int, fields: list[tuple[bytes, bytes]]) -> None:
-        named, self._has_body = dict(fields), not suppress_body(self._scope["method"], status)
-        is_endless = self._has_body and b"content-length" not in named
-        self.is_last |= is_endless or self.unread > _SKIPPED_BYTES_MAX or named.get(b"connection") == b"close"
-        closing = [(b"connection", b"close")] if self.is_last and b"connection" not in named else []
-        self._head = format_head(status, fields + closing)
+            for start in range(write_some(self._stream, data), len(data), _WRITE_BYTES):
+                with self._server.wait_for_client(self, WRITE_SECONDS_MAX, len(data)):
+                    await self._stream.send_all(memoryview(data)[start : start + _WRITE_BYTES])
+        except ClientDisconnect:
+            self._http.send_failed()
+            with suppress(OSError):  # reset on close, or the kernel would keep what the client does not read
+                self._stream.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+            raise
 
 
-@contextmanager
-def _borrow(stream: trio.SocketStream) -> Generator[socket.socket]:
-    """Yield the stream's socket as the standard library's, which never waits."""
-    plain = socket.socket(fileno=stream.socket.fileno())
-    try:
-        plain.setblocking(False)
-        yield plain
-    finally:
-        plain.detach()
+def _make_scope(request: h11.Request) -> Scope:
+    """Return the ASGI scope of a request, after the checks that h11 leaves to the server. Upgrades are ignored.
+
+    Raises:
+        RequestError: HTTP-13 (400), it is malformed; HTTP-04 (431), its head is too large.
+    """
+    headers, target = list(request.headers), request.target
+    fields = dict(headers)
+    size = len(target) + sum(len(name) + len(value) + 4 for name, value in headers)
+    if size > HEAD_BYTES_MAX or len(headers) > HEADERS_MAX:
+        raise _head_too_large()  # h11 limits only a head that is still incomplete
+    if not request.http_version.startswith(b"1."):
+        raise _malformed(f"its version is HTTP/{request.http_version.decode()}")
+    if b"transfer-encoding" in fields and (b"content-length" in fields or request.http_version == b"1.0"):
+        raise _malformed("Transfer-Encoding with Content-Length, or in HTTP/1.0")  # RFC 9112, 6.1
+    if not _HTTP2_SETTINGS.fullmatch(fields.get(b"http2-settings", b"")):
+        raise _malformed("illegal HTTP2-Settings")
+    if absolute := _ABSOLUTE_FORM.match(target):  # no route depends on the host
+        target = b"/" + target[absolute.end() :]
+    if request.method == b"CONNECT" or not (target.startswith(b"/") or (request.method, target) == (b"OPTIONS", b"*")):
+        raise _malformed("its target is not a path on this server")
+    path, _, query = target.partition(b"?")
+    return {
+        "type": "http", "asgi": {"spec_version": "2.4", "version": "3.0"}, "scheme": "http", "root_path": "",
+        "http_version": request.http_version.decode(), "method": request.method.decode(), "headers": headers,
+        "path": unquote(path.decode()), "raw_path": path, "query_string": query,
+    }  # fmt: skip
 
 
-async def _receive(plain: socket.socket, most: int, flags: int = 0) -> bytes:
-    """Return the bytes that came, none at the end. Whoever waits here holds no buffer."""
-    while True:
-        await trio.lowlevel.wait_readable(plain)
-        with suppress(BlockingIOError):
-            return plain.recv(most, flags)
+def _malformed(reason: str) -> RequestError:
+    fact = f"the request is not valid HTTP/1.1: {reason}"
+    return RequestError("HTTP-13", fact, "send HTTP/1.1 without TLS, and percent-encode the path", status=400)
+
+
+def _head_too_large() -> RequestError:
+    fact = f"the head of the request has more than {HEAD_BYTES_MAX} bytes or more than {HEADERS_MAX} headers"
+    return RequestError("HTTP-04", fact, "send a shorter path and fewer headers", status=431)

@@ -100,9 +100,6 @@ class Guard:
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         """Run the application for one request (ASGI)."""
-        if scope["type"] != "http":
-            await send({"type": "websocket.close"})  # 403: no route takes one
-            return
         scope["app"] = self._app  # so that the router raises what it refuses, instead of answering in plain text
         started = False
 
@@ -112,6 +109,8 @@ class Guard:
             await send(message)
 
         try:
+            if scope["path"].endswith("\n"):  # the router's patterns end in "$", which matches before a line feed
+                raise HTTPException(404)  # noqa: TRY301 - answered like the router's own
             await self._app(scope, receive, send_once)
         except ClientDisconnect:
             return

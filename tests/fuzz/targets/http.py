@@ -148,12 +148,12 @@ class _Node:
 
 
 @cache
-def _app() -> Any:
+def make_app() -> Any:
     writes = Writes(_Desk("lab"), _Node().status, Metrics(), TOKEN, BodyLimits(65_536, 5.0), 1.0)
-    return trio.run(_make_app, writes)
+    return trio.run(_build_app, writes)
 
 
-async def _make_app(writes: Writes) -> Any:
+async def _build_app(writes: Writes) -> Any:
     return node_app(_Log(), writes)
 
 
@@ -193,7 +193,7 @@ def run_request(data: bytes) -> None:
         sent.append(message)
 
     with accepted(), structlog.testing.capture_logs():  # an own bug would print its whole traceback
-        trio.run(_app(), scope, receive, send)
+        trio.run(make_app(), scope, receive, send)
     status, answer = sent[0]["status"], b"".join(message.get("body", b"") for message in sent[1:])
     assert 200 <= status < 500 or status == 503, f"status {status}"
     assert b'"code": "HTTP-99"' not in answer, "our own bug"  # the metrics may name it
