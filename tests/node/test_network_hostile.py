@@ -341,3 +341,55 @@ def test_idle_and_babbling_sockets_do_not_keep_members_out() -> None:
                 await stream.aclose()
 
     run(test)
+
+
+def test_stranger_who_announces_a_huge_handshake_message_is_refused_at_once() -> None:
+    async def test() -> None:
+        async with scene() as here, await trio.open_tcp_stream("127.0.0.1", here.endpoint.port) as stream:
+            await stream.send_all(b"\x80\x80\x80\x80\x01")  # 256 MiB, as a varint
+            with trio.fail_after(QUICK.handshake / 3):
+                async for _ in stream:
+                    pass
+            await here.check()
+
+    run(test)
+
+
+def test_member_cannot_use_up_descriptors_with_many_connections() -> None:
+    from glasslog_node.network.host import ACCEPTED_PER_KEY_MAX
+    from glasslog_node.network.noise import RefusedError
+
+    async def test() -> None:
+        admitted: list[MemberConnection] = []
+        refused: list[MemberConnection] = []
+
+        async def hold(connection: MemberConnection) -> None:
+            try:
+                await connection.link_stream()
+            except (StreamEnded, RefusedError):
+                refused.append(connection)
+                return
+            admitted.append(connection)
+            await trio.sleep_forever()
+
+        async with scene() as here, trio.open_nursery() as nursery:
+            for _ in range(12):
+                nursery.start_soon(here.attack, hold)
+            await until(lambda: len(admitted) + len(refused) == 12, "every connection is admitted or refused")
+            assert len(admitted) == ACCEPTED_PER_KEY_MAX
+            await here.check()
+            nursery.cancel_scope.cancel()
+
+    run(test)
+
+
+def test_peer_address_that_is_no_host_name_is_unreachable() -> None:
+    from glasslog_node.network.host import MemberHost
+    from glasslog_node.network.noise import RefusedError
+
+    async def test() -> None:
+        host = MemberHost(seed_of("honest"), lambda _: True, QUICK)
+        with pytest.raises(RefusedError, match="cannot reach"):
+            await host.dial(Endpoint("lab..invalid", 1), host.peer_id, joined)  # fails before any lookup
+
+    run(test)

@@ -10,7 +10,7 @@ from __future__ import annotations
 import errno
 import logging
 import os
-from collections import OrderedDict
+from collections import Counter, OrderedDict
 from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
 from typing import TYPE_CHECKING, Any, cast
@@ -40,6 +40,7 @@ if TYPE_CHECKING:
 log = logging.getLogger(__name__)
 
 HANDSHAKES_MAX = 64  # strangers may hold this many sockets; the oldest gives way to the newest
+ACCEPTED_PER_KEY_MAX = 4  # a member needs one, and another while a dead one times out
 _SEND_BUFFER_BYTES = 256 << 10  # unsent bytes the kernel holds per peer: a vote waits behind no more than these
 
 
@@ -185,6 +186,7 @@ class MemberHost:
         self._handshaker = Handshaker(self.key_pair, admits)
         self._handshakes: OrderedDict[int, trio.CancelScope] = OrderedDict()
         self._handshake_number = 0
+        self._accepted = Counter[ID]()
         self._multiselect = Multiselect()
         self._established: dict[ID, MemberConnection] = {}
         self._notifees: list[Any] = []
@@ -210,8 +212,16 @@ class MemberHost:
         """Shake hands with whoever connected, and serve the connection until it is over. Never raises for a peer."""
         async with stream:
             connection = await self._shake_hands(stream)
-            if connection is not None:
+            if connection is None:
+                return
+            if self._accepted[connection.peer_id] >= ACCEPTED_PER_KEY_MAX:
+                log.info("refused a connection: %s has %d already", connection.peer_id, ACCEPTED_PER_KEY_MAX)
+                return
+            self._accepted[connection.peer_id] += 1
+            try:
                 await connection.run(serve)
+            finally:
+                self._accepted[connection.peer_id] -= 1
 
     async def _shake_hands(self, stream: trio.SocketStream) -> MemberConnection | None:
         number = self._handshake_number = self._handshake_number + 1
@@ -227,7 +237,7 @@ class MemberHost:
                 peer_id, wire = await self._handshaker.run(stream, None)
                 return MemberConnection(self, peer_id, wire, address, dialled=False)
             except (RefusedError, OSError, trio.BrokenResourceError) as error:
-                log.info("refused a connection: %s", error)
+                log.info("refused a connection: %.300s", error)
                 return None
             finally:
                 self._handshakes.pop(number, None)
@@ -245,7 +255,7 @@ class MemberHost:
         try:
             with trio.fail_after(self._waits.dial):
                 stream = await trio.open_tcp_stream(endpoint.host, endpoint.port)
-        except (OSError, trio.TooSlowError) as error:
+        except (OSError, UnicodeError, trio.TooSlowError) as error:  # UnicodeError: a name such as "a..b"
             raise RefusedError(f"cannot reach {endpoint}: {_why_unreachable(error)}") from error
         async with stream:
             try:
@@ -362,7 +372,7 @@ def _remote_address(stream: trio.SocketStream) -> str:
     return f"{name[0]}:{name[1]}" if isinstance(name, tuple) else "unknown"
 
 
-def _why_unreachable(error: OSError | trio.TooSlowError) -> str:
+def _why_unreachable(error: Exception) -> str:
     """Return the system's reason; trio's own text only repeats where to."""
     cause: BaseException | None = error.__cause__
     while isinstance(cause, BaseExceptionGroup):

@@ -32,7 +32,8 @@ if TYPE_CHECKING:
     from libp2p.abc import IRawConnection, ISecureConn
     from libp2p.crypto.keys import KeyPair
 
-PLAINTEXT_BYTES_MAX = 65_535 - 16
+MESSAGE_BYTES_MAX = 65_535
+PLAINTEXT_BYTES_MAX = MESSAGE_BYTES_MAX - 16
 BUFFER_BYTES = 192 << 10  # per connection; at least one message of the largest size
 
 assert BUFFER_BYTES >= 2 + 65_535
@@ -119,6 +120,8 @@ class _RawConnection:
         self.is_initiator = initiator
 
     async def read(self, n: int | None = None) -> bytes:
+        if n is not None and n > MESSAGE_BYTES_MAX:  # the library reads any length that a stranger announces
+            raise RefusedError(f"announced a handshake message of {n} bytes")
         data = bytes(await self._stream.receive_some(n))
         if not data:
             raise IncompleteReadError("closed by the peer")
