@@ -21,6 +21,7 @@ from glasslog_node.api.requests import (
     read_idempotency_key,
     read_media_type,
     read_number,
+    read_waive,
     refuse_token,
 )
 from glasslog_node.batches import read_batch
@@ -56,14 +57,14 @@ def node_routes(writes: Writes, reader: StoreReader) -> list[Route]:
         # Everything that costs nothing is refused before a byte of the body is read.
         check_token(request, writes.token)
         media_type = read_media_type(request)
-        key, as_is = read_idempotency_key(request), read_as_is(request)
+        key, as_is, waivers = read_idempotency_key(request), read_as_is(request), read_waive(request)
         await acquire(slots)
         try:
             body = await read_body(request, writes.limits)
             if not as_is and (key is None or writes.desk.state(key) is None):
                 refuse_token(body, writes.token)
             batch = read_batch(body, media_type, writes.desk.rules)
-            receipt = await writes.desk.submit(replace(batch, as_is=as_is), key=key)
+            receipt = await writes.desk.submit(replace(batch, as_is=as_is, waivers=waivers), key=key)
         finally:
             slots.release()
         if not receipt.repeated:

@@ -10,7 +10,8 @@ from dataclasses import dataclass
 import trio
 from starlette.requests import Request
 
-from glasslog.gate.faults import Fault, GateError
+from glasslog.errors import ProtocolError
+from glasslog.gate.faults import Fault, GateError, read_waivers
 from glasslog_host.errors import RequestError
 from glasslog_node.batches import CBOR, COSE, JSON, NDJSON, SEALED, HeldBackError
 
@@ -100,6 +101,18 @@ def read_as_is(request: Request) -> bool:
     if text not in ("true", "false"):
         raise RequestError("HTTP-13", f"as_is is {text[:40]!r}, neither true nor false", "use ?as_is=true", status=400)
     return text == "true"
+
+
+def read_waive(request: Request) -> frozenset[str]:
+    """Return ``?waive=``: the findings of the pre-submission check that may pass (specs/statements.md, V14).
+
+    Raises:
+        RequestError: GATE-06 (400), a malformed waiver.
+    """
+    try:
+        return read_waivers(request.query_params.getlist("waive"))
+    except ProtocolError as error:
+        raise RequestError(error.code, error.fact, error.next_step, status=400) from error
 
 
 async def read_body(request: Request, limits: BodyLimits) -> bytes:

@@ -31,6 +31,7 @@ from glasslog_node.api.requests import (
     read_body,
     read_media_type,
     read_number,
+    read_waive,
     refuse_token,
 )
 from glasslog_node.aside import read_entry
@@ -122,7 +123,7 @@ def scitt_write_routes(writes: Writes, log: Ledger, service: TransparencyService
             raise RequestError("HTTP-02", "a browser asks on behalf of a web page", "use a SCITT client", status=401)
         if read_media_type(request) != COSE:
             raise RequestError("HTTP-05", "the body is no COSE", f"send {COSE}", status=415)
-        as_is = read_as_is(request)
+        as_is, waivers = read_as_is(request), read_waive(request)
         await service.keys()  # who cannot give a receipt takes no statement for one
         async with slots:
             leaf = read_statement(await read_body(request, limits))
@@ -133,7 +134,7 @@ def scitt_write_routes(writes: Writes, log: Ledger, service: TransparencyService
             if standing is None:
                 if not as_is:
                     refuse_token(leaf, writes.token)
-                batch = replace(read_cose_batch(leaf), as_is=as_is)
+                batch = replace(read_cose_batch(leaf), as_is=as_is, waivers=waivers)
                 taken = await writes.desk.submit(batch, key=submission_key(digest))
                 writes.metrics.accepted.inc(0 if taken.repeated else 1)  # two may have sent it at once
                 standing = Registration(None)

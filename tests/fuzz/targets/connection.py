@@ -22,6 +22,7 @@ _SEGMENTS = (
     b"", b"0", b"1", b"00", b"-1", b"9" * 19, b"9" * 40, b"9" * 5_000, b"1.1", b"a" * 64, b"a" * 600, b"..", b"%2e%2e",
     b"%", b"%0a", b"%00", b"%ff", b"%ed%a0%80", b"%c3%bc", b"%d9%a3", b"%c2%b2", b"%2f", b"\xc3\xbc", b"*", b"#", b"[",
     b"x999", b"000.p", b"2026-13-45", b"0?size=1", b"1?size=0", b"0?version=2", b"0?%ff=%ff", b"statement", b"entries",
+    b"?waive=%ff", b"?waive=0a1b2c3d&waive=", b"?as_is=true",
 )  # fmt: skip
 _FIELDS = (
     b"transfer-encoding: chunked", b"transfer-encoding: gzip", b"content-length: 0", b"content-length: 5, 5",
