@@ -7,8 +7,9 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 from hashlib import sha256
 from pathlib import Path
-from typing import Any, cast
+from typing import Any, NamedTuple, cast
 
+from glasslog.gate.faults import Waive
 from glasslog.predicates.model import Model
 from glasslog.predicates.values import TENSORS, Resource
 from glasslog.statement import Statement
@@ -33,11 +34,9 @@ from glasslog_host.texts import quote
 from glasslog_lab.cache import Cache, find_cache_folder
 from glasslog_lab.collecting import collecting_seldom
 from glasslog_lab.locations import Location, as_location
-from glasslog_lab.weights.containers import describe_unread
 from glasslog_lab.weights.files import list_files, open_file
 from glasslog_lab.weights.hashing import DIGESTS, hash_file
-from glasslog_lab.weights.joining import describe_weights
-from glasslog_lab.weights.measuring import ModelMeasured, measure
+from glasslog_lab.weights.measuring import READING, ModelMeasured, measure
 from glasslog_lab.weights.statement import check_facts, check_room, make_model, state_model
 
 
@@ -46,7 +45,7 @@ class ModelAttestation(Attestation):
     """The attestation of a model.
 
     Attributes:
-        content_root: The root over the tensors, in hexadecimal; None if no tensors were read.
+        content_root: The root over the tensors, in hexadecimal; None unless all weights were read; ``notes`` says why.
         origin: The recorded steps and operations that the model comes from; None unless ``run``, ``made_from`` or
             ``operation`` was passed.
         origin_lines: The same for people.
@@ -62,25 +61,18 @@ class ModelAttestation(Attestation):
 
 
 def attest_model(  # noqa: PLR0913  keyword arguments, one for each option of the command
-    model: StrPath, *,
-    name: str | None = None, version: str | None = None,
-    license: str | None = None,  # noqa: A002  the field's name
+    model: StrPath, *, name: str | None = None, version: str | None = None, license: str | None = None,  # noqa: A002  the field's name
     architecture: str | None = None, description: str | None = None, tokenizer: StrPath | None = None,
-    base_model: OneOrMany | None = None, base_model_relation: str | None = None,
-    run: StrPath | None = None, made_from: OneOrMany | None = None, operation: str | None = None,
-    step_proof: StrPath | None = None, recipe: StrPath | None = None,
-    digests: OneOrMany | None = None, main: str | None = None, weights: str | None = None,
-    follow_links: bool = False, as_files: bool = False, cache: bool = True,
-    manifest: StrPath | None = None, tensors: StrPath | None = None,
-    log: StrPath | None = None, policy: StrPath | None = None,
-    node: StrPath | None = None, token_file: StrPath | None = None, spool: StrPath | None = None,
-    wait: bool = False, as_is: bool = False, dry_run: bool = False,
+    base_model: OneOrMany | None = None, base_model_relation: str | None = None, run: StrPath | None = None,
+    made_from: OneOrMany | None = None, operation: str | None = None, step_proof: StrPath | None = None,
+    recipe: StrPath | None = None, digests: OneOrMany | None = None, main: str | None = None,
+    weights: str | None = None, reading: int = READING, follow_links: bool = False, as_files: bool = False,
+    cache: bool = True, manifest: StrPath | None = None, tensors: StrPath | None = None, log: StrPath | None = None,
+    policy: StrPath | None = None, node: StrPath | None = None, token_file: StrPath | None = None,
+    spool: StrPath | None = None, wait: bool = False, as_is: bool = False, waive: Waive = None, dry_run: bool = False,
     on_progress: OnProgress | None = None, on_note: OnNote | None = None,
 ) -> ModelAttestation:  # fmt: skip
-    """Attest a model: its tensors by one root, whatever files hold them, and the digests of its files.
-
-    The attestation is submitted only if ``node`` or ``spool`` is passed, never because of the environment or the
-    context. To attest a model together with its lineage and release, use ``glasslog.publish``.
+    """Attest a model's content root and file digests; submit that only if ``node`` or ``spool`` is passed.
 
     Args:
         model: A file, a folder, a shard index, ``hf://ORG/NAME[@REVISION]`` or an object-store URL.
@@ -90,8 +82,7 @@ def attest_model(  # noqa: PLR0913  keyword arguments, one for each option of th
         architecture: Its architecture, as its configuration names it.
         description: One paragraph about it.
         tokenizer: Its tokenizer's file, cited by digest.
-        base_model: What it was made from: locations, attestation files, content roots, URIs or names. ``hf://`` and
-            Hugging Face cache snapshots are pinned by repository, commit and content root.
+        base_model: What it was made from: locations, attestation files, content roots, URIs or names.
         base_model_relation: ``finetune``, ``adapter``, ``merge``, ``quantized`` or ``distilled``.
         run: The journal of the run that produced it, or a folder of journals.
         made_from: Locations of the weights that it was derived from. The derivation is redone and compared.
@@ -101,6 +92,7 @@ def attest_model(  # noqa: PLR0913  keyword arguments, one for each option of th
         digests: Compute only these: ``sha256``, ``blake3``, ``tensors``.
         main: The file that holds the model, if several do.
         weights: The key under which a checkpoint keeps the model, such as ``ema``.
+        reading: The reading version. 1 gives the roots of releases 0.1.0 and 0.2.0.
         follow_links: Follow symbolic links that lead out of the folder.
         as_files: Digest the files without reading tensors.
         cache: Reuse the digests of unchanged files. The attestation says so if any were reused.
@@ -113,6 +105,7 @@ def attest_model(  # noqa: PLR0913  keyword arguments, one for each option of th
         spool: Keep the attestation in this folder until a node takes it.
         wait: Return only when a published checkpoint covers the attestation.
         as_is: Submit even what the pre-submission check refuses.
+        waive: IDs of single findings of that check to let pass, as its refusal gives them.
         dry_run: Submit nothing. ``node`` and ``spool`` are still used to look up references.
         on_progress: Called with ``"reading"``, the bytes done and the total; possibly from another thread.
         on_note: Called with each of the result's ``notes`` as it arises.
@@ -121,9 +114,8 @@ def attest_model(  # noqa: PLR0913  keyword arguments, one for each option of th
         The attestation, its content root, and the receipt if it was submitted.
 
     Raises:
-        OperatingError: FILE-nn, LOCATION-nn, WEIGHTS-nn the model cannot be read; MODEL-06 it does not come from
-            ``run``; MODEL-08 the derivation gives other weights; ATTEST-nn an invalid reference; PRED-nn an invalid
-            field; GATE-nn refused by the pre-submission check; CLIENT-nn the node refused or did not answer.
+        OperatingError: FILE-nn, LOCATION-nn, WEIGHTS-nn the model cannot be read; MODEL-06, MODEL-08 it has another
+            origin; ATTEST-nn, PRED-nn an invalid reference or field; GATE-nn, CLIENT-nn it was not accepted.
 
     Example:
         >>> model = glasslog.attest_model("model", name="smol-sums", license="Apache-2.0")
@@ -131,55 +123,103 @@ def attest_model(  # noqa: PLR0913  keyword arguments, one for each option of th
         ('smol-sums', 'unsent')
     """
     notes = NoteCollector(on_note)
-    places = make_places(log, policy, node, token_file, spool, notes)
-    submitter = Submitter(places, wait=wait, as_is=as_is, dry_run=dry_run)
-    tensors, manifest, step_proof, recipe = map(optional_path, (tensors, manifest, step_proof, recipe))
+    submitter = Submitter(make_places(log, policy, node, token_file, spool, notes), wait, as_is, dry_run, waive)
+    facts = _Facts(name, version, license, architecture, description, tokenizer, base_model, base_model_relation)
+    reader = _Reader(list_values(digests), main, weights, reading, follow_links, as_files, cache, on_progress)
+    outputs = _Outputs(*map(optional_path, (tensors, manifest, step_proof, recipe)))
+    request = OriginRequest(optional_path(run), list_values(made_from), operation, outputs.step_proof, outputs.recipe)
     with translate_errors(), collecting_seldom():
-        submitter.check(tensors, manifest, step_proof, recipe)
-        facts: dict[str, Any] = {
-            "name": name, "version": version, "license": license, "architecture": architecture,
-            "description": description, "tokenizer": None if tokenizer is None else _cite_file(tokenizer),
-            "base_model": _cite_models(list_values(base_model), replace(places, on_progress=on_progress)) or None,
-            "base_model_relation": base_model_relation,
-        }  # fmt: skip
-        check_facts(facts)
-        wanted = _check_digests(list_values(digests))
-        request = OriginRequest(optional_path(run), list_values(made_from), operation, step_proof, recipe)
-        journals = check_request(request, facts["base_model"])
-        location = as_location(model)
-        read = partial(_measure, cache=Cache(find_cache_folder()) if cache else None, on_progress=on_progress)
-        how: dict[str, Any] = {"on_listed": check_room} if manifest is None else {}
-        measured = read(
-            location, digests=wanted, main=main, weights=weights, follow=follow_links, as_files=as_files, **how
-        )
-        if tensors is not None and not measured.read:
-            from glasslog_lab.weights.sides import require_tensors
+        return _attest(model, facts, request, reader, outputs, submitter=submitter, notes=notes)
 
-            require_tensors(location, measured)
-        origin: ModelOrigin | None = None
-        if request.run or request.made_from or operation:
-            read_source = partial(read, digests=("tensors",), follow=True)
-            origin = find_model_origin(location, measured, request, journals, facts["base_model"] or (), read_source)
-            facts |= origin.fields
-        statement = _build_statement(measured, facts, tensors, manifest)
-        if not (as_files or digests or weights):
-            _note_what_was_read(measured, notes)
-        receipt = submitter.submit(statement)
+
+class _Facts(NamedTuple):
+    """What the caller declares about a model, by the names of the predicate's fields."""
+
+    name: str | None
+    version: str | None
+    license: str | None
+    architecture: str | None
+    description: str | None
+    tokenizer: StrPath | None
+    base_model: OneOrMany | None
+    base_model_relation: str | None
+
+    def cite(self, places: Places) -> dict[str, Any]:
+        """Return the fields, with references in place of locations."""
+        tokenizer = None if self.tokenizer is None else _cite_file(self.tokenizer)
+        bases = _cite_models(list_values(self.base_model), places) or None
+        return self._asdict() | {"tokenizer": tokenizer, "base_model": bases}
+
+
+class _Outputs(NamedTuple):
+    """The files to write."""
+
+    tensors: Path | None
+    manifest: Path | None
+    step_proof: Path | None
+    recipe: Path | None
+
+
+@dataclass(frozen=True, slots=True)
+class _Reader:
+    """The options that say how a model is read."""
+
+    digests: Sequence[str]
+    main: str | None
+    weights: str | None
+    reading: int
+    follow: bool
+    as_files: bool
+    cache: bool
+    on_progress: OnProgress | None
+
+    def read_model(self, location: Location, *, has_manifest: bool) -> ModelMeasured:
+        how: dict[str, Any] = {} if has_manifest else {"on_listed": check_room}
+        how |= {"main": self.main, "weights": self.weights, "follow": self.follow, "as_files": self.as_files}
+        return self._measure(location, digests=self.digests or DIGESTS, **how)
+
+    def read_source(self, location: Location) -> ModelMeasured:
+        return self._measure(location, digests=("tensors",), follow=True)
+
+    def check(self) -> None:
+        if unknown := [name for name in self.digests if name not in DIGESTS]:
+            refuse("MODEL-05", f"there is no digest {unknown[0]!r}")
+        if not 1 <= self.reading <= READING:
+            refuse("MODEL-05", f"there is no reading version {self.reading}", f"choose from 1 to {READING}")
+
+    def _measure(self, location: Location, **how: Any) -> ModelMeasured:  # noqa: ANN401  passed on to measure
+        cache, on_read = Cache(find_cache_folder()) if self.cache else None, report_reading(location, self.on_progress)
+        return measure(location, cache=cache, on_read=on_read, reading=self.reading, **how)
+
+
+def _attest(
+    model: StrPath, declared: _Facts, request: OriginRequest, reader: _Reader, outputs: _Outputs,
+    *, submitter: Submitter, notes: NoteCollector,
+) -> ModelAttestation:  # fmt: skip
+    submitter.check(*outputs)
+    facts = declared.cite(replace(submitter.places, on_progress=reader.on_progress))
+    check_facts(facts)
+    reader.check()
+    journals = check_request(request, facts["base_model"])
+    location = as_location(model)
+    measured = reader.read_model(location, has_manifest=outputs.manifest is not None)
+    if outputs.tensors is not None and not measured.read:
+        from glasslog_lab.weights.sides import require_tensors
+
+        require_tensors(location, measured)
+    origin: ModelOrigin | None = None
+    if request.run or request.made_from or request.operation:
+        origin = find_model_origin(location, measured, request, journals, facts["base_model"] or (), reader.read_source)
+        facts |= origin.fields
+    statement = _build_statement(measured, facts, outputs.tensors, outputs.manifest)
+    for note in measured.list_notes(is_chosen=reader.weights is not None):
+        notes(note)
+    receipt = submitter.submit(statement)
     return ModelAttestation(
         raw_statement=statement, receipt=receipt, notes=tuple(notes.lines),
         content_root=None if measured.content_root is None else measured.content_root.hex(),
         origin=None if origin is None else origin.value, origin_lines=() if origin is None else origin.lines,
     )  # fmt: skip
-
-
-def _check_digests(names: Sequence[str]) -> Sequence[str]:
-    if unknown := [name for name in names if name not in DIGESTS]:
-        refuse("MODEL-05", f"there is no digest {unknown[0]!r}")
-    return names or tuple(DIGESTS)
-
-
-def _measure(location: Location, *, on_progress: OnProgress | None, **how: Any) -> ModelMeasured:  # noqa: ANN401  passed on to measure
-    return measure(location, on_read=report_reading(location, on_progress), **how)
 
 
 def _build_statement(
@@ -196,15 +236,6 @@ def _build_statement(
     if listed is not None and manifest is not None:
         write_whole(manifest, listed)
     return statement
-
-
-def _note_what_was_read(measured: ModelMeasured, note: OnNote) -> None:
-    """Note what the attestation leaves out, or which of several sets of weights it is about."""
-    if not measured.read:
-        cause = describe_unread(file.name for file in measured.files)
-        note(f"{cause}: the statement has the files' digests, and leaves tensors and parameters out")
-    elif (which := describe_weights(measured.metadata)) is not None:
-        note(which)
 
 
 def _cite_file(where: StrPath) -> Resource:

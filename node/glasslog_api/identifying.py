@@ -8,6 +8,7 @@ from collections.abc import Callable, Mapping
 from contextlib import suppress
 from pathlib import Path
 from threading import Lock
+from typing import TYPE_CHECKING
 
 from glasslog.predicates.values import HEAD, ORDER, RECORDS, SEALED, STATEMENT, STEPS, TENSORS
 from glasslog_api.calling import OnProgress, StrPath
@@ -15,6 +16,10 @@ from glasslog_host.errors import OperatingError, refuse
 from glasslog_lab.locations import Location, as_location, is_url, mask_credentials
 from glasslog_lab.progress import READING_BYTES, count_steps
 
+if TYPE_CHECKING:
+    from glasslog_lab.weights.measuring import ModelMeasured
+
+EARLIER_ROOT = f"{TENSORS} (reading 1)"
 _DIGEST = re.compile(r"(?:(?P<name>[A-Za-z0-9][A-Za-z0-9_.+-]*):)?(?P<hex>[0-9a-fA-F]{32,128})")
 _LENGTHS = {
     **dict.fromkeys((TENSORS, RECORDS, ORDER, STEPS, HEAD, STATEMENT, SEALED), (32,)),
@@ -35,7 +40,8 @@ Digests = Mapping[str, bytes]
 def read_sought(sought: StrPath, on_progress: OnProgress | None = None) -> tuple[Digests, str | None]:
     """Return the digests of ``[ALGORITHM:]HEX`` or of the model at a location, and the algorithm if it is named.
 
-    They are by algorithm, ``any`` where that is not known.
+    They are by algorithm, ``any`` where that is not known. If 0.1.0 or 0.2.0 gave the weights another root, there
+    is also a digest that finds what those releases attested (K23).
 
     Raises:
         OperatingError: FILE-01 neither a digest nor a file; FIND-07 digests of this algorithm have another length;
@@ -44,7 +50,7 @@ def read_sought(sought: StrPath, on_progress: OnProgress | None = None) -> tuple
     text = os.fspath(sought)
     found = _DIGEST.fullmatch(text)
     if is_url(text) or Path(text).exists():
-        return read_digests(as_location(text, weights_only=True), on_progress), None
+        return _list_search_digests(*_measure(text, on_progress)), None
     if found is None or len(found["hex"]) % 2:
         step = "name weights, or a digest in hexadecimal, such as sha256:1f2e..."
         refuse("FILE-01", f"there is no file {text}, and it is no digest", step)
@@ -59,18 +65,51 @@ def read_sought(sought: StrPath, on_progress: OnProgress | None = None) -> tuple
     return {name: digest}, name
 
 
+def _measure(text: str, on_progress: OnProgress | None) -> tuple[Location, ModelMeasured]:
+    from glasslog_lab.weights.sides import measure_identity
+
+    location = as_location(text, weights_only=True)
+    return location, measure_identity(location, report_reading(location, on_progress))
+
+
+def _list_search_digests(location: Location, measured: ModelMeasured) -> Digests:
+    from glasslog_lab.weights.sides import name_digests
+
+    if measured.earlier_root is None:
+        return name_digests(location, measured)
+    if measured.earlier_covers_weights:
+        return name_digests(location, measured) | {EARLIER_ROOT: measured.earlier_root}
+    # The earlier root is of placeholders or a side file, which unrelated models share; so search by a file instead.
+    largest = max(measured.files, key=lambda file: file.size).digest
+    return largest if measured.content_root is None else largest | name_digests(location, measured)
+
+
 def read_model(sought: StrPath, on_progress: OnProgress | None = None) -> bytes:
     """Return the content root that a user names, by itself or by weights that have it.
 
     Raises:
+        OperatingError: as ``read_roots``.
+    """
+    return read_roots(sought, on_progress)[0]
+
+
+def read_roots(sought: StrPath, on_progress: OnProgress | None = None) -> list[bytes]:
+    """Return the content root that a user names, then the one that 0.1.0 and 0.2.0 gave the same weights, if another.
+
+    Raises:
         OperatingError: as ``read_sought``; FIND-03, the weights have no content root, or the digest is another one.
     """
-    digests = read_sought(sought, on_progress)[0]
+    text, cause = os.fspath(sought), ""
+    if is_url(text) or Path(text).exists():
+        location, measured = _measure(text, on_progress)
+        digests, cause = _list_search_digests(location, measured), f"; {measured.no_root}"
+    else:
+        digests = read_sought(sought)[0]
     root = digests.get(TENSORS, digests.get("any"))
     if root is None or len(root) != 32:
-        text = mask_credentials(text) if is_url(text := os.fspath(sought)) else text
-        refuse("FIND-03", f"{text} has no content root: {', '.join(sorted(digests))} is known of it")
-    return root
+        text = mask_credentials(text) if is_url(text) else text
+        refuse("FIND-03", f"{text} has no content root: {', '.join(sorted(digests))} is known of it{cause}")
+    return [root, *filter(None, [digests.get(EARLIER_ROOT)])]
 
 
 def read_digests(location: Location, on_progress: OnProgress | None = None) -> Digests:

@@ -53,7 +53,7 @@ class ModelFiles:
         self._readings: list[tuple[frozenset[str], frozenset[Digest], str | None, _Reading]] = []
 
     def identify(self) -> tuple[bytes | None, list[bytes]]:
-        """Return the content root, and the SHA-256 of the largest file and of the manifest, to search a log by."""
+        """Return the content root, and other digests to search a log by: largest file, earlier root, manifest."""
         names = [name for name, entry in self.entries.items() if entry.problem is None]
         if not names:
             return None, []
@@ -65,7 +65,10 @@ class ModelFiles:
                 raise
             measured = self._read(fetched, _ALL_DIGESTS, None).measured
         largest = max(measured.files, key=lambda file: file.size)
-        return measured.content_root, [*filter(None, [largest.sha256]), _digest_manifest(measured)]
+        return measured.content_root, [
+            *filter(None, [largest.sha256, measured.earlier_root]),
+            _digest_manifest(measured),
+        ]
 
     def compare(self, released: Released, proof: ModelProof | None) -> list[Reason]:
         """Return every difference from a release: files that are changed, added or missing, and other tensors."""
@@ -85,7 +88,7 @@ class ModelFiles:
                 reasons.append(Reason("file-changed", fact, DOWNLOAD_AGAIN, file.name))
         if reading is not None and not (reasons and reading.measured.content_root is None):
             # Also when all files match: the lineage is about the content root, so it must be the root of these files.
-            reasons += self._compare_tensors(released, proof, reading)
+            reasons += self._compare_tensors(released, proof, reading, files_match=not reasons)
         else:
             with suppress(OperatingError):  # refused already; the tensors may show that the proof is another model's
                 found = self._compare_tensors(released, proof, _Reading(self.read_weights(released)))
@@ -149,19 +152,25 @@ class ModelFiles:
         if self.entries and not any(entry.problem for entry in self.entries.values()):
             reading = self._read(self.entries, _ALL_DIGESTS, _find_main(released.model))
             if _digest_manifest(reading.measured) == read_digest(released.model.manifest, "sha256"):
-                return self._compare_tensors(released, proof, reading)
+                return self._compare_tensors(released, proof, reading, files_match=True)
         fact = f"a file was changed, added or removed: the list of files is not that of {released.title}"
         return [Reason("files-differ", fact, "do not load it; with its glasslog.proof, verify names the file")]
 
-    def _compare_tensors(self, released: Released, proof: ModelProof | None, reading: _Reading) -> list[Reason]:
+    def _compare_tensors(
+        self, released: Released, proof: ModelProof | None, reading: _Reading, *, files_match: bool = False
+    ) -> list[Reason]:
         root, measured = released.root, reading.measured
         if root is None or root == measured.content_root:
+            return []
+        # A root of reading version 1 may be of a side file, so then only the files' digests can vouch for the weights.
+        if root == measured.earlier_root and (files_match or measured.earlier_covers_weights):
             return []
         if reading.error is not None:
             raise reading.error
         published = _read_tensor_list(proof, root)
         if not measured.tensors:
-            return [Reason("weights-changed", f"{self.location} has no tensors that can be read", DOWNLOAD_AGAIN)]
+            fact = f"{self.location} has no tensors that can be read: {measured.no_root}".removesuffix(": ")
+            return [Reason("weights-changed", fact, DOWNLOAD_AGAIN)]
         if published is None:
             return [Reason("weights-changed", f"the tensors are not those of {released.title}", DOWNLOAD_AGAIN)]
         step = "do not load it; the weights were altered or the proof is another model's, so download both again"

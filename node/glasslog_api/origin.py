@@ -89,11 +89,12 @@ def find_model_origin(
     from glasslog_lab.derivation.linking import Weights
 
     if not measured.tensors:
-        refuse("MODEL-06", f"no tensors were read from {quote(str(location))}, so it cannot be linked to anything")
+        fact = f"no tensors were read from {quote(str(location))}, so it cannot be linked to anything"
+        refuse("MODEL-06", f"{fact}: {measured.no_root}" if measured.no_root else fact)
     places = [as_location(where, weights_only=True) for where in request.made_from]
     model, sources = Weights(location, measured), [Weights(place, read(place)) for place in places]
     if unread := [source for source in sources if not source.measured.tensors]:
-        refuse("MODEL-08", f"no tensors were read from {unread[0].label}")
+        refuse("MODEL-08", f"no tensors were read from {unread[0].label}: {unread[0].measured.no_root}")
     link = _link(model, runs, sources, request.operation)
     cited = (*bases, *map(_cite, _list_bases(model, link, sources)))
     lines = (*link.lines, *_write_proof(model, link, request.step_proof), *_write_recipe(link, request.recipe))

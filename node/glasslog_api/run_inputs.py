@@ -49,7 +49,7 @@ def measure_base(location: Location, on_progress: OnProgress) -> tuple[bytes, Mo
     on_read = report_reading(location, on_progress)
     measured = measure(location, digests=("tensors",), cache=Cache(find_cache_folder()), on_read=on_read)
     if measured.content_root is None:
-        fact = f"{location.text} holds no weights in a format that glasslog reads"
+        fact = f"{location.text} holds no weights that glasslog can read completely: {measured.no_root}"
         raise OperatingError("WEIGHTS-07", fact, "name the base model's folder, its weights file or hf://ORG/NAME")
     return measured.content_root, measured
 

@@ -21,7 +21,8 @@ _URL = re.compile(
     r"(?:@(?P<revision>refs/(?:pr|convert)/[^/]+|[^/]+))?(?:/(?P<below>[^?]*))?",
     re.ASCII | re.IGNORECASE,
 )
-_WEIGHTS = re.compile(r"model[^/]*\.safetensors(?:\.index\.json)?")
+# With the further layers of a sentence transformer, such as 2_Dense/, which are part of its content root.
+_WEIGHTS = re.compile(r"(?:\d+_\w+/)?model[^/]*\.safetensors(?:\.index\.json)?|\d+_\w+/pytorch_model\.bin")
 _LOG_IN = "run `hf auth login` or set HF_TOKEN"
 
 

@@ -245,9 +245,9 @@ def test_several_models_are_refused_unless_one_is_named(tmp_path: Path) -> None:
     assert refuse(tmp_path, main="d.pt").code == "MODEL-02"
 
 
-def test_what_a_name_does_not_claim_is_digested_and_not_looked_into(tmp_path: Path) -> None:
+def test_what_is_of_no_known_format_is_digested_and_not_looked_into(tmp_path: Path) -> None:
     (tmp_path / "training_args.bin").write_bytes(b"\x80\x04cos\nsystem\n.")
-    (tmp_path / "weights.zip").write_bytes(torch_zip_of(MODEL))
+    (tmp_path / "weights.zip").write_bytes(b"?" + torch_zip_of(MODEL))
     found = measure(tmp_path)
     assert (found.format, found.tensors, found.content_root) == ("files", (), None)
     assert found.files[0].sha256 == sha256(b"\x80\x04cos\nsystem\n.").digest()

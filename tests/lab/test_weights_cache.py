@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import mmap
 import os
 import shutil
 from pathlib import Path
@@ -14,9 +15,11 @@ from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, rule
 
+import glasslog
 from example_counts import few
 from glasslog_lab import cache as cache_module
-from glasslog_lab.cache import MAGIC, Cache, find_cache_folder
+from glasslog_lab import walking
+from glasslog_lab.cache import MAGIC, Cache, find_cache_folder, is_reusable
 from glasslog_lab.weights import known
 from glasslog_lab.weights.measuring import ModelMeasured, measure
 from glasslog_lab.weights.statement import make_model
@@ -305,3 +308,41 @@ def test_cache_never_lies(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> No
     run_state_machine_as_test(
         CacheMachine, settings=settings(max_examples=few(25), stateful_step_count=12, deadline=None)
     )
+
+
+def test_write_through_a_mapping_that_is_still_open_is_seen(model: Path, cache: Cache) -> None:
+    with (model / "m.safetensors").open("r+b") as stream, mmap.mmap(stream.fileno(), 0) as mapped:
+        mapped[-1] = 1  # the page is dirty from here on, so the next write to it would cause no fault
+        look(model, cache)
+        assert look(model, cache).reused == 1
+        mapped[-1] = 2
+        assert look(model, cache).reused == 0
+
+
+@pytest.mark.parametrize("system", ["tmpfs", "squashfs", "erofs", "overlay", "fuse.s3fs", "nfs4", "vfat", "ext4 x ro"])
+def test_untrusted_file_system_has_no_records_and_uses_none(
+    model: Path, cache: Cache, monkeypatch: pytest.MonkeyPatch, system: str
+) -> None:
+    look(model, cache)
+    device, mounts = model.stat().st_dev, model.parent / "mountinfo"
+    described = system if " " in system else f"{system} x rw"
+    mounts.write_text(f"1 0 {os.major(device)}:{os.minor(device)} / / rw - {described}\n")
+    monkeypatch.setattr(walking, "_MOUNTS", mounts)
+    assert look(model, cache).reused == 0
+    shutil.rmtree(cache.folder)
+    look(model, cache)
+    assert not cache.folder.exists()
+
+
+def test_images_are_not_trusted(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    (tmp_path / "mountinfo").write_text("1 0 7:0 / /a rw - ext4 /dev/loop0 rw\n2 0 8:1 / /b ro - xfs /dev/sda1 rw\n")
+    monkeypatch.setattr(walking, "_MOUNTS", tmp_path / "mountinfo")
+    assert walking.list_trusted_devices() == {os.makedev(8, 1)}
+    assert is_reusable((1, 2, 3, 1, LONG_AGO_NS + 1), 2 * LONG_AGO_NS, {1})
+    assert not is_reusable((1, 2, 3, 1, LONG_AGO_NS), 2 * LONG_AGO_NS, {1})
+
+
+def test_attestation_says_that_the_cache_was_used(model: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("XDG_CACHE_HOME", str(model.parent / "user-cache"))
+    assert glasslog.attest_model(model).notes == ()
+    assert glasslog.attest_model(model).notes == ("digests of 1 of 2 files came from the cache",)

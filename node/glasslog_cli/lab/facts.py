@@ -87,10 +87,10 @@ def _read_location(word: str) -> values.Resource | None:
                 if file.name == location.name
             ]
             return values.Resource(name=location.name, digest=file.digest)
-        root = measure(location, digests=["tensors"], on_read=on_read).content_root
-    if root is None:
+        measured = measure(location, digests=["tensors"], on_read=on_read)
+    if (root := measured.content_root) is None:
         step = "for a dataset, run `glasslog attest dataset` and give its statement with --about"
-        raise OperatingError("ATTEST-02", f"{location} is a folder without model weights", step)
+        raise OperatingError("ATTEST-02", f"{location} is a folder without model weights: {measured.no_root}", step)
     return values.Resource(name=location.name, digest={values.TENSORS: root})
 
 

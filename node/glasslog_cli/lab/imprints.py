@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 import typer
 
 from glasslog_api.identifying import read_model
-from glasslog_cli.lab.emit import Destination, check_destination, emit, with_destination
+from glasslog_cli.lab.emit import Destination, check_destination, check_items, emit, with_destination
 from glasslog_cli.lab.weights import FollowLinks, Main
 from glasslog_cli.location_parameters import location_argument, location_option
 from glasslog_cli.reading.find import LOG_HELP, POLICY_HELP
@@ -71,14 +71,13 @@ def _seal(statements: Sequence[Statement], vault: Path, to: Destination) -> None
     """Seal each statement whole; the items for the node are written beside one another."""
     import json
 
-    from glasslog.gate.holding import GATE
     from glasslog.sealing.sealed import SEALED_ITEM
     from glasslog.statement import encode_statement
     from glasslog_cli.lab.sealing import seal_into
     from glasslog_host.showing import show_entry
     from glasslog_lab.sealing.vault import Vault
 
-    GATE.hold([encode_statement(one) for one in statements])
+    check_items([encode_statement(one) for one in statements], to)
     if to.show_public:
         for _ in statements:
             typer.echo("\n  ".join(show_entry(SEALED_ITEM + bytes(66), to.author)))
@@ -150,11 +149,12 @@ def trace(  # noqa: PLR0913  Typer's manner: an option is an argument
     whom = Suspect(measured.name, require_tensors(examined, measured), examiner)
     told = [(one, [tell_outcome(one), *tell_reasons(one, searched, whom)]) for one in traced if one.matching]
     used = describe_policy(policy)
+    unread = measured.packing and f"Not compared: {measured.packing}. Dequantize the model and trace that."
     if not to.as_json:
         outcomes = ["\n  ".join(lines) for _, lines in told] or [tell_none(traced, searched)]
-        typer.echo("\n".join([*outcomes, *tell_limits(traced), used.line]), err=True)
+        typer.echo("\n".join([*outcomes, *tell_limits(traced), *filter(None, [unread]), used.line]), err=True)
     beside = {"trace": [_describe(one, lines) for one, lines in told], "trust_policy": used.to_value()}
-    emit(state_findings(traced, searched, whom), to, beside=beside)
+    emit(state_findings(traced, searched, whom), to, beside=beside | ({"not_compared": unread} if unread else {}))
     is_linked = any(one.outcome == "linked" for one in traced)
     raise typer.Exit(status if is_linked or status not in (0, 3) else EXIT_NOT_LINKED)
 

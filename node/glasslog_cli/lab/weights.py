@@ -64,6 +64,7 @@ Digests = Annotated[
     list[str] | None, typer.Option(help="Compute this alone: sha256, blake3 or tensors; again for more.")
 ]
 KeptUnder = Annotated[str | None, typer.Option(help="The key under which a checkpoint keeps the model, such as ema.")]
+Reading = Annotated[int, typer.Option(min=1, max=2, help="Reading version: 1 gives the roots of 0.1.0 and 0.2.0.")]
 Manifest = Annotated[Path | None, typer.Option(help="Where to write the list of files, if a statement cannot hold it.")]
 TensorList = Annotated[
     Path | None, typer.Option(help="Where to write the list of tensors, .cbor: proofs and diffs work from it.")
@@ -89,6 +90,7 @@ def attest_model(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an arg
     digest: Digests = None,
     main: Main = None,
     weights: KeptUnder = None,
+    reading: Reading = 2,
     follow_links: FollowLinks = False,
     as_files: Annotated[bool, typer.Option("--as-files", help="Digest files and look into none.")] = False,
     manifest: Manifest = None,
@@ -115,7 +117,7 @@ def attest_model(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an arg
                 tokenizer=tokenizer, base_model=base_model, base_model_relation=base_model_relation, run=run,
                 made_from=made_from, operation=operation, step_proof=step_proof, recipe=recipe, digests=digest,
                 main=main, weights=weights, follow_links=follow_links, as_files=as_files, cache=cache,
-                manifest=manifest, tensors=tensors,
+                reading=reading, manifest=manifest, tensors=tensors,
                 log=log, policy=policy, node=to.node, token_file=to.token_file, spool=to.spool,
                 dry_run=True, on_progress=on_progress if is_slow_or_watched else None, on_note=print_error,
             )  # fmt: skip
@@ -265,7 +267,10 @@ def _read_side(path: Location, *, main: str | None, follow: bool, cache: bool) -
     from glasslog_lab.weights.sides import read_side
 
     with show_reading(path) as on_read:
-        return read_side(path, main=main, follow=follow, cache=_open_cache(cache), on_read=on_read)
+        side = read_side(path, main=main, follow=follow, cache=_open_cache(cache), on_read=on_read)
+    if side.reused:
+        print_error(f"digests of {quote(str(path))} came from the cache")
+    return side
 
 
 def _open_cache(wanted: bool) -> Cache | None:

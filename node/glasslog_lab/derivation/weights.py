@@ -13,7 +13,6 @@ from glasslog_host.texts import quote
 from glasslog_lab.derivation.recipe import TensorSet
 from glasslog_lab.locations import Where, as_location
 from glasslog_lab.weights.contents import Held, find_tensors
-from glasslog_lab.weights.layout import Owner
 from glasslog_lab.weights.measuring import ModelMeasured
 
 
@@ -31,13 +30,9 @@ class Weights:
 
     @cached_property
     def _held(self) -> Mapping[str, Held]:
-        """Where each tensor is stored. Files that were not measured, or that hold another model, are left out."""
-        mine = set(self.measured.tensors)
-        names = {
-            file.name for file in self.measured.files
-            if not file.tensors or all(held.tensor in mine for held in file.tensors if held.owner is Owner.MODEL)
-        }  # fmt: skip
-        return find_tensors(self.location, follow=True, skip=(lambda name: name not in names) if names else None)
+        """Where each tensor is stored. Files that were not measured are left out."""
+        names = {file.name for file in self.measured.files}
+        return find_tensors(self.location, main=self.measured.main, follow=True, skip=lambda name: name not in names)
 
     def read(self, tensor: Tensor) -> bytearray:
         """Return the bytes of a tensor, checked against its digest.

@@ -115,6 +115,8 @@ def _is_idle(one: Imprinted, before: Sequence[Imprinted], epoch: str) -> bool:
 
 def _describe_few(path: Location, measured: ModelMeasured, listed: Sequence[Matrix], count: int) -> str:
     has = f"{quote(str(path))} has {count} matrices that an imprint could be made of, and {LEFT_MIN} are needed"
+    if measured.packing is not None:
+        return f"{has}: {measured.packing}"
     if listed:
         return has
     kinds = ", ".join(sorted({one.dtype for one in measured.tensors}))

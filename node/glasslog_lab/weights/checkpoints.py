@@ -8,11 +8,12 @@ model follows from the keys that its tensors stand under.
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
+from math import prod
 from typing import Any, NamedTuple, cast
 
 from glasslog_host.errors import refuse
-from glasslog_lab.weights.layout import AVERAGES, TENSORS_MAX, WEIGHTS, Owner
+from glasslog_lab.weights.layout import AVERAGES, NO_HINTS, TENSORS_MAX, WEIGHTS, Hints, Owner
 from glasslog_lab.weights.pickles import Made, OddKey, Value, is_dict, is_holder, is_list, is_tuple
 from glasslog_lab.weights.torch_tensors import TensorValue, read_tensor
 
@@ -26,17 +27,45 @@ _MOMENTS = {"exp_avg", "exp_avg_sq", "max_exp_avg_sq", "momentum_buffer", "squar
 _MODULE_PARTS = {"_parameters", "_buffers", "_modules"}
 _STATE = {"state", "param_groups"}
 _RANDOM = {"python", "numpy", "cpu"}
+_MODEL_KEY = re.compile(r"(model|net|network|module)_?(state|dict|weights|params|sd)?|weights|params", re.IGNORECASE)
+_STATE_DICT_KEY = re.compile(r"((model|net|network|module)_?)?state_?dict(_model)?", re.IGNORECASE)
+_OUTER_KEYS = frozenset({"app", "app_state", "state", "checkpoint", "train_state"})
+_BOOKKEEPING = re.compile(
+    r"(^|_)(loss(es)?|epochs?|steps?|iters?|iteration|lr|best|acc\d?|accuracy|metrics?|history|seeds?|rng|random|opt"
+    r"|optim\w*|sched\w*|scaler|(data_?)?loader|sampler|train(er|ing)?_state|callbacks|loops)($|_)",
+    re.IGNORECASE,
+)
+_PARAMETER = re.compile(r"weight|kernel|bias|embed|scale$|temperature|alpha|gamma", re.IGNORECASE)
+_PARALLEL_SIZES = (
+    "mp_world_size", "tensor_model_parallel_size", "pipeline_model_parallel_size", "expert_model_parallel_size",
+)  # fmt: skip
 
 
-def list_tensors(root: Value) -> tuple[list[tuple[str, TensorValue, Owner]], dict[str, str]]:
+def list_tensors(root: Value) -> tuple[list[tuple[str, TensorValue, Owner]], dict[str, str], Hints]:
     """Return the tensors of a checkpoint with names and owners, in order, and what is said of its sets of weights.
 
     Raises:
         OperatingError: WEIGHTS-31 too many or too deep, WEIGHTS-33 and WEIGHTS-16 as ``read_tensor``.
     """
     found = list(_walk(root))
-    names, metadata = arrange([place for place, _ in found], nested=_is_mapping(root))
-    return [(name, tensor, owner) for (name, owner), (_, tensor) in zip(names, found, strict=True)], metadata
+    places = [place for place, _ in found]
+    names, metadata = arrange(places, nested=_is_mapping(root))
+    hints = find_model(places, names, metadata) if _is_mapping(root) else NO_HINTS
+    if any(owner is Owner.MODEL for _, owner in names) and (setting := _find_parallelism(root)):
+        hints = hints._replace(unread=f"holds one rank's part of a parallel model ({setting}); consolidate it first")
+    return [(name, tensor, owner) for (name, owner), (_, tensor) in zip(names, found, strict=True)], metadata, hints
+
+
+def _find_parallelism(root: Value) -> str | None:
+    """Return the setting by which a checkpoint of DeepSpeed or Megatron says that other files hold more weights."""
+    if not is_dict(root):
+        return None
+    args = root.get("args") if "checkpoint_version" in root else None
+    settings = args.states[0] if isinstance(args, Made) and args.states and is_dict(args.states[0]) else root
+    if "mp_world_size" in root and is_list(root.get("num_experts")) and root["num_experts"]:
+        return "num_experts"
+    sizes = {key: size for key in _PARALLEL_SIZES if isinstance(size := settings.get(key), int)}
+    return next((f"{key} is {size}" for key, size in sizes.items() if size > 1), None)
 
 
 def _is_mapping(root: Value) -> bool:
@@ -60,7 +89,7 @@ def _walk(root: Value) -> Iterator[tuple[TensorPlace, TensorValue]]:
             tensors += 1
             if tensors > TENSORS_MAX:
                 refuse("WEIGHTS-15", f"holds more than {TENSORS_MAX} tensors")
-            yield TensorPlace(path or ("tensor",), training, average), tensor
+            yield TensorPlace(path or ("tensor",), training, average, prod(tensor.shape) == 1), tensor
             continue
         if len(path) >= DEPTH_MAX or len(above) >= 4 * DEPTH_MAX:
             refuse("WEIGHTS-31", f"the pickle's values are nested deeper than {DEPTH_MAX}")
@@ -148,6 +177,7 @@ class TensorPlace(NamedTuple):
     path: tuple[str, ...]
     training: bool
     average: str | None
+    is_scalar: bool = False
 
 
 def arrange(found: list[TensorPlace], *, nested: bool) -> tuple[list[tuple[str, Owner]], dict[str, str]]:
@@ -163,7 +193,7 @@ def arrange(found: list[TensorPlace], *, nested: bool) -> tuple[list[tuple[str, 
     wrapper = _find_wrapper(ours, () if taken is None else (taken,)) if nested else ()
     depth = len(wrapper)
     names = list[tuple[str, Owner]]()
-    for path, training, average in found:
+    for path, training, average, _ in found:
         if not training and average == taken and path[:depth] == wrapper:
             names.append((".".join(path[depth:]), Owner.MODEL))
         else:
@@ -188,3 +218,50 @@ def _find_wrapper(paths: list[tuple[str, ...]], wrapper: tuple[str, ...]) -> tup
         else:
             break
     return wrapper
+
+
+def find_model(places: Sequence[TensorPlace], names: Sequence[tuple[str, Owner]], metadata: dict[str, str]) -> Hints:
+    """Return which of the tensors that ``arrange`` takes for the model are the model, and which are bookkeeping."""
+    start = len(metadata[WEIGHTS].split(".")) if WEIGHTS in metadata else 0
+    inside = [place for place, (_, owner) in zip(places, names, strict=True) if owner is Owner.MODEL]
+    key = list[str]()
+    for depth in range(start, start + 4):
+        groups = dict[str, list[TensorPlace]]()
+        for place in (place for place in inside if len(place.path) > depth):
+            groups.setdefault(place.path[depth], []).append(place)
+        nested = [head for head, group in groups.items() if all(len(place.path) > depth + 1 for place in group)]
+        stated = [head for head in nested if _STATE_DICT_KEY.fullmatch(head)]
+        has_model = any(_MODEL_KEY.fullmatch(head) for head in nested)
+        # A flat state dict has no bookkeeping, whatever its buffers are called.
+        is_checkpoint = bool(nested) or (not depth and all(map(_BOOKKEEPING.search, groups)))
+        others = [
+            head
+            for head, group in groups.items()
+            if is_checkpoint and _is_bookkeeping(head, group, depth, has_model=has_model)
+            if head in nested or has_model or not depth
+        ]
+        rest = stated or [head for head in groups if head not in others]
+        if len(rest) != 1 or rest[0] not in nested or not (stated or _is_wrapper(rest[0], groups[rest[0]], depth)):
+            return Hints(model_key=".".join(key), bookkeeping=tuple(".".join((*key, head)) for head in others))
+        key.append(rest[0])
+        inside = groups[rest[0]]
+    return Hints(model_key=".".join(key))
+
+
+def _is_wrapper(head: str, group: Sequence[TensorPlace], depth: int) -> bool:
+    """Whether a key only says where the model is, or where the checkpoint that has such a key is."""
+    inner = {place.path[depth + 1] for place in group if len(place.path) > depth + 2}
+    has_model = any(_MODEL_KEY.fullmatch(key) or _STATE_DICT_KEY.fullmatch(key) for key in inner)
+    return _MODEL_KEY.fullmatch(head) is not None or (head in _OUTER_KEYS and has_model)
+
+
+def _is_bookkeeping(head: str, group: Sequence[TensorPlace], depth: int, *, has_model: bool) -> bool:
+    """Whether the tensors under a key are not weights. In doubt they are, so that the root covers them."""
+    if "." in head:
+        return False
+    if all(place.path[-1] in _MOMENTS or place.path[-1] == "step" for place in group):
+        return True
+    if _BOOKKEEPING.search(head):
+        return head.lower().startswith("optim") or not any(_PARAMETER.search(place.path[-1]) for place in group)
+    is_number = len(group) == 1 and group[0].is_scalar and len(group[0].path) == depth + 1
+    return has_model and is_number and not _PARAMETER.search(head)

@@ -1,26 +1,29 @@
-"""Which reader a file goes to: by its name, and among PyTorch's formats by its first bytes (K6).
+"""Which reader a file goes to: by its first bytes, and by its name if those say nothing (K6).
 
-A file whose name says nothing is digested whole and not looked into; one whose name says what it is has to be that.
+A file whose name promises a format and whose content is of none is refused.
 """
 
 from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterable
+from dataclasses import replace
 from importlib import import_module
 from pathlib import PurePosixPath
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, TypeAlias, cast
 
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.texts import on_one_line, quote
 from glasslog_lab.names import split_suffix
-from glasslog_lab.weights.layout import Container, check_names
+from glasslog_lab.weights.layout import DISTRIBUTED, AbsentWeightsError, Container, Hints, check_names
 from glasslog_lab.weights.windows import Window
 
 if TYPE_CHECKING:
     from glasslog_lab.weights.onnx import FindSize
 
-# By suffix, the module and its function. A reader is loaded when its first file comes: most models need one.
+_Reader: TypeAlias = tuple[str, str]  # a module and its function
+
+# By suffix. A reader is loaded when its first file comes: most models need one.
 _READERS = {
     ".safetensors": ("safetensors", "read_safetensors"), ".gguf": ("gguf", "read_gguf"), ".onnx": ("onnx", "read_onnx"),
     ".npy": ("numpy_files", "read_npy"), ".npz": ("numpy_files", "read_npz"), ".msgpack": ("flax", "read_flax"),
@@ -28,6 +31,27 @@ _READERS = {
     **dict.fromkeys((".pt", ".pth", ".bin", ".ckpt", ".jit", ".ptl", ".torchscript"), ("pytorch", "read_pytorch")),
 }  # fmt: skip
 _FLAX_NAME = re.compile(r"checkpoint_\d+")  # as Flax names a step's file
+_DISTRIBUTED = ("distributed", "read_metadata")
+HEAD_BYTES = 512
+UNFINISHED = re.compile(r"(?:\.(?:incomplete|part|partial|crdownload|download|aria2)|-partial(?:-\d+)?)$")
+_APPLE_DOUBLE = b"\x00\x05\x16\x07"
+_SIGNATURES = [
+    (re.compile(pattern, re.DOTALL), reader)
+    for pattern, reader in (
+        (rb'.{4}\0{4}\{\s*"', _READERS[".safetensors"]),
+        (rb"GGUF[\x01-\x09]\0{3}", _READERS[".gguf"]),
+        (rb"PK\x03\x04.{26}[^/\0]+/(?:data\.pkl|data/\d|code/|version|\.data/|\.format_version)", _READERS[".pt"]),
+        (rb"\x80[\x02-\x05](?:\x95.{8})?\x8a\x0al\xfc\x9cF\xf9 j\xa8P\x19", _READERS[".pt"]),
+        (rb"\x80[\x02-\x05].{1,11}torch\.distributed\.\w*\.?checkpoint\.metadata.{1,6}Metadata", _DISTRIBUTED),
+        (rb"\x93NUMPY", _READERS[".npy"]),
+        (rb"PK\x03\x04.{26}[^\0]+\.npy", _READERS[".npz"]),
+        (rb"\x89HDF\r\n\x1a\n|PK\x03\x04.{26}metadata\.json", _READERS[".h5"]),
+        (rb"\x08[\x03-\x0f][\x12\x3a]", _READERS[".onnx"]),
+        (rb"(?:[\x81-\x8f]|\xde..)[\xa1-\xbf]\w", _READERS[".msgpack"]),
+    )
+]
+# These also hold data that is not a model, or have no signature worth the name: a failure to read them says nothing.
+_GUESSED = frozenset(_READERS[suffix] for suffix in (".npy", ".npz", ".h5", ".onnx", ".msgpack"))
 
 # What files are of which only the digests are taken, so that nobody takes silence for a model of no tensors.
 _PICKLE = "a pickle, which only running it would read"
@@ -63,31 +87,76 @@ def is_looked_into(name: str) -> bool:
     return _find_suffix(name) in _READERS
 
 
+def recognise_format(name: str, head: bytes) -> _Reader | None:
+    """Return the reader for a file that begins so. A download in progress may have holes, so it has none."""
+    reader = next((reader for signature, reader in _SIGNATURES if signature.match(head)), None)
+    return None if reader is None or UNFINISHED.search(name) or name.endswith(".distcp") else reader
+
+
+def is_apple_double(name: str, window: Window) -> bool:
+    """Whether a file is the ``._`` companion in which macOS keeps another file's attributes."""
+    return split_suffix(name)[0].startswith("._") and window.read_at(0, 4) == _APPLE_DOUBLE
+
+
 def read_container(name: str, window: Window, find_size: FindSize) -> Container | None:
     """Return what tensors a file holds and where; None where its name and start do not say that it holds any.
 
-    ``find_size`` tells the bytes of a file beside it, which ONNX may keep tensors in.
+    ``find_size`` tells the bytes of a file beside it, which ONNX and distributed checkpoints keep tensors in.
+    Weights that cannot be read, in a file that is not refused for it, give a container with ``hints.unread``.
 
     Raises:
         OperatingError: FILE-07 it is empty; TENSOR-nn, WEIGHTS-nn, the fact begins with the file's name.
     """
     if not window.size and is_weights(name):
         refuse("FILE-07", f"{quote(name)} is empty")
-    try:
-        container = _read(name, window, find_size)
-        if container is not None:
-            check_names(container.tensors)
-    except OperatingError as error:
-        raise OperatingError(error.code, f"{name}: {error.fact}", error.next_step) from error
+    if is_apple_double(name, window):
+        return None
+    named, found = _READERS.get(_find_suffix(name)), recognise_format(name, window.read_at(0, HEAD_BYTES))
+    failure = None
+    if named is not None:
+        try:
+            if (container := _read(named, name, window, find_size)) is not None:
+                return container
+        except OperatingError as error:
+            failure = OperatingError(error.code, f"{name}: {error.fact}", error.next_step)
+    container = None if found in (None, named) else _read_by_content(cast("_Reader", found), name, window, find_size)
+    if failure is not None and (container is None or not container.format):
+        raise failure
     return container
 
 
-def _read(name: str, window: Window, find_size: FindSize) -> Container | None:
-    if (suffix := _find_suffix(name)) not in _READERS:
-        return None
-    module, function = _READERS[suffix]
-    read: Callable[..., Container | None] = getattr(import_module(f"{__package__}.{module}"), function)
-    return read(name, window, find_size) if suffix == ".onnx" else read(name, window)
+def _read_by_content(reader: _Reader, name: str, window: Window, find_size: FindSize) -> Container | None:
+    try:
+        container = _read(reader, name, window, find_size)
+    except OperatingError as error:
+        if reader in _GUESSED and not is_transient(error):
+            return None
+        return as_unread(error, DISTRIBUTED if reader == _DISTRIBUTED else reader[0])
+    return container and replace(container, hints=container.hints._replace(by_content=True))
+
+
+def is_transient(error: OperatingError) -> bool:
+    """Whether an error is about getting at a file, and says nothing about its content."""
+    return error.code.startswith(("FILE-01", "FILE-05", "LOCATION-"))
+
+
+def as_unread(error: OperatingError, kind: str) -> Container:
+    """Return the container of a file whose weights cannot be read; a transient error is raised instead."""
+    if is_transient(error):
+        raise error
+    what = "a distributed checkpoint" if kind == DISTRIBUTED else f"a {kind} file"
+    return Container("", (), hints=Hints(by_content=True, unread=f"is {what} that cannot be read: {error.fact}"))
+
+
+def _read(reader: _Reader, name: str, window: Window, find_size: FindSize) -> Container | None:
+    read: Callable[..., Container | None] = getattr(import_module(f"{__package__}.{reader[0]}"), reader[1])
+    try:
+        container = read(name, window, find_size) if reader in (_READERS[".onnx"], _DISTRIBUTED) else read(name, window)
+    except AbsentWeightsError as error:
+        return Container("", (), hints=Hints(unread=error.fact))
+    if container is not None:
+        check_names(container.tensors)
+    return container
 
 
 def _find_suffix(name: str) -> str:
@@ -114,6 +183,12 @@ def is_unread_model(name: str) -> bool:
     if what == _PICKLE:
         return path.suffix.lower() == ".joblib" or "model" in path.stem.lower()
     return what is not None and path.suffix.lower() not in _READ_ELSEWHERE and what != _ARCHIVE
+
+
+def is_unread_checkpoint(name: str) -> bool:
+    """Whether a file belongs to a checkpoint of TensorFlow, Orbax or Zarr, which is a folder of many files."""
+    last = split_suffix(name)[0]
+    return last in _NAMES or (".data-" in last and _VARIABLES.fullmatch(last) is not None)
 
 
 def describe_unread(names: Iterable[str]) -> str:

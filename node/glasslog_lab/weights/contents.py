@@ -2,32 +2,35 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
+from dataclasses import replace
 from typing import TYPE_CHECKING, NamedTuple
 
 from glasslog.tensors import Tensor
 from glasslog_host.errors import refuse
 from glasslog_host.texts import quote
 from glasslog_lab.locations import Skip, Where, as_location
-from glasslog_lab.names import Spellings
-from glasslog_lab.walking import Place, find_size
-from glasslog_lab.weights.containers import is_looked_into, read_container
+from glasslog_lab.names import Spellings, split_suffix
+from glasslog_lab.walking import FileKey, Place, find_size
+from glasslog_lab.weights.containers import read_container
 from glasslog_lab.weights.files import HashedFile, HashedTensor, open_file
-from glasslog_lab.weights.joining import find_main, is_index, list_model, read_index, set_aside
-from glasslog_lab.weights.layout import Owner, Placed
+from glasslog_lab.weights.joining import is_index, list_model, read_index, set_aside
+from glasslog_lab.weights.layout import Placed
+from glasslog_lab.weights.selecting import Selection, narrow
 from glasslog_lab.weights.sources import read_source
 
 if TYPE_CHECKING:
     from glasslog_lab.weights.numbers import Array
 
 _ELEMENTS = 1 << 18
+_TEXTS = frozenset({".json", ".jsonl", ".txt", ".md", ".py", ".jinja", ".yaml"})
 
 
 class Held(NamedTuple):
-    """A tensor, and the file that its bytes are in."""
+    """A tensor, and how to find the files that its bytes are in."""
 
     placed: Placed
-    place: Place
+    find_place: Callable[[str], Place]
 
     def read_bytes(self) -> Iterator[bytes]:
         """Yield the tensor's canonical bytes in pieces.
@@ -35,8 +38,9 @@ class Held(NamedTuple):
         Raises:
             OperatingError: FILE-nn, LOCATION-nn: the file cannot be read, or changed meanwhile.
         """
-        with open_file(self.placed.source.file, self.place) as file:
-            yield from read_source(self.placed.source, file)
+        source = self.placed.source
+        with open_file(source.file, self.find_place(source.file)) as file:
+            yield from read_source(source, file, lambda name: open_file(name, self.find_place(name)))
 
     def read_numbers(self) -> Iterator[Array]:
         """Yield the numbers in order, as many at once whatever their type, which is one of ``PACKINGS``. Needs NumPy.
@@ -74,24 +78,29 @@ def find_tensors(
     def find_place(name: str) -> Place:
         return places.get(spellings.find(name)) or refuse("WEIGHTS-52", f"names {quote(name)}, which is not there")
 
-    files, held = list[HashedFile](), dict[str, list[Held]]()
-    # Opening an object costs a request, so only those that can hold tensors are opened.
-    names = [name for name in places if location.objects is None or is_looked_into(name)]
-    if (main := main or find_main(location, places)) is not None:
-        names = [main] if main in places else []
-        if names and is_index(main):
-            with open_file(main, places[main]) as file:
-                names = sorted({spellings.find(shard) for shard in read_index(main, file).values()} & places.keys())
-    for name in names:
-        with open_file(name, places[name]) as file:
+    files, placed = list[HashedFile](), list[Placed]()
+    for name, place in places.items():
+        # Opening an object costs a request.
+        if location.objects is not None and split_suffix(name)[1] in _TEXTS and not is_index(name):
+            files.append(HashedFile(name, FileKey(0, 0, find_size(place), 0, 0), None, None))
+            continue
+        with open_file(name, place) as file:
             container = read_container(name, file, lambda other: find_size(find_place(other)))
-        mine = [one for one in (() if container is None else container.tensors) if one.owner is Owner.MODEL]
-        held[name] = [Held(one, find_place(one.source.file)) for one in mine]
-        tensors = tuple([HashedTensor(Tensor(one.name, one.dtype, one.shape, b""), one.owner) for one in mine])
-        form = None if container is None else container.format
-        files.append(HashedFile(name, file.key, None, None, format=form, tensors=tensors))
-    found = dict[str, Held]()
-    for name in [file.name for file in set_aside(files, main) if file.format is not None]:  # no copies beside it
-        for one in held[name]:
-            found.setdefault(one.placed.name, one)
-    return found
+            index = read_index(name, file) if is_index(name) else None
+        tensors = list[HashedTensor]()
+        for tensor in () if container is None else container.tensors:
+            # In place of its digest a tensor has its number, by which it is found again under its final name.
+            number = len(placed).to_bytes(32)
+            tensors.append(HashedTensor(Tensor(tensor.name, tensor.dtype, tensor.shape, number), tensor.owner))
+            placed.append(tensor)
+        listed = HashedFile(name, file.key, None, None, tensors=tuple(tensors), index=index)
+        if container is not None:
+            listed = replace(
+                listed, format=container.format or None, metadata=container.metadata, hints=container.hints
+            )
+        files.append(narrow(listed))
+    model = Selection(location, places, set_aside(files, main), has_digests=False).choose(main)
+    return {
+        tensor.name: Held(replace(placed[int.from_bytes(tensor.content)], name=tensor.name), find_place)
+        for tensor in model.tensors
+    }

@@ -25,7 +25,7 @@ from glasslog_lab.names import is_name, locate
 from glasslog_lab.unfetched import HEAD_BYTES, Readable, recognise, recognise_pointer
 from glasslog_lab.walking import READ_ONLY, FileKey, Place, walk
 from glasslog_lab.walking import find_size as find_size  # noqa: PLC0414  re-exported
-from glasslog_lab.weights.layout import Owner
+from glasslog_lab.weights.layout import NO_HINTS, Hints, Owner
 
 if TYPE_CHECKING:
     from glasslog_lab.object_stores import StoredObject
@@ -48,7 +48,7 @@ class HashedTensor:
 class HashedFile:
     """A file by content: ``name`` is its POSIX path below the artifact, ``size`` in bytes, digests of 32 bytes.
 
-    A digest that was not asked for is None. ``format`` is None where the file holds no tensors by its name, ``index``
+    A digest that was not asked for is None. ``format`` is None where the file was not read for tensors, ``index``
     where it is no index; ``beside`` has the other files that its tensors were read from, as they were then.
     """
 
@@ -62,6 +62,7 @@ class HashedFile:
     index: Mapping[str, str] | None = None
     beside: tuple[tuple[str, FileKey], ...] = ()
     reused: bool = False
+    hints: Hints = NO_HINTS
 
     @property
     def size(self) -> int:
@@ -303,6 +304,9 @@ def _resolve(place: Path, limits: Sequence[Path] | None) -> str:
     except FileNotFoundError:
         if place.is_symlink() and (pointer := recognise_pointer(os.fsencode(place.readlink()))) is not None:
             raise OperatingError("FILE-06", f"{quote(str(place))} is {pointer.what}", pointer.next_step) from None
+        if place.is_symlink():
+            fact = f"{quote(str(place))} is a dangling link: {quote(str(place.readlink()))} does not exist"
+            raise OperatingError("FILE-01", fact, "restore its target, or remove the link") from None
         raise
     if limits is not None and not any(real.is_relative_to(limit) for limit in limits):
         refuse("FILE-02", f"{quote(str(place))} is a link out of the folder")

@@ -10,7 +10,7 @@ from collections.abc import Iterator
 
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.texts import quote
-from glasslog_lab.weights.checkpoints import AVERAGE, TRAINING, TensorPlace, arrange
+from glasslog_lab.weights.checkpoints import AVERAGE, TRAINING, TensorPlace, arrange, find_model
 from glasslog_lab.weights.dtypes import TORCH_DTYPES, byte_count
 from glasslog_lab.weights.layout import TENSORS_MAX, ByteRun, Container, Pieces, Placed, Span, TensorBytes, check_shape
 from glasslog_lab.weights.windows import Cursor, Window
@@ -60,7 +60,7 @@ def read_flax(name: str, window: Window) -> Container | None:
     for (title, owner), (_, dtype, shape, runs) in zip(names, arrays, strict=True):
         source: TensorBytes = Span(name, *runs[0]) if len(runs) == 1 else Pieces(name, runs)
         tensors.append(Placed(title, dtype, shape, source, owner))
-    return Container("msgpack", tuple(tensors), metadata)
+    return Container("msgpack", tuple(tensors), metadata, find_model(places, names, metadata))
 
 
 def _join(reader: _Reader) -> Iterator[tuple[Path, str, tuple[int, ...], tuple[ByteRun, ...]]]:

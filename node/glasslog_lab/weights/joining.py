@@ -14,17 +14,17 @@ from collections import Counter
 from collections.abc import Container, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import PurePosixPath
-from typing import cast
+from typing import NoReturn, cast
 
 from glasslog.tensors import Tensor, content_root
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.texts import quote
+from glasslog_host.texts import on_one_line, quote
 from glasslog_lab.locations import STANDARD_WEIGHTS, Location, Skip, Where, as_location
 from glasslog_lab.names import Spellings
 from glasslog_lab.walking import Place, find_size
 from glasslog_lab.weights.containers import is_unread_model, is_weights, read_container
 from glasslog_lab.weights.files import HashedFile, HashedTensor, find_beside, list_files, list_siblings, open_file
-from glasslog_lab.weights.layout import AVERAGES, TENSORS_MAX, WEIGHTS, Owner, is_below
+from glasslog_lab.weights.layout import AVERAGES, BOOKKEEPING, TENSORS_MAX, WEIGHTS, Owner, is_below
 from glasslog_lab.weights.windows import Window
 
 INDEX_SUFFIXES = (".safetensors.index.json", ".bin.index.json")
@@ -44,6 +44,8 @@ class FoundModel:
     format: str = FILES_FORMAT
     tensors: tuple[Tensor, ...] = ()
     metadata: Mapping[str, str] = field(default_factory=dict[str, str])
+    reason: str = ""  # why there are no tensors
+    note: str = ""  # which files were chosen, if there were others
 
 
 def list_model(
@@ -76,6 +78,9 @@ def list_model(
         with open_file(name, place) as file:
             read_container(name, file, find_other)
         return listed | dict(sorted(beside.items()))
+    if not as_files and name == ".metadata":
+        shards = [other for other in list_siblings(path) if other.endswith(".distcp")]
+        return listed | find_beside(path, dict.fromkeys(sorted(shards), name), follow=follow)
     if not as_files and is_weights(name) and (part := _PART.fullmatch(name)):
         others = list_siblings(path)
         named = [one for one in others if (other := _PART.fullmatch(one)) and _whole(other) == _whole(part)]
@@ -91,7 +96,7 @@ def find_main(location: Location, names: Container[str]) -> str | None:
 
 def is_index(name: str) -> bool:
     """Whether a file's name says that it is an index of shards."""
-    return name.endswith(INDEX_SUFFIXES)
+    return name.endswith(INDEX_SUFFIXES) and not name.rpartition("/")[2].startswith("._")
 
 
 def read_index(name: str, window: Window) -> dict[str, str]:
@@ -136,7 +141,7 @@ def choose_model(path: Location, files: Sequence[HashedFile], main: str | None) 
         OperatingError: INDEX-03 to INDEX-05, WEIGHTS-14, WEIGHTS-43, MODEL-01 several models,
             MODEL-02 ``main`` holds none, MODEL-10 nothing says which weights are the model.
     """
-    found = _list_models({file.name: file for file in files})
+    found = list_models({file.name: file for file in files})
     if not found and (averages := _list_averages(files)):
         fact = f"{quote(str(path))} keeps several moving averages and no other weights"
         raise OperatingError("MODEL-10", fact, f"say which is the model: --weights {shlex.quote(averages[0])}")
@@ -147,9 +152,14 @@ def choose_model(path: Location, files: Sequence[HashedFile], main: str | None) 
     if len(found) > 1 and len({content_root(one.tensors) for one in found}) > 1:
         if main is None and (standard := find_main(path, {name for model in found for name in model.files})):
             return next(model for model in found if standard in model.files)
-        names = ", ".join(quote(one.files[0]) for one in found[:4]) + (", ..." if len(found) > 4 else "")
-        refuse("MODEL-01", f"{quote(str(path))} holds {len(found)} models that differ: {names}")
+        refuse_several(path, found)
     return found[0] if found else FoundModel()
+
+
+def refuse_several(path: Location, found: Sequence[FoundModel]) -> NoReturn:
+    """Raise OperatingError MODEL-01 for models that differ."""
+    names = ", ".join(quote(model.files[0]) for model in found[:4]) + (", ..." if len(found) > 4 else "")
+    refuse("MODEL-01", f"{quote(str(path))} holds {len(found)} models that differ: {names}")
 
 
 def set_aside(files: Sequence[HashedFile], main: str | None) -> tuple[HashedFile, ...]:
@@ -163,7 +173,7 @@ def set_aside(files: Sequence[HashedFile], main: str | None) -> tuple[HashedFile
         return tuple(files)
     has_arrays = any(_find_kind(file) == _ARRAY for file in read)
     aside = {_ARRAY} if has_arrays and any(is_unread_model(file.name) for file in files) else set[str]()
-    first = (file for file in read if _find_kind(file) not in _COPIES | aside)
+    first = (file for file in read if _find_kind(file) not in _COPIES | aside and not file.hints.by_content)
     if any(one.owner is Owner.MODEL for file in first for one in file.tensors):
         aside |= _COPIES
     aside -= {_find_kind(file) for file in files if file.name == main}
@@ -210,10 +220,11 @@ def _take_weights(file: HashedFile, key: str) -> HashedFile | None:
 
 
 def describe_weights(metadata: Mapping[str, str]) -> str | None:
-    """Return one line on which of a checkpoint's sets of weights is its model; None where it has no moving average."""
+    """Return one line on which of a checkpoint's sets of weights is its model; None where there was no choice."""
     averages, taken = metadata.get(AVERAGES, "").split("\n"), metadata.get(WEIGHTS, "")
     if averages == [""]:
-        return None
+        others = metadata.get(BOOKKEEPING)
+        return others and f"taken for training state, and not in the content root: {on_one_line(others)}"
     if taken.partition(".")[0] in averages:
         return f"the model is the moving average that the checkpoint keeps under {quote(taken)}"
     where = f"what the checkpoint keeps under {quote(taken)}" if taken else "the rest of the checkpoint"
@@ -229,7 +240,8 @@ def name_optimizer(files: Iterable[HashedFile]) -> list[Tensor]:
     ]
 
 
-def _list_models(files: Mapping[str, HashedFile]) -> list[FoundModel]:
+def list_models(files: Mapping[str, HashedFile]) -> list[FoundModel]:
+    """Return every model among the files; raises OperatingError as ``choose_model``."""
     found = [_join_shards(file.name, file.index, files) for file in files.values() if file.index is not None]
     read = [file for file in files.values() if file.format is not None]
     arrays = [file for file in read if _find_kind(file) == _ARRAY]
@@ -260,7 +272,7 @@ def _join_shards(name: str, index: Mapping[str, str], files: Mapping[str, Hashed
     for shard in shards:
         file = files.get(shard)
         if file is None or file.format is None:
-            why = "is not there" if file is None else "holds no tensors"
+            why = "is not there" if file is None else file.hints.unread or "holds no tensors"
             refuse("INDEX-03", f"{name} names {quote(shard)}, which {why}")
         for one in file.tensors:
             if index.get(one.tensor.name) != shard:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import time
 from collections.abc import Collection, Iterable, Mapping
 from contextlib import suppress
 from dataclasses import replace
@@ -9,31 +10,50 @@ from pathlib import Path
 from typing import Any, cast
 
 from glasslog.tensors import Tensor
-from glasslog_lab.cache import Cache, is_settled
-from glasslog_lab.walking import SMALL_BYTES, FileKey, Place, list_local_devices, look_at_all
+from glasslog_lab.cache import Cache, flush_writes, is_reusable
+from glasslog_lab.walking import SMALL_BYTES, FileKey, Place, PlainKey, glance_at_all, list_trusted_devices, look_at_all
 from glasslog_lab.weights.files import HashedFile, HashedTensor
-from glasslog_lab.weights.layout import Owner
+from glasslog_lab.weights.layout import Hints, Owner
 
 KEPT_BYTES_MIN = SMALL_BYTES  # a smaller file is read anew in less time than a record of its own
 APART_BYTES_MIN = 64 << 20  # among many files, such a one has its own too: a reading that is stopped keeps it
 _NOT_OURS = (ValueError, KeyError, TypeError)  # a record of our digest, but not of our making
 
 
-def find_file(cache: Cache, name: str, key: FileKey, digests: frozenset[str]) -> HashedFile | None:
-    """Return what is known of the file of this name and key, if it is all of ``digests``; else None."""
-    record = cache.load(_name_record(key)) if key.size >= KEPT_BYTES_MIN else None
-    with suppress(*_NOT_OURS):
-        if record and record["name"] == name and FileKey(*record["key"]) == key and digests <= set(record["digests"]):
-            return _load(name, key, record, digests)
-    return None
+class FileCache:
+    """The cache during one reading. Only a file that was prepared before it was read is recorded."""
 
+    def __init__(self, cache: Cache) -> None:
+        self.cache, self.trusted = cache, list_trusted_devices()
+        self._prepared = set[PlainKey]()
 
-def keep_file(cache: Cache, file: HashedFile, digests: Iterable[str], started_ns: int, *, among_many: bool) -> None:
-    """Record what was found in a file; ``started_ns`` is when its measuring began, by the clock of its times."""
-    keys = [file.key, *(key for _, key in file.beside)]
-    least = APART_BYTES_MIN if among_many and _stands_alone(file) else KEPT_BYTES_MIN
-    if file.size >= least and all(is_settled(key, started_ns) for key in keys):
-        cache.store(_name_record(file.key), _dump(file) | {"digests": sorted(digests)})
+    def prepare(self, place: Place) -> None:
+        """Make sure, if the file system allows it, that every write from now on changes the file's key."""
+        if self.trusted and isinstance(place, str | Path):
+            now_ns, [key] = time.time_ns(), glance_at_all([place])
+            if key and key not in self._prepared and is_reusable(key, now_ns, self.trusted) and flush_writes([place]):
+                self._prepared.add(key)
+
+    def may_keep(self, file: HashedFile) -> bool:
+        """Whether what was found in a file stays true for as long as the keys stay the same."""
+        keys = [file.key, *(key for _, key in file.beside)]
+        return not file.hints.unread and (file.reused or self._prepared.issuperset(keys))
+
+    def find(self, name: str, key: FileKey, digests: frozenset[str]) -> HashedFile | None:
+        """Return what is known of the file of this name and key, if it is all of ``digests``; else None."""
+        is_worth_asking = key.size >= KEPT_BYTES_MIN or name.endswith(".metadata")  # which stands for its shards
+        record = self.cache.load(_name_record(key)) if is_worth_asking and key.device in self.trusted else None
+        with suppress(*_NOT_OURS):
+            if record and (record["name"], FileKey(*record["key"])) == (name, key) and digests <= {*record["digests"]}:
+                return _load(name, key, record, digests)
+        return None
+
+    def keep(self, file: HashedFile, digests: Iterable[str], *, among_many: bool) -> None:
+        """Record what was found in a file."""
+        least = APART_BYTES_MIN if among_many and _stands_alone(file) else KEPT_BYTES_MIN
+        size = file.size + sum(key.size for _, key in file.beside if file.name.endswith(".metadata"))
+        if size >= least and self.may_keep(file):
+            self.cache.store(_name_record(file.key), _dump(file) | {"digests": sorted(digests)})
 
 
 class KnownFiles:
@@ -42,14 +62,13 @@ class KnownFiles:
     Files that were taken ``as_files`` were not held to what they are, so they serve no other reading.
     """
 
-    def __init__(self, cache: Cache, path: Path, digests: frozenset[str], *, as_files: bool) -> None:
-        self._cache, self._digests, self._as_files = cache, digests, as_files
+    def __init__(self, files: FileCache, path: Path, digests: frozenset[str], *, as_files: bool) -> None:
+        self.files, self._digests, self._as_files = files, digests, as_files
         self._name: str | None = None
-        self._local = list_local_devices()
         self._rows, self._found = dict[str, list[Any]](), set[str]()
         with suppress(OSError, *_NOT_OURS):
             self._name = f"{_name_record(FileKey.of(path.stat()))}.many"
-            record = cache.load(self._name)
+            record = files.cache.load(self._name)
             if record and digests <= set(record["digests"]) and (as_files or not record["as files"]):
                 self._rows = dict(record["files"])
 
@@ -59,9 +78,10 @@ class KnownFiles:
         wants_sha256, wants_blake3 = "sha256" in self._digests, "blake3" in self._digests
         found = dict[str, HashedFile]()
         with suppress(*_NOT_OURS):
-            for name, key in zip(names, look_at_all([str(places[name]) for name in names], self._local), strict=True):
+            keys = look_at_all([str(places[name]) for name in names], self.files.trusted)
+            for name, key in zip(names, keys, strict=True):
                 *known, sha256, blake3, rest = self._rows[name]
-                if key is None or key != tuple(known):
+                if key is None or key != tuple(known) or key[0] not in self.files.trusted:
                     continue
                 found[name] = (
                     HashedFile(
@@ -77,17 +97,18 @@ class KnownFiles:
         self._found.update(found)
         return found
 
-    def keep(self, files: Collection[HashedFile], started_ns: int) -> None:
+    def keep(self, files: Collection[HashedFile]) -> None:
         """Record all files that stand alone, unless the record has them already."""
         new = (file for file in files if file.name not in self._found)
-        if self._name is None or not any(_stands_alone(file) and is_settled(file.key, started_ns) for file in new):
+        if self._name is None or not any(_stands_alone(file) and self.files.may_keep(file) for file in new):
             return
         rows = {
             file.name: (*file.key, file.sha256, file.blake3, None if file.format is None else _dump(file))
             for file in files
-            if _stands_alone(file) and is_settled(file.key, started_ns)
+            if _stands_alone(file) and self.files.may_keep(file)
         }
-        self._cache.store(self._name, {"digests": sorted(self._digests), "as files": self._as_files, "files": rows})
+        record = {"digests": sorted(self._digests), "as files": self._as_files, "files": rows}
+        self.files.cache.store(self._name, record)
 
 
 def _stands_alone(file: HashedFile) -> bool:
@@ -107,6 +128,7 @@ def _dump(file: HashedFile) -> dict[str, object]:
         "blake3": file.blake3,
         "format": file.format,
         "metadata": dict(file.metadata),
+        "hints": list(file.hints),
         "beside": [[name, list(key)] for name, key in file.beside],
         "tensors": [
             [one.tensor.name, one.tensor.dtype, list(one.tensor.shape), one.tensor.content, one.owner is Owner.MODEL]
@@ -125,4 +147,7 @@ def _load(name: str, key: FileKey, record: dict[str, Any], digests: frozenset[st
         for title, dtype, shape, content, ours in record["tensors"]
     )
     beside = tuple((other, FileKey(*numbers)) for other, numbers in record["beside"])
-    return replace(file, format=record["format"], tensors=tensors, metadata=record["metadata"], beside=beside)
+    by_content, unread, model_key, bookkeeping = record["hints"]
+    hints = Hints(by_content, unread, model_key, tuple(bookkeeping))
+    metadata = record["metadata"]
+    return replace(file, format=record["format"], tensors=tensors, metadata=metadata, beside=beside, hints=hints)

@@ -11,16 +11,19 @@ from enum import Enum
 from itertools import accumulate
 from math import prod
 from pathlib import PurePosixPath
-from typing import TypeAlias
+from typing import NamedTuple, TypeAlias
 
-from glasslog_host.errors import refuse
+from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.texts import quote
+from glasslog_lab.weights.dtypes import BITS
 
 TENSORS_MAX = 250_000  # of one artifact; each costs about a kilobyte of memory
 DIMENSIONS_MAX = 64
 ELEMENTS_MAX = (1 << 63) - 1
 # What a checkpoint's metadata says of its sets of weights: the key of the model, and a line for each moving average's.
 WEIGHTS, AVERAGES = "glasslog.weights", "glasslog.averages"
+BOOKKEEPING = "glasslog.bookkeeping"  # for people: the tensors beside the weights that are not the model's
+DISTRIBUTED = "pytorch-distributed"
 
 ByteRun: TypeAlias = tuple[int, int]  # bytes [begin, end) of a file
 
@@ -111,7 +114,55 @@ class Pieces:
         return sum(end - begin for begin, end in self.runs)
 
 
-TensorBytes: TypeAlias = Span | Strided | Deflated | Varints | Pieces
+class Chunk(NamedTuple):
+    """A box of a tensor, saved by ``torch.save`` into bytes ``[begin, end)`` of a file."""
+
+    offsets: tuple[int, ...]
+    sizes: tuple[int, ...]
+    file: str
+    begin: int
+    end: int
+
+
+@dataclass(frozen=True, slots=True)
+class Chunked:
+    """A tensor of a distributed checkpoint: ``file`` lists its chunks, which are in other files."""
+
+    file: str
+    dtype: str
+    shape: tuple[int, ...]
+    chunks: tuple[Chunk, ...]
+
+    @property
+    def length(self) -> int:
+        """How many canonical bytes come out."""
+        return prod(self.shape) * BITS[self.dtype] // 8
+
+
+TensorBytes: TypeAlias = Span | Strided | Deflated | Varints | Pieces | Chunked
+
+
+class Hints(NamedTuple):
+    """What reading version 2 knows of a file and version 1 did not (K23). No file can set these through its metadata.
+
+    Attributes:
+        by_content: Its name does not say what its format is.
+        unread: Why it has weights that were not read, as a clause to follow its name.
+        model_key: The prefix of the model's tensors among those that version 1 takes for the model.
+        bookkeeping: The prefixes, among the same tensors, of losses, counters and training state.
+    """
+
+    by_content: bool = False
+    unread: str = ""
+    model_key: str = ""
+    bookkeeping: tuple[str, ...] = ()
+
+
+NO_HINTS = Hints()
+
+
+class AbsentWeightsError(OperatingError):
+    """A sound file that does not hold the values of its tensors. The fact becomes ``Hints.unread``."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -132,6 +183,7 @@ class Container:
     format: str
     tensors: tuple[Placed, ...]
     metadata: dict[str, str] = field(default_factory=dict[str, str])
+    hints: Hints = NO_HINTS
 
 
 def check_shape(name: str, shape: tuple[int, ...], code: str) -> int:

@@ -7,10 +7,9 @@ knows of an unchanged one is used again and said to be (K9).
 from __future__ import annotations
 
 import os
-import time
 from collections import deque
 from collections.abc import Callable, Collection, Generator, Iterable, Mapping, Sequence
-from contextlib import ExitStack
+from contextlib import ExitStack, contextmanager, nullcontext, suppress
 from dataclasses import dataclass, field, replace
 from functools import cached_property, partial
 from pathlib import Path
@@ -27,12 +26,14 @@ from glasslog_lab.locations import Location, Skip, Where, as_location
 from glasslog_lab.names import Spellings
 from glasslog_lab.walking import SMALL_BYTES, FileKey, Place, find_size
 from glasslog_lab.weights.archives import check_members
-from glasslog_lab.weights.containers import read_container
+from glasslog_lab.weights.completeness import describe_packing
+from glasslog_lab.weights.containers import as_unread, describe_unread, read_container
 from glasslog_lab.weights.files import HashedFile, HashedTensor, OpenFile, Progress, open_file
 from glasslog_lab.weights.hashing import DIGESTS, Digest, Sink, hash_in_steps, take_steps
 from glasslog_lab.weights.joining import (
     FoundModel,
     choose_model,
+    describe_weights,
     is_index,
     list_model,
     name_optimizer,
@@ -40,13 +41,16 @@ from glasslog_lab.weights.joining import (
     set_aside,
     take_weights,
 )
-from glasslog_lab.weights.known import KnownFiles, find_file, keep_file
-from glasslog_lab.weights.layout import ByteRun, Container, Span, TensorBytes
+from glasslog_lab.weights.known import FileCache, KnownFiles
+from glasslog_lab.weights.layout import DISTRIBUTED, ByteRun, Chunked, Container, Span, TensorBytes
+from glasslog_lab.weights.selecting import Selection, narrow
 from glasslog_lab.weights.small_files import BATCH_FILES, hash_small_files
 
 if TYPE_CHECKING:
     from glasslog_kernel.files import Lane
+    from glasslog_lab.weights.windows import Opener
 
+READING = 2  # the version of the rules that say which tensors are the model (K23)
 CONTENT_FREE_BYTES = 1 << 30  # so much may tensors come to, whatever the size of their file
 CONTENT_RATIO_MAX = 8  # and so many times the file
 _WORKERS_MAX = 8
@@ -59,6 +63,8 @@ class ModelMeasured:
 
     ``format`` is the container of the tensors, ``files`` where none were read; ``metadata`` what that container says
     of itself, which is no part of any root. ``reused`` counts the files whose digests a cache knew.
+    ``main`` is the file that names the model, ``note`` says which files were chosen, ``no_root`` why none were.
+    ``earlier`` is the model under reading version 1, if that is a different one.
     """
 
     name: str
@@ -68,6 +74,10 @@ class ModelMeasured:
     files: tuple[HashedFile, ...]
     metadata: Mapping[str, str] = field(default_factory=dict[str, str])
     reused: int = 0
+    main: str | None = None
+    note: str = ""
+    no_root: str = ""
+    earlier: FoundModel | None = None
 
     @cached_property
     def content_root(self) -> bytes | None:
@@ -79,10 +89,41 @@ class ModelMeasured:
         """The root over a checkpoint's other tensors; None where there are none."""
         return content_root(self.optimizer) if self.optimizer else None
 
+    @cached_property
+    def earlier_root(self) -> bytes | None:
+        """The root that releases 0.1.0 and 0.2.0 gave, if it is a different one. It may be of a mere side file."""
+        return None if self.earlier is None else content_root(sort_tensors(self.earlier.tensors))
+
+    @property
+    def earlier_covers_weights(self) -> bool:
+        """Whether ``earlier_root`` is of the same checkpoint with its bookkeeping, and so identifies the model too."""
+        if self.earlier is None or self.earlier.files[0] != self.main:
+            return False
+        return {tensor.content for tensor in self.tensors} <= {tensor.content for tensor in self.earlier.tensors}
+
+    @cached_property
+    def packing(self) -> str | None:
+        """Which tensors pack several weights into an element, so that ``parameters`` is not the model's count."""
+        return describe_packing(self.tensors)
+
     @property
     def read(self) -> bool:
-        """Whether any file was looked into for tensors: only then is their number known, also where it is 0."""
-        return any(file.format is not None for file in self.files)
+        """Whether the model's tensors were read: only then is their number known."""
+        return bool(self.tensors)
+
+    def list_notes(self, *, is_chosen: bool = False) -> list[str]:
+        """Return what a user should know about this reading: what was left out or reused, and what was chosen.
+
+        ``is_chosen``: the user named the checkpoint's key.
+        """
+        notes = [self.note, None if is_chosen else describe_weights(self.metadata)]
+        if self.no_root:
+            notes.append(f"no content root, so only the files' digests are attested: {self.no_root}")
+        if self.packing is not None:
+            notes.append(f"the parameter count is left out: {self.packing}")
+        if self.reused:
+            notes.append(f"digests of {self.reused:,} of {len(self.files):,} files came from the cache")
+        return [note for note in notes if note]
 
     @property
     def parameters(self) -> int:
@@ -104,6 +145,7 @@ def measure(  # noqa: PLR0913  each says another thing about one reading
     skip: Skip | None = None,
     threads: int | None = None,
     watchers: Mapping[TensorBytes, Sink] | None = None,
+    reading: int = READING,
 ) -> ModelMeasured:
     """Return what the file, folder or index at ``path`` consists of. Nothing in it is run.
 
@@ -113,7 +155,8 @@ def measure(  # noqa: PLR0913  each says another thing about one reading
     threads. ``threads`` is the number of files read at once, by default one for each core; 1 computes everything in
     the calling thread. ``watchers`` are fed the canonical bytes of some tensors while these are hashed, where no cache
     knows them. ``on_listed`` is told the names of the files and what will be computed, before they are digested.
-    ``skip`` leaves out files of a folder by name. ``cache`` is not used for objects in a store.
+    ``skip`` leaves out files of a folder by name. ``cache`` is not used for objects in a store. ``reading`` is the
+    reading version.
 
     Raises:
         OperatingError: FILE-nn, INDEX-nn, MODEL-01, MODEL-10, TENSOR-nn, WEIGHTS-nn, LOCATION-nn.
@@ -123,11 +166,17 @@ def measure(  # noqa: PLR0913  each says another thing about one reading
     listed = list_model(location, follow=follow, as_files=as_files, skip=skip)
     on_listed(listed.keys(), wanted)
     cores = 1 if threads == 1 else os.cpu_count() or 1
-    job = _Job(listed, wanted, cache if location.objects is None else None, on_read, as_files, cores, watchers or {})
-    files = set_aside(job.run(location, threads), main)
-    if weights is not None and "tensors" in wanted:
-        files = take_weights(files, weights)
-    model = choose_model(location, files, main) if "tensors" in wanted else FoundModel()
+    known = None if cache is None or location.objects is not None else FileCache(cache)
+    files = _Job(listed, wanted, known, on_read, as_files, cores, watchers or {}).run(location, threads)
+    model, earlier = FoundModel(), FoundModel()
+    if "tensors" in wanted and reading == 1:
+        files, model = _choose_by_name(location, files, main, weights)
+    elif "tensors" in wanted:
+        with suppress(OperatingError):
+            earlier = _choose_by_name(location, files, main, weights)[1]
+        files = set_aside([*map(narrow, files)], main)
+        files = files if weights is None else take_weights(files, weights)
+        model = Selection(location, listed, files).choose(main)
     return ModelMeasured(
         name=location.name,
         format=model.format,
@@ -136,7 +185,22 @@ def measure(  # noqa: PLR0913  each says another thing about one reading
         files=files,
         metadata=model.metadata,
         reused=sum(file.reused for file in files),
+        main=model.files[0] if model.files else None,
+        note=model.note,
+        no_root="" if model.tensors or "tensors" not in wanted else model.reason or describe_unread(listed),
+        earlier=earlier if earlier.tensors and earlier.tensors != model.tensors else None,
     )
+
+
+def _choose_by_name(
+    location: Location, files: Sequence[HashedFile], main: str | None, weights: str | None
+) -> tuple[tuple[HashedFile, ...], FoundModel]:
+    """Return the files and their model under reading version 1, which ignores all hints."""
+    named = set_aside(
+        [replace(file, format=None, tensors=()) if file.hints.by_content else file for file in files], main
+    )
+    named = named if weights is None else take_weights(named, weights)
+    return named, choose_model(location, named, main)
 
 
 class _StoppedError(Exception):
@@ -149,7 +213,7 @@ class _Job:
 
     places: Mapping[str, Place]
     digests: frozenset[Digest]
-    cache: Cache | None
+    cache: FileCache | None
     tell: Progress
     as_files: bool
     cores: int
@@ -169,7 +233,7 @@ class _Job:
 
     def run(self, location: Location, threads: int | None) -> tuple[HashedFile, ...]:
         """Digest all files of the model at ``location``; return them in the order of their names."""
-        started_ns, found, known = time.time_ns(), dict[str, HashedFile](), None
+        found, known = dict[str, HashedFile](), None
         workers = min(threads or self.cores, _WORKERS_MAX)
         if not isinstance(path := location.storage, Path):
             workers = min(workers, path.store.connections)
@@ -189,7 +253,7 @@ class _Job:
         found |= {name: self._hash(name) for name in rest if name not in found}
         files = self._check([found[name] for name in self.places])
         if known is not None:
-            known.keep(files, started_ns)
+            known.keep(files)
         return files
 
     def _hash_small_objects(self, names: Sequence[str], connections: int) -> dict[str, HashedFile]:
@@ -262,18 +326,19 @@ class _Job:
         return take_steps(self._hash_in_steps(name, None))
 
     def _hash_in_steps(self, name: str, lane: Lane | None) -> Generator[memoryview, None, HashedFile]:
-        started_ns = time.time_ns()
         with open_file(name, self.places[name], as_file=self.as_files) as file:
             known = self._recall(file)
             if known is not None:
                 self._on_read(file.size)
                 return known
+            if self.cache is not None:
+                self.cache.prepare(self.places[name])
             wants_tensors = "tensors" in self.digests
             hashed = yield from self._read(file, self._look_into(name, file) if wants_tensors else None, lane)
             if wants_tensors and is_index(name):
                 return replace(hashed, index=read_index(name, file))
         if self.cache is not None:
-            keep_file(self.cache, hashed, self.digests, started_ns, among_many=self._shares_record)
+            self.cache.keep(hashed, self.digests, among_many=self._shares_record)
         return hashed
 
     def _look_into(self, name: str, file: OpenFile) -> Container | None:
@@ -290,7 +355,7 @@ class _Job:
         return container
 
     def _recall(self, file: OpenFile) -> HashedFile | None:
-        known = None if self.cache is None else find_file(self.cache, file.name, file.key, self.digests)
+        known = None if self.cache is None else self.cache.find(file.name, file.key, self.digests)
         if known is None:
             return None
         for name, key in known.beside:
@@ -312,34 +377,60 @@ class _Job:
         watchers = {(one.begin, one.end): self.watchers[one] for one in spans if one in self.watchers}
         runs = [(one.begin, one.end) for one in spans]
         found = yield from hash_in_steps(file, runs, self.digests, self._on_read, self._has_spare_core, watchers, lane)
-        contents: dict[TensorBytes, bytes | None] = {}
-        beside = list[tuple[str, FileKey]]()
-        for name in sorted({one.file for one in sources}):
-            there = [one for one in sources if one.file == name]
-            if name == file.name:
-                contents |= {one: self._digest(one, file, found.runs) for one in there}
-                continue
-            with open_file(name, self.places[self.spellings.find(name)]) as other:
-                contents |= {one: self._digest(one, other, {}) for one in there}
-                beside.append((name, other.key))
+        hashed = HashedFile(file.name, file.key, found.sha256, found.blake3)
+        if container is None:
+            return hashed
+        beside = set[tuple[str, FileKey]]()
+        try:
+            contents = self._digest_all(sources, file, found.runs, beside)
+        except OperatingError as error:
+            if container.format != DISTRIBUTED:
+                raise
+            return replace(hashed, hints=as_unread(error, DISTRIBUTED).hints)
         tensors = list[HashedTensor]()
         for one in placed:
             content = contents[one.source]
             if content is None:
                 refuse("FILE-05", f"{quote(file.name)} changed while it was read")
             tensors.append(HashedTensor(Tensor(one.name, one.dtype, one.shape, content), one.owner))
-        hashed = HashedFile(file.name, file.key, found.sha256, found.blake3, beside=tuple(beside))
-        if container is None:
-            return hashed
-        return replace(hashed, format=container.format, tensors=tuple(tensors), metadata=container.metadata)
+        return replace(
+            hashed, format=container.format or None, tensors=tuple(tensors), metadata=container.metadata,
+            beside=tuple(sorted(beside)), hints=container.hints,
+        )  # fmt: skip
 
-    def _digest(self, source: TensorBytes, file: OpenFile, runs: Mapping[ByteRun, bytes]) -> bytes | None:
-        if isinstance(source, Span) and runs:
-            return runs.get((source.begin, source.end))
+    def _digest_all(
+        self,
+        sources: Collection[TensorBytes],
+        file: OpenFile,
+        runs: Mapping[ByteRun, bytes],
+        beside: set[tuple[str, FileKey]],
+    ) -> dict[TensorBytes, bytes | None]:
+        """Return the digest of each source; ``beside`` takes the other files that were read for them."""
+
+        @contextmanager
+        def open_other(name: str) -> Generator[OpenFile]:
+            place = self.places[self.spellings.find(name)]
+            if self.cache is not None:
+                self.cache.prepare(place)
+            with open_file(name, place) as other:
+                beside.add((name, other.key))
+                yield other
+
+        contents: dict[TensorBytes, bytes | None] = {}
+        for name in sorted({source.file for source in sources}):
+            with nullcontext(file) if name == file.name else open_other(name) as opened:
+                for source in (source for source in sources if source.file == name):
+                    if isinstance(source, Span) and runs and opened is file:
+                        contents[source] = runs.get((source.begin, source.end))
+                    else:
+                        contents[source] = self._digest(source, opened, open_other)
+        return contents
+
+    def _digest(self, source: TensorBytes, file: OpenFile, open_other: Opener) -> bytes:
         from glasslog_lab.weights.sources import read_source
 
         state, watcher = blake3(), self.watchers.get(source)
-        for piece in read_source(source, file):
+        for piece in read_source(source, file, open_other):
             if self.stop.is_set():
                 raise _StoppedError
             state.update(piece)
@@ -347,9 +438,10 @@ class _Job:
                 watcher(memoryview(piece))
         return state.digest()
 
-    def _check_length(self, file: OpenFile, sources: Iterable[TensorBytes]) -> None:
+    def _check_length(self, file: OpenFile, sources: Collection[TensorBytes]) -> None:
         """Refuse tensors that say much more than there are bytes: views of views of one storage."""
-        room = {name: self._find_size(name) for name in {one.file for one in sources}}
+        shards = {chunk.file for source in sources if isinstance(source, Chunked) for chunk in source.chunks}
+        room = {name: self._find_size(name) for name in {one.file for one in sources} | shards}
         most = CONTENT_FREE_BYTES + CONTENT_RATIO_MAX * sum(room.values())
         total = sum(one.length for one in sources)
         if total > most:

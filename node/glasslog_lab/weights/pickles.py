@@ -96,16 +96,23 @@ def is_holder(value: object) -> TypeGuard[dict[Any, Any] | list[Any] | tuple[Any
     return isinstance(value, dict | list | tuple | Made)
 
 
-def read_pickle(cursor: Cursor, persistent: list[Persistent] | None = None) -> Value:
+def read_pickle(
+    cursor: Cursor,
+    persistent: list[Persistent] | None = None,
+    *,
+    keys: list[Value] | None = None,
+    memory_max: int | None = None,
+) -> Value:
     """Return the value of the one pickle at a cursor, which is left behind its STOP.
 
-    ``persistent`` takes what the pickle leaves to its reader, wherever in the value it stands.
+    ``persistent`` takes what the pickle leaves to its reader, wherever in the value it stands. ``keys`` takes the
+    value behind each ``OddKey``, in order. The limit on opcodes grows with ``memory_max``.
 
     Raises:
         OperatingError: WEIGHTS-30 no pickle or cut short, WEIGHTS-31 it costs too much, WEIGHTS-32 an opcode that has
             no business in a file of weights.
     """
-    machine = _Machine(cursor)
+    machine = _Machine(cursor, memory_max or MEMORY_MAX, [] if keys is None else keys)
     try:
         value = machine.run()
     except (IndexError, ValueError, TypeError, struct.error, OverflowError) as error:
@@ -118,17 +125,19 @@ def read_pickle(cursor: Cursor, persistent: list[Persistent] | None = None) -> V
 
 
 class _Machine:
-    def __init__(self, cursor: Cursor) -> None:
+    def __init__(self, cursor: Cursor, memory_max: int, keys: list[Value]) -> None:
         self.cursor = cursor
+        self.memory_max = memory_max
         self.stack = list[Value]()
         self.memo = dict[int, Value]()
         self.spent = 0
-        self.odd = 0
+        self.keys = keys
         self.persistent = list[Persistent]()
 
     def run(self) -> Value:
         read, stop = self.cursor.read, b"."
-        for _ in range(OPCODES_MAX):
+        opcodes_max = OPCODES_MAX * self.memory_max // MEMORY_MAX
+        for _ in range(opcodes_max):
             code = read(1)
             if code == stop:
                 value = self.stack.pop()
@@ -139,14 +148,14 @@ class _Machine:
             if opcode is None:
                 refuse("WEIGHTS-32", f"the pickle has the opcode {code!r} before byte {self.cursor.offset}")
             opcode(self)
-        raise OperatingError("WEIGHTS-31", f"the pickle has more than {OPCODES_MAX} opcodes")
+        raise OperatingError("WEIGHTS-31", f"the pickle has more than {opcodes_max} opcodes")
 
     # --- the stack ----------------------------------------------------------------------------------
 
     def pay(self, cost: int) -> None:
         self.spent += cost
-        if self.spent > MEMORY_MAX:
-            refuse("WEIGHTS-31", f"the pickle's values take more than {MEMORY_MAX >> 20} MiB")
+        if self.spent > self.memory_max:
+            refuse("WEIGHTS-31", f"the pickle's values take more than {self.memory_max >> 20} MiB")
 
     def push(self, value: Value, cost: int = 40) -> None:
         self.pay(cost)
@@ -208,9 +217,9 @@ class _Machine:
     def key(self, value: Value) -> Value:
         if isinstance(value, str) or (isinstance(value, int) and -_KEY_MAX < value < _KEY_MAX):
             return value
-        self.odd += 1
+        self.keys.append(value)
         self.pay(64)
-        return OddKey(self.odd)
+        return OddKey(len(self.keys))
 
     def set_items(self, pairs: list[Value]) -> None:
         target = self.stack[-1]

@@ -15,7 +15,7 @@ from glasslog_host.errors import refuse
 from glasslog_host.texts import quote
 from glasslog_lab.weights.checkpoints import list_tensors
 from glasslog_lab.weights.dtypes import BITS, SWAP
-from glasslog_lab.weights.layout import Container, Deflated, Owner, Placed, Span, Strided, TensorBytes
+from glasslog_lab.weights.layout import NO_HINTS, Container, Deflated, Owner, Placed, Span, Strided, TensorBytes
 from glasslog_lab.weights.pickles import Persistent, Value, is_dict, is_list, is_tuple, read_pickle
 from glasslog_lab.weights.torch_tensors import Storage, TensorValue, read_storage
 from glasslog_lab.weights.windows import Cursor, MemoryWindow, Window
@@ -56,7 +56,7 @@ def _read_zip(name: str, window: Window) -> Container | None:
     order = members.get(f"{root}/byteorder")
     swapped = order is not None and _read_order(read_member(window, order, 16))
     script = f"{root}/constants.pkl" in members
-    listed, metadata = list[Placed](), dict[str, str]()
+    listed, metadata, hints = list[Placed](), dict[str, str](), NO_HINTS
     for pickle, folder, prefix in (("data", "data", ""), ("constants", "constants", "CONSTANTS.c")):
         if (entry := members.get(f"{root}/{pickle}.pkl")) is None:
             continue
@@ -67,10 +67,10 @@ def _read_zip(name: str, window: Window) -> Container | None:
         def find(storage: Storage, folder: str = folder) -> _Place:
             return _find_member(members, f"{root}/{folder}/{storage.key}", storage)
 
-        tensors, said = list_tensors(value)
+        tensors, said, found_hints = list_tensors(value)
         listed += _place(name, tensors, find, swapped=swapped)
-        metadata = metadata or said
-    return Container("torchscript" if script else "pytorch", tuple(listed), metadata)
+        metadata, hints = metadata or said, hints if prefix else found_hints
+    return Container("torchscript" if script else "pytorch", tuple(listed), metadata, hints)
 
 
 def _read_legacy(name: str, window: Window) -> Container:
@@ -80,7 +80,7 @@ def _read_legacy(name: str, window: Window) -> Container:
     if magic != _LEGACY_MAGIC or version != _LEGACY_VERSION or not is_dict(system):
         refuse("WEIGHTS-34", "is of a version of PyTorch's old format that is not known here")
     persistent = list[Persistent]()
-    tensors, metadata = list_tensors(read_pickle(cursor, persistent))
+    tensors, metadata, hints = list_tensors(read_pickle(cursor, persistent))
     keys = read_pickle(cursor)
     if not is_list(keys) or not all(isinstance(key, str) for key in keys):
         refuse("WEIGHTS-34", "does not list its storages")
@@ -92,7 +92,7 @@ def _read_legacy(name: str, window: Window) -> Container:
             refuse("WEIGHTS-35", f"does not hold the storage {quote(storage.key)}")
         return places[storage.key]
 
-    return Container("pytorch", tuple(_place(name, tensors, find, swapped=swapped)), metadata)
+    return Container("pytorch", tuple(_place(name, tensors, find, swapped=swapped)), metadata, hints)
 
 
 def _read_order(text: bytes) -> bool:

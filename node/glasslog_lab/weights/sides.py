@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 from glasslog.errors import ProtocolError
@@ -17,7 +17,6 @@ from glasslog_host.texts import in_utf8, quote
 from glasslog_lab.cache import Cache
 from glasslog_lab.locations import Location, Where, as_location
 from glasslog_lab.names import split_suffix
-from glasslog_lab.weights.containers import describe_unread
 from glasslog_lab.weights.files import Progress
 from glasslog_lab.weights.joining import is_index
 from glasslog_lab.weights.measuring import ModelMeasured, measure
@@ -32,6 +31,7 @@ class KnownModel:
     root: bytes
     tensors: tuple[Tensor, ...] | None
     count: int
+    reused: int = 0  # files whose digests came from the cache
 
 
 def read_side(
@@ -46,7 +46,7 @@ def read_side(
     if is_document(path):
         return _read_document(path)
     measured = measure(path, digests={"tensors"}, main=main, follow=follow, cache=cache, on_read=on_read)
-    return KnownModel(require_tensors(path, measured), measured.tensors, len(measured.tensors))
+    return KnownModel(require_tensors(path, measured), measured.tensors, len(measured.tensors), measured.reused)
 
 
 def is_document(path: Where) -> bool:
@@ -63,11 +63,7 @@ def require_tensors(path: Path | Location, measured: ModelMeasured) -> bytes:
         OperatingError: WEIGHTS-07 it has no tensors, or none that are read.
     """
     if measured.content_root is None:
-        fact = f"{quote(str(path))} holds no tensors of a model"
-        if not measured.read:
-            cause = describe_unread(file.name for file in measured.files)
-            fact = f"no tensors are known of {quote(str(path))}: {cause}"
-        refuse("WEIGHTS-07", fact)
+        refuse("WEIGHTS-07", f"no tensors are known of {quote(str(path))}: {measured.no_root}")
     return measured.content_root
 
 
@@ -78,21 +74,32 @@ def list_digests(path: Where, on_read: Progress = lambda _count: None) -> Mappin
         OperatingError: FILE-nn, INDEX-nn, MODEL-01, TENSOR-nn, WEIGHTS-nn, WEIGHTS-07 a folder of no known tensors.
     """
     path = as_location(path)
+    return name_digests(path, measure_identity(path, on_read))
+
+
+def measure_identity(path: Location, on_read: Progress) -> ModelMeasured:
+    """Read what ``name_digests`` needs; raises OperatingError as ``measure``."""
     try:
-        measured = measure(path, digests=("sha256", "tensors"), on_read=on_read)
+        return measure(path, digests=("sha256", "tensors"), on_read=on_read)
     except OperatingError as error:
         if error.code != "INDEX-05" or path.is_folder:
             raise
         measured = measure(path, digests=("sha256",), as_files=True)  # one shard alone is known by its bytes
+        return replace(measured, no_root=error.fact)
+
+
+def name_digests(path: Location, measured: ModelMeasured) -> dict[str, bytes]:
+    """Return the result of ``list_digests`` for what was measured; raises OperatingError WEIGHTS-07."""
     found = {} if measured.content_root is None else {TENSORS: measured.content_root}
     alone = len(measured.files) == 1
     own = next((file for file in measured.files if alone or (not path.is_folder and file.name == path.name)), None)
     if own is not None:
         found |= own.digest
     if not found:
-        cause = describe_unread(file.name for file in measured.files) if not measured.read else "it holds no tensors"
         step = "name one of its files, which is known by its own digest"
-        raise OperatingError("WEIGHTS-07", f"nothing identifies {quote(str(path))} as a whole: {cause}", step)
+        raise OperatingError(
+            "WEIGHTS-07", f"nothing identifies {quote(str(path))} as a whole: {measured.no_root}", step
+        )
     return found
 
 

@@ -15,7 +15,7 @@ from blake3 import blake3
 from glasslog_lab.unfetched import recognise, recognise_pointer
 from glasslog_lab.walking import FileKey, Place, read_small_file
 from glasslog_lab.weights.archives import is_archive
-from glasslog_lab.weights.containers import is_looked_into, is_weights
+from glasslog_lab.weights.containers import HEAD_BYTES, is_looked_into, is_weights, recognise_format
 from glasslog_lab.weights.files import HashedFile, Progress
 from glasslog_lab.weights.joining import is_index
 from glasslog_lab.weights.known import KnownFiles
@@ -65,14 +65,18 @@ def _hash_batch(
     wants_sha256, wants_blake3, wants_tensors = (one in digests for one in ("sha256", "blake3", "tensors"))
     found = {} if known is None else known.find(dict(batch))
     for name, place in batch:
-        if name in found:
+        if name in found or (wants_tensors and (is_looked_into(name) or is_index(name))):
             continue
-        if (wants_tensors and (is_looked_into(name) or is_index(name))) or (read := read_small_file(place)) is None:
+        if known is not None:
+            known.files.prepare(place)
+        if (read := read_small_file(place)) is None:
             continue
         key, data = read
         if recognise_pointer(data) if as_files else recognise(name, MemoryWindow(data)):
             continue
-        if wants_tensors and (is_archive(data) if data else is_weights(name)):
+        if wants_tensors and (
+            is_archive(data) or recognise_format(name, data[:HEAD_BYTES]) if data else is_weights(name)
+        ):
             continue
         found[name] = HashedFile(
             name,

@@ -51,7 +51,8 @@ def check_room(names: Collection[str], digests: Collection[str]) -> None:
         return
     if len(names) > LIST_ITEMS_MAX:
         raise _too_many(len(names))
-    root = bytes(32) if "tensors" in digests and any(map(is_looked_into, names)) else None
+    may_have_root = any(is_looked_into(name) or name.endswith((".distcp", ".pth.tar")) for name in names)
+    root = bytes(32) if "tensors" in digests and may_have_root else None
     files = tuple(File(name=name, bytes=0, digest=digest) for name in names)
     state_model(Model(name="-", format="-", content_root=_commit(root), files=files))  # the least that may be said
 
@@ -66,14 +67,15 @@ def make_model(measured: ModelMeasured, **facts: Any) -> Model:  # noqa: ANN401 
         [File(name=file.name, bytes=file.size, digest=one) for file in measured.files if (one := file.digest)]
     )
     if not files and measured.content_root is None:
-        refuse("MODEL-04", f"{quote(measured.name)} was read for its tensors alone, and none were found")
+        fact = f"{quote(measured.name)} was read for its tensors alone, and none were found: {measured.no_root}"
+        refuse("MODEL-04", fact)
     stated: dict[str, Any] = {
         "name": measured.name,
         "format": measured.format,
         "content_root": _commit(measured.content_root),
         "optimizer_root": _commit(measured.optimizer_root),
         "tensors": len(measured.tensors) if measured.read else None,
-        "parameters": measured.parameters if measured.read else None,
+        "parameters": measured.parameters if measured.read and measured.packing is None else None,
         "files": files,
         "digests_reused": True if measured.reused else None,
     }

@@ -11,7 +11,7 @@ from typing import Any
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.texts import quote
 from glasslog_lab.weights.dtypes import BITS, TORCH_DTYPES, TORCH_STORAGES
-from glasslog_lab.weights.layout import check_shape
+from glasslog_lab.weights.layout import AbsentWeightsError, check_shape
 from glasslog_lab.weights.pickles import Global, Made, Persistent, is_list, is_tuple
 
 _BAD = "WEIGHTS-33"
@@ -55,6 +55,7 @@ def read_tensor(value: Made) -> TensorValue | None:
         maker = value.maker
         if not isinstance(maker, Global):
             return None
+        _check_present(value, maker)
         inner = _unwrap(value, maker)
         if inner is None:
             break
@@ -66,6 +67,16 @@ def read_tensor(value: Made) -> TensorValue | None:
         made_by = quote(f"{maker.module}.{maker.name}")
         refuse(_UNSUPPORTED, f"holds a tensor of {made_by}, which is no block of elements")
     return _read(value.args, is_typed=maker.name == _PLAIN[-1])
+
+
+def _check_present(value: Made, maker: Global) -> None:
+    if maker.name == "_rebuild_meta_tensor_no_storage":
+        raise AbsentWeightsError(_UNSUPPORTED, "holds tensors on the meta device, which have no values")
+    is_subclass = maker.name == "_rebuild_from_type_v2" and is_tuple(value.args) and len(value.args) > 1
+    kind = value.args[1] if is_subclass else None
+    if isinstance(kind, Global) and kind.name in ("DTensor", "ShardedTensor"):
+        step = "save with torch.distributed.checkpoint, or gather the full state dict"
+        raise AbsentWeightsError(_UNSUPPORTED, f"holds one rank's shards ({kind.name}); {step}")
 
 
 def read_storage(pid: Any) -> Storage:  # noqa: ANN401 - a stranger's value
@@ -134,14 +145,15 @@ def _read(args: Any, *, is_typed: bool) -> TensorValue:  # noqa: ANN401 - a stra
         refuse(_BAD, "a tensor on an untyped storage states no type")
     if more and more[0] not in (None, {}):
         refuse(_UNSUPPORTED, "holds a tensor marked as conjugate or negative, whose elements are not its values")
-    return _check(TensorValue(dtype, storage, offset, _sizes(shape), _sizes(strides)), room)
+    return _check(TensorValue(dtype, storage, offset, read_sizes(shape), read_sizes(strides)), room)
 
 
-def _sizes(value: Any) -> tuple[int, ...]:  # noqa: ANN401 - a stranger's value
+def read_sizes(value: Any) -> tuple[int, ...]:  # noqa: ANN401 - a stranger's value
+    """Return a pickled shape, offset or stride; raises OperatingError WEIGHTS-33."""
     if isinstance(value, Made) and value.is_a("torch", "Size") and is_tuple(value.args) and value.args:
-        return _sizes(value.args[0])
+        return read_sizes(value.args[0])
     if is_list(value):
-        return _sizes(tuple(value))
+        return read_sizes(tuple(value))
     if not is_tuple(value) or not all(type(side) is int and side >= 0 for side in value):
         refuse(_BAD, "a size or stride is not a list of whole numbers")
     return value

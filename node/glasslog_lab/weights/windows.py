@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
-from typing import Protocol
+from collections.abc import Callable
+from contextlib import AbstractContextManager
+from typing import Protocol, TypeAlias
 
 from glasslog_host.errors import refuse
 
@@ -20,6 +22,9 @@ class Window(Protocol):
     def read_at(self, offset: int, count: int) -> bytes:
         """Return at most ``count`` bytes; fewer at the end only."""
         ...
+
+
+Opener: TypeAlias = Callable[[str], AbstractContextManager[Window]]  # opens a file of the same model by its name
 
 
 class MemoryWindow:

@@ -65,15 +65,19 @@ class Model(Predicate):
 
     name: Name = member("What its publisher calls it.")
     version: Name | None = member("Its version, as its publisher counts.", default=None)
-    format: Name = member("Container of the tensors: safetensors, gguf, pytorch, onnx, numpy, hdf5, msgpack, files.")
+    format: Name = member(
+        "Container of the tensors: safetensors, gguf, pytorch, pytorch-distributed, onnx, numpy, hdf5, msgpack, files."
+    )
     content_root: Commitment | None = member(
-        "glasslogTensorsV1 over the model's tensors; left out where none could be read.", default=None
+        "glasslogTensorsV1 over the model's tensors; left out unless all of them were read.", default=None
     )
     optimizer_root: Commitment | None = member(
         "The same over a checkpoint's optimizer state, which is not part of the model.", default=None
     )
-    tensors: Count | None = member("How many tensors; left out where no file's format was read.", default=None)
-    parameters: Count | None = member("How many elements they have together; left out with them.", default=None)
+    tensors: Count | None = member("How many tensors; left out with the content root.", default=None)
+    parameters: Count | None = member(
+        "How many elements they have together; left out with them, and for packed quantized weights.", default=None
+    )
     files: tuple[File, ...] = member("Every file, in the bytewise order of names.", default=())
     manifest: Resource | None = member("The list of files by digest, where it is too long to stand here.", default=None)
     digests_reused: Flag | None = member(

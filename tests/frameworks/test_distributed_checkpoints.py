@@ -1,0 +1,122 @@
+"""A distributed checkpoint has the content root of the same state saved as safetensors, or none (K19)."""
+
+from __future__ import annotations
+
+import os
+import pickle
+import shutil
+import subprocess
+import sys
+from collections.abc import Callable
+from importlib import import_module
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from glasslog_lab import cache as cache_module
+from glasslog_lab.cache import Cache
+from glasslog_lab.weights.contents import find_tensors
+from glasslog_lab.weights.measuring import measure
+
+torch: Any = pytest.importorskip("torch", reason="torch is not installed: `deploy/run frameworks` has it")
+pytestmark = pytest.mark.filterwarnings("ignore")
+
+
+@pytest.fixture(scope="module")
+def saved(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    folder, script = tmp_path_factory.mktemp("saved"), Path(__file__).with_name("distributed_saves.py")
+    environment = (
+        os.environ | {"OMP_NUM_THREADS": "1"} | ({"GLOO_SOCKET_IFNAME": "lo"} if sys.platform == "linux" else {})
+    )
+    ranks = [subprocess.Popen([sys.executable, script, folder, str(rank)], env=environment) for rank in range(3)]
+    try:
+        assert [rank.wait(240) for rank in ranks] == [0, 0, 0]
+    finally:
+        for rank in ranks:
+            rank.kill()
+    return folder
+
+
+@pytest.fixture
+def copy(saved: Path, tmp_path: Path) -> Path:
+    """A checkpoint beside a small readable file, whose root must never stand in for the model's."""
+    shutil.copytree(saved / "plain", tmp_path / "run" / "model")
+    torch.save({"mean": torch.zeros(2)}, tmp_path / "run" / "normalizer.pt")
+    return tmp_path / "run"
+
+
+@pytest.mark.parametrize("layout", ["plain", "beside", "tutorial", "titan", "trainer", "plain/.metadata"])
+def test_root_is_that_of_the_gathered_state(saved: Path, layout: str) -> None:
+    found = measure(saved / layout)
+    assert (found.format, found.tensors) == ("pytorch-distributed", measure(saved / "full.safetensors").tensors)
+    assert bool(found.optimizer) != layout.startswith("plain")
+
+
+def test_column_shards_are_interleaved(saved: Path) -> None:
+    assert measure(saved / "columns").tensors == measure(saved / "wide.safetensors").tensors
+    sharded, whole = (find_tensors(saved / name)["w"] for name in ("columns", "wide.safetensors"))
+    assert b"".join(sharded.read_bytes()) == b"".join(whole.read_bytes())
+
+
+def test_side_file_is_covered_by_its_digest_only(saved: Path, copy: Path) -> None:
+    found = measure(copy)
+    assert found.tensors == measure(saved / "full.safetensors").tensors
+    assert "normalizer.pt" in found.note
+    assert [tensor.name for tensor in measure(copy, reading=1).tensors] == ["mean"]
+    assert not found.earlier_covers_weights
+
+
+def edit_metadata(change: Callable[[Any], object]) -> Callable[[Path], object]:
+    def edit(folder: Path) -> None:
+        metadata = import_module("torch.distributed.checkpoint").FileSystemReader(folder).read_metadata()
+        change(metadata)
+        (folder / ".metadata").write_bytes(pickle.dumps(metadata))
+
+    return edit
+
+
+def overlap(metadata: Any) -> None:
+    first, second, _ = metadata.state_dict_metadata["0.weight"].chunks
+    first.sizes, second.sizes = torch.Size([4, 5]), torch.Size([2, 5])
+
+
+def lead_out(metadata: Any) -> None:
+    next(iter(metadata.storage_data.values())).relative_path = "../normalizer.pt"
+
+
+@pytest.mark.parametrize(
+    ("reason", "damage"),
+    [
+        ("'model/__1_0.distcp' is missing", lambda folder: (folder / "__1_0.distcp").unlink()),
+        ("'model/__2_0.distcp' is truncated", lambda folder: os.truncate(folder / "__2_0.distcp", 100)),
+        ("does not have the listed chunk", lambda folder: (folder / "__0_0.distcp").write_bytes(bytes(99_999))),
+        ("without its .metadata", lambda folder: (folder / ".metadata").unlink()),
+        ("ends early", lambda folder: os.truncate(folder / ".metadata", 500)),
+        ("do not add up", edit_metadata(lambda metadata: metadata.state_dict_metadata["0.weight"].chunks.pop())),
+        ("overlap or leave a gap", edit_metadata(overlap)),
+        ("malformed shard entry", edit_metadata(lead_out)),
+    ],
+)
+def test_damaged_checkpoint_has_no_root(copy: Path, reason: str, damage: Callable[[Path], object]) -> None:
+    damage(copy / "model")
+    found = measure(copy)
+    assert found.content_root is None
+    assert reason in found.no_root
+
+
+def test_shards_saved_by_each_rank_have_no_root(saved: Path) -> None:
+    for path in (saved / "ranks", saved / "ranks" / "part_a.pt"):
+        assert "one rank's shards (DTensor)" in measure(path).no_root
+
+
+def test_cached_root_follows_the_shards(saved: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(cache_module, "SETTLED_NS", 0)
+    folder, cache = shutil.copytree(saved / "columns", tmp_path / "model"), Cache(tmp_path / "cache")
+    before = measure(folder, cache=cache).content_root
+    again = measure(folder, cache=cache)
+    assert (again.content_root, again.reused) == (before, 4)
+    with (folder / "__1_0.distcp").open("r+b") as shard:
+        shard.seek(200_000)
+        shard.write(b"changed")
+    assert before != measure(folder, cache=cache).content_root == measure(folder).content_root
