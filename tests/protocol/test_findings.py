@@ -223,8 +223,8 @@ def test_who_examines_in_its_own_cause_is_named() -> None:
     story = make_story().add("accusing", Step(LAB, graded())).add("defending", Step(OTHER_LAB, graded(**NEGATIVE)))
     told = [one.brief for one in list_examinations(story.tell().claims, None) if one.suspect.name == "student"]
     assert [one.partition("answers of “tuned”.")[2].strip() for one in told] == [
-        f"{LAB} looked for something of its own.",
-        f"That clears nobody, for such a test misses much. {OTHER_LAB} examined something of its own.",
+        f"{LAB} itself entered what it looked for.",
+        f"That clears nobody, for such a test misses much. {OTHER_LAB} itself entered what it examined.",
     ]
 
 
@@ -264,15 +264,15 @@ def test_first_page_tells_evidence_first_and_what_was_found_in_others(case: Stor
     checked = answers_about(judged, "student")["Who else checked it?"]
     assert checked.says == f"Evidence by sealed coins, says {EXAMINER}: “student” is linked with answers of “tuned”."
     assert case.indices["measured"] not in checked.indices, "its test is there"
-    used = answers_about(judged, "tuned")["Was anything else made with it?"]
+    used = answers_about(judged, "tuned")["Did a test look for it in other models?"]
     assert used.says == checked.says
-    assert "Was anything else made with it?" not in answers_about(judged, "base")
+    assert "Did a test look for it in other models?" not in answers_about(judged, "base")
 
 
 def test_text_without_weights_is_known_by_its_name() -> None:
     found = tell(suspect=Resource(digest={"sha256": root("answers")}))
     assert "“student” is linked with answers of “tuned”" in found.brief
-    assert found.to_value()["suspect"] == {"kind": "model", "digest": None, "name": "student"}
+    assert found.to_value()["suspect"] == {"kind": "model", "digest": None, "name": "student", "called": "student"}
 
 
 # --- rules --------------------------------------------------------------------------------------------

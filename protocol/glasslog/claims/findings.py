@@ -5,9 +5,10 @@ The outcome is told in our sentences, from the members of the statement alone. T
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from itertools import chain
+from typing import NamedTuple
 
 from glasslog.claims.claim import Claim, digest_of
 from glasslog.claims.ledger import Claims
@@ -23,6 +24,7 @@ from glasslog.predicates.values import STATEMENT, Resource
 from glasslog.sentences import say
 
 _WORDS_MAX = 1_000  # characters of an examiner's words; the log has all
+_ENTERED_MAX = 4  # other names for one side of a finding
 _SUSPECTS = (PartKind.MODEL, PartKind.DATASET)
 
 
@@ -33,7 +35,8 @@ class Examination:
     It is *nothing* where the author withdrew the finding.
 
     ``brief`` is the outcome in a sentence or two; ``facts`` say how often chance does the same, which rules were
-    broken or not looked at, and where the statement claims too much; ``says`` and ``does_not_show`` are the examiner's.
+    broken or not looked at, and where the statement claims too much; ``says`` and ``does_not_show`` are the examiner's,
+    and so are the names ``suspect_called`` and ``reference_called``.
     """
 
     index: int
@@ -51,6 +54,8 @@ class Examination:
     says: str
     does_not_show: str
     is_tested_later: bool
+    suspect_called: str
+    reference_called: str
 
     @property
     def links(self) -> bool:
@@ -62,7 +67,8 @@ class Examination:
         return {
             "index": self.index, "author": self.author, "examiner": self.examiner, "test": self.test,
             "outcome": self.outcome, "grade": self.grade, "stated_grade": self.stated_grade,
-            "suspect": _to_value(self.suspect), "reference": _to_value(self.reference), "sentence": self.brief,
+            "suspect": _to_value(self.suspect, self.suspect_called),
+            "reference": _to_value(self.reference, self.reference_called), "sentence": self.brief,
             "facts": list(self.facts), "says": self.says, "does_not_show": self.does_not_show,
         }  # fmt: skip
 
@@ -100,7 +106,7 @@ def list_links(lineage: Lineage, examinations: Iterable[Examination]) -> list[Ex
 
 def tell_link(one: Examination) -> str:
     """Return that a test links two, in words that say neither which came from which nor that it was declared."""
-    values = {"suspect": call_part(one.suspect), "reference": call_part(one.reference), "author": one.author}
+    values = {"suspect": one.suspect_called, "reference": one.reference_called, "author": one.author}
     return say("finding.link", grade=say(f"finding.grade.{one.grade}"), test=say(f"finding.test.{one.test}"), **values)
 
 
@@ -110,12 +116,12 @@ def examine(claims: Claims, claim: Claim[GradedFinding], test: int | None = None
     ``test`` is the log index of the finding that tests what this one measured.
     """
     said, borne = claim.said, work_out(claim.said)
-    suspect = find_part(claims, replace(said.suspect, name=said.suspect.name or claim.subjects[0].name))
-    reference = find_part(claims, said.reference)
+    suspect = _find_side(claims, claim, replace(said.suspect, name=said.suspect.name or claim.subjects[0].name))
+    reference = _find_side(claims, claim, said.reference)
     if test is None:
-        brief = tell_finding(said, claim.author, borne, call_part(suspect), call_part(reference))
+        brief = tell_finding(said, claim.author, borne, suspect.called, reference.called)
     else:
-        values = {"test": say(f"finding.test.{said.test}"), "suspect": call_part(suspect)}
+        values = {"test": say(f"finding.test.{said.test}"), "suspect": suspect.called}
         brief = say("finding.measured", author=claim.author, index=test, **values)
     brief = " ".join([brief, *_tell_interest(claims, claim, suspect, reference)])
     withdrawn = next(iter(claims.withdrawing(claim)), None)
@@ -124,32 +130,44 @@ def examine(claims: Claims, claim: Claim[GradedFinding], test: int | None = None
         brief = say("finding.withdrawn", author=claim.author, told=brief, **values)
     return Examination(
         claim.index, claim.time, claim.author, said.examiner.name, said.test, said.outcome,
-        borne.grade if withdrawn is None else "nothing", said.grade, suspect, reference, brief,
-        tuple(tell_worth(said, borne)), cut(said.says, _WORDS_MAX), cut(said.does_not_show, _WORDS_MAX),
-        test is not None,
+        borne.grade if withdrawn is None else "nothing", said.grade, suspect.node, reference.node, brief,
+        (*tell_worth(said, borne), *_tell_entered(suspect), *_tell_entered(reference)), cut(said.says, _WORDS_MAX),
+        cut(said.does_not_show, _WORDS_MAX), test is not None, suspect.called, reference.called,
     )  # fmt: skip
 
 
-def find_part(claims: Claims, what: Resource) -> Node:
-    """Return the model or data set that is meant; of a secret's coins, the model whose answers they fell in.
+class _Side(NamedTuple):
+    """One side of a finding: the examiner's name for it, and each author's first attestation of it."""
 
-    What is neither has no digest.
+    node: Node
+    called: str
+    entered: Sequence[Claim[Model] | Claim[Dataset]] = ()
+
+
+def _find_side(claims: Claims, finding: Claim[GradedFinding], what: Resource) -> _Side:
+    """Return the model or dataset that is meant; for a watermark key, the model whose outputs carry it.
+
+    Its node is the attestation that the examiner cites or made, else that of the only author who entered it.
+    What is neither a model nor a dataset has no digest.
     """
-    for kind in _SUSPECTS:
-        digest = digest_of(what, kind.algorithm)
-        if digest is not None:
-            models, datasets = claims.of(Model, kind.algorithm, digest), claims.of(Dataset, kind.algorithm, digest)
-            stated = models[0] if models else datasets[0] if datasets else None
-            return Node(kind, digest, what.name or "") if stated is None else Node.of(kind, digest, stated)
     named = claims.by_id(digest_of(what, STATEMENT))
     if named is not None and isinstance(named.said, Coins):
         named = claims.stated(CoinsPlan, digest_of(named.said.plan, STATEMENT))
-    for kind in _SUSPECTS:
-        digest = None if named is None else named.digest(kind.algorithm)
-        if named is not None and digest is not None:
-            name = what.name or named.subjects[0].name
-            return find_part(claims, Resource(name=name, digest={kind.algorithm: digest}))
-    return Node(PartKind.MODEL, b"", name_alone(what))
+    digests = [(kind, digest_of(what, kind.algorithm)) for kind in _SUSPECTS]
+    digests += [(kind, named.digest(kind.algorithm)) for kind in _SUSPECTS if named is not None]
+    for kind, digest in digests:
+        if digest is None:
+            continue
+        firsts: dict[str, Claim[Model] | Claim[Dataset]] = {}
+        for entry in (*claims.of(Model, kind.algorithm, digest), *claims.of(Dataset, kind.algorithm, digest)):
+            firsts.setdefault(entry.author, entry)
+        entered, cited = list(firsts.values()), firsts.get((named or finding).author)
+        own = what.name if digest_of(what, kind.algorithm) else None  # else it is the name of a key or a plan
+        name = own or (cited and cited.said.name) or (named and named.subjects[0].name) or what.name or ""
+        shown = cited or (entered[0] if len(entered) == 1 else None)
+        node = Node(kind, digest, name) if shown is None else Node.of(kind, digest, shown)
+        return _Side(node, cut(name) or f"{digest.hex()[:16]}…", entered)
+    return _Side(Node(PartKind.MODEL, b"", name_alone(what)), name_alone(what))
 
 
 # --- gathering ----------------------------------------------------------------------------------------
@@ -183,19 +201,21 @@ def _find_tests(findings: Iterable[Claim[GradedFinding]]) -> dict[int, int]:
 # --- telling ------------------------------------------------------------------------------------------
 
 
-def _tell_interest(claims: Claims, claim: Claim[GradedFinding], suspect: Node, reference: Node) -> Iterator[str]:
-    """Yield on whose side the author stands, if it is a party."""
+def _tell_interest(claims: Claims, claim: Claim[GradedFinding], suspect: _Side, reference: _Side) -> Iterator[str]:
+    """Yield which side the examiner entered itself, if any."""
     named = claims.by_id(digest_of(claim.said.reference, STATEMENT))
-    if claim.author in (reference.author, None if named is None else named.author):
+    if any(entry is not None and entry.author == claim.author for entry in (named, *reference.entered)):
         yield say("finding.interest.reference", author=claim.author)
-    if claim.author == suspect.author:
+    if any(entry.author == claim.author for entry in suspect.entered):
         yield say("finding.interest.suspect", author=claim.author)
 
 
-def call_part(node: Node) -> str:
-    """Return what a model or data set is called in a sentence."""
-    return cut(node.name) or f"{node.digest.hex()[:16]}…"
+def _tell_entered(side: _Side) -> Iterator[str]:
+    """Yield who entered one side under another name than the examiner's."""
+    for entry in side.entered[:_ENTERED_MAX]:
+        if cut(entry.said.name) != side.called:
+            yield say("finding.entered", called=side.called, author=entry.author, name=cut(entry.said.name))
 
 
-def _to_value(node: Node) -> dict[str, object]:
-    return {"kind": node.kind.value, "digest": node.digest.hex() or None, "name": node.name or None}
+def _to_value(node: Node, called: str) -> dict[str, object]:
+    return {"kind": node.kind.value, "digest": node.digest.hex() or None, "name": node.name or None, "called": called}
