@@ -22,6 +22,7 @@ from glasslog_host.commands import spell_command
 from glasslog_host.contexts import PolicyUsed
 from glasslog_host.errors import refuse
 from glasslog_reader.auditing.auditor import Auditor, open_auditor
+from glasslog_reader.lineage.publisher import select_publisher
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -31,11 +32,17 @@ class AssessResult:
     Attributes:
         content_root: The model's content root, in hexadecimal.
         status: The command's exit code: 0 no contradiction and no gap, 1 a contradiction or a broken log, 2 the log
-            was not read completely, 3 gaps, or a log that the trust policy does not confirm.
+            was not read completely, 3 gaps, contested weights, or a log that the trust policy does not confirm.
+        result: ``consistent``, ``contradictory``, ``incomplete``, ``contested``, or ``undetermined`` for a log that
+            is broken or was not read completely.
+        publisher: The author whose claim was assessed; None if nobody entered the weights.
+        claims: Each author's claim on the weights, in log order, with its ``author``, ``name`` and ``licences``.
+        contested: Whether those claims conflict, whichever of them was assessed.
         known: Whether any attestation is about the model.
         size: The log size that the assessment is as of.
         verdicts: The separate verdicts on ``ledger``, ``signer``, ``claims`` and ``world``.
-        failures: Each failed check, with its ``rule``, ``severity``, ``fact`` and log ``indices``.
+        failures: Each failed check, with its ``rule``, ``severity``, ``fact``, log ``indices``, ``author`` and
+            ``model``.
         missing: What the lineage lacks.
         trust_policy: The ``path``, ``source`` and ``sha256`` of the trust policy; None if there was none.
         details: The protocol's objects, from which the command prints its text. Not a stable interface.
@@ -43,6 +50,10 @@ class AssessResult:
 
     content_root: str
     status: int
+    result: str
+    publisher: str | None
+    claims: tuple[dict[str, Any], ...]
+    contested: bool
     known: bool
     size: int
     verdicts: dict[str, str]
@@ -75,6 +86,7 @@ def assess(
     *,
     log: StrPath | None = None,
     policy: StrPath | None = None,
+    publisher: str | None = None,
     at: int | None = None,
     profile: str | None = None,
     proofs: StrPath | None = None,
@@ -90,6 +102,8 @@ def assess(
         log: A replica's folder, a folder of tiles or a URL. Default: ``GLASSLOG_LOG``, then the context.
         policy: The trust policy's file. Default: ``GLASSLOG_POLICY``, then the context. Without one the status is
             never 0.
+        publisher: The author whose claim to assess, where several entered the same weights. Default: the first, and
+            conflicting claims make the result ``contested``.
         at: Assess as of this log size. Default: the whole log.
         profile: Also list the documentation that a regulation requires, such as ``eu-gpai``.
         proofs: A folder for a bundle of each attestation that the assessment rests on. Needs a trust policy.
@@ -100,7 +114,8 @@ def assess(
 
     Raises:
         OperatingError: The model, the log or the trust policy is not named or cannot be read; ASSESS-01 an unknown
-            profile; ASSESS-02 no height ends at ``at``; FIND-03, FIND-08 not a model's content root.
+            profile; ASSESS-02 no height ends at ``at``; ASSESS-03 ``publisher`` did not enter the weights; FIND-03,
+            FIND-08 not a model's content root.
 
     Example:
         >>> result = glasslog.assess("model", log="replica", policy="policy")
@@ -116,7 +131,8 @@ def assess(
         root = read_model(model, on_progress)
         with open_auditor(log=target) as auditor:
             claims, report = read_claims(auditor, target, trusted, root, at, on_progress)
-            assessment = assessing.assess(claims, report, root, PROFILES.get(profile or "", ()))
+            publisher = select_publisher(claims, report, root, publisher)
+            assessment = assessing.assess(claims, report, root, PROFILES.get(profile or "", ()), publisher=publisher)
             return _make_result(assessment, write_proofs(target, trusted, assessment.indices, folder), used)
 
 
@@ -128,8 +144,7 @@ def _make_result(assessment: assessing.Assessment, proofs: Mapping[int, Proof], 
         {
             "rule": result.rule.name,
             "severity": result.rule.severity.value,
-            "fact": found.fact,
-            "indices": [*found.indices],
+            **found.to_value(),
         }
         for result in assessment.judgement.results
         for found in result.kept
@@ -138,6 +153,10 @@ def _make_result(assessment: assessing.Assessment, proofs: Mapping[int, Proof], 
     return AssessResult(
         content_root=assessment.root.hex(),
         status=assessment.status,
+        result=assessment.result.value,
+        publisher=assessment.lineage.publisher,
+        claims=tuple(deepcopy(value["claims"])),
+        contested=bool(assessment.lineage.conflicts),
         known=assessment.known,
         size=assessment.size,
         verdicts=dict(value["verdicts"]),

@@ -14,6 +14,7 @@ from glasslog.claims.memory_shelf import MemoryShelf
 from glasslog.predicates.model import Operation
 from glasslog.predicates.values import TENSORS
 from glasslog.statement import decode_statement
+from reported import report_story
 from spoilers import SPOILERS, STRANGER, make_unspoilt
 
 SAME, DATA, RIGHT, GOOD, CHECKED = range(5)
@@ -28,10 +29,10 @@ def test_five_questions_are_answered_with_who_says_so() -> None:
     story = Story()
     answers = ask(story)
     assert [one.is_answered for one in answers] == [True] * 5
-    assert answers[SAME].says == f"Yes. {LAB} stated them, as “tuned”."
+    assert answers[SAME].says == f"Yes. {LAB} entered them, as “tuned”."
     assert answers[SAME].more == ("Date in the log: 2027-01-16T21:00:00Z, claimed by the leader.",)
-    assert answers[DATA].says == f"{LAB} says that it was made from the model “base”."
-    assert f"{LAB} says: on “corpus”, 1000 records." in answers[DATA].more
+    assert answers[DATA].says == f"{LAB} says that “tuned” was fine-tuned from “base”."
+    assert f"{LAB} says that “tuned” was trained on “corpus”, 1000 records." in answers[DATA].more
     assert answers[RIGHT].says == f"“tuned” is under Apache-2.0, says {LAB}."
     assert f"{LAB} grants {OTHER_LAB} terms for “tuned”." in answers[RIGHT].more
     assert answers[GOOD].says == (
@@ -60,7 +61,7 @@ def test_a_model_whose_training_nobody_knows_does_not_pass() -> None:
     assessment = assess(judgement.claims, judgement.report, root("wild"))
     assert assessment.judgement.consistency is ClaimsVerdict.CONSISTENT
     assert assessment.status == 3
-    said = "No run and no base model is stated that “wild” comes from."
+    said = f"{LAB} states no training run and no base model for “wild”."
     assert (assessment.answers[DATA].says, assessment.answers[DATA].is_answered) == (said, False)
 
 
@@ -68,7 +69,7 @@ def test_what_was_done_to_the_numbers_is_told_with_whose_word_it_is() -> None:
     done = (Operation(name="tied", repeated="exact"), Operation(name="cast", repeated="exact"),
             Operation(name="moving-average", repeated="no"))  # fmt: skip
     answer = ask(Story().change("tuned", operations=done))[DATA]
-    repeated, believed = answer.more[-2:]
+    repeated, believed = answer.more[1:3]
     assert repeated.startswith(
         f"{LAB} made it by writing its numbers in another format, and says that doing this again"
     )
@@ -79,7 +80,7 @@ def test_who_states_the_same_weights_too_is_no_independent_examiner() -> None:
     """A thief who enters stolen weights as its own, and repeats a part of the training."""
     story = Story().copy("taken", "tuned").by("taken", OTHER_LAB)
     answers = ask(story)
-    assert f"The same weights were stated by others too: {OTHER_LAB}." in answers[SAME].more
+    assert f"The same weights were also entered by {OTHER_LAB}." in answers[SAME].more
     assert answers[CHECKED].says == "Nobody else, by any statement that glasslog can read."
 
 
@@ -144,7 +145,7 @@ def test_long_names_are_cut_and_unnamed_data_is_called_so() -> None:
     story.steps["tuned"] = replace(story.steps["tuned"], members={"name": "n" * 250, "base_model": ()})
     answers = ask(story)
     assert len(answers[SAME].says) < 150
-    assert any("on data that nobody describes here" in one for one in (answers[DATA].says, *answers[DATA].more))
+    assert any("on data that it does not describe" in one for one in (answers[DATA].says, *answers[DATA].more))
 
 
 def test_a_bar_that_was_lowered_afterwards_is_not_said_to_have_stood_before() -> None:
@@ -183,9 +184,11 @@ def test_statement_that_is_withdrawn_by_its_id_is_said_at_once_too() -> None:
 
 def test_who_states_the_weights_of_a_run_before_its_lab_does_not_hide_the_run() -> None:
     story = make_unspoilt().add("snatched", Step(STRANGER, model("tuned")), after="tune-2")
-    answer = ask(story)[DATA]
-    assert answer.says == f"{LAB} says that it was made from the model “base”."
-    assert f"{LAB} says: on “corpus”, 1000 records." in answer.more
+    document = report_story(story)
+    assert document.summary.claims is not None
+    assert [(row.author, row.origin) for row in document.summary.claims.rows] == [
+        (STRANGER, "not stated"), (LAB, "produced by its own run “tune-run”; fine-tuned from “base”"),
+    ]  # fmt: skip
 
 
 def test_licence_rests_on_the_entry_that_names_it() -> None:

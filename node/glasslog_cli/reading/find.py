@@ -9,16 +9,23 @@ from typing import Annotated
 import typer
 
 from glasslog.audit import Report, Verdict
-from glasslog.claims import Hit, Search, standing_sentence
+from glasslog.claims import Hit, Search, standing_sentence, trace
 from glasslog.dating import show_time
+from glasslog.predicates.model import Model
+from glasslog.predicates.release import Release
+from glasslog.predicates.values import TENSORS
+from glasslog.report.attribution import show_claims
 from glasslog_api.auditing import run_audit
+from glasslog_api.calling import OnProgress
 from glasslog_api.identifying import Digests, read_sought
 from glasslog_api.proving import Proof, describe_proofs, require_policy, write_proofs
 from glasslog_cli.location_parameters import location_argument
 from glasslog_cli.output import print_json, print_line
+from glasslog_cli.reading.attribution import describe_claims
 from glasslog_cli.reading.audit import show_audit_progress
 from glasslog_host.commands import spell_command
 from glasslog_host.contexts import PolicyUsed, describe_policy
+from glasslog_reader.auditing.auditor import open_auditor
 
 _SHOWN = 200  # on a terminal; JSON has up to ten thousand
 POLICY_HELP = "The policy: whose signatures you trust."
@@ -45,16 +52,45 @@ def command(
         digests, algorithm = read_sought(sought, on_progress)
         search = Search(digests.values(), algorithm)
         report, _ = run_audit(log, policy, (), search, on_progress=on_progress)
+        rivals, claims = _read_rivals(search, report, log, policy, on_progress)
     status = 4 if not search.count and report.verdict is Verdict.INTACT else report.status
     written = write_proofs(log, policy, {hit.index for hit in search.hits}, proofs)
     if json:
-        print_json(_to_value(digests, search, report, status, written) | {"trust_policy": used.to_value()})
+        print_json(_to_value(digests, search, report, status, written) | claims | {"trust_policy": used.to_value()})
     else:
+        for line in rivals:
+            print_line(line)
         for line in _describe(digests, search, report, written, used):
             print_line(line)
         for line in _list_steps(digests, search, written, log, policy, proofs):
             print_line(line)
     raise typer.Exit(status)
+
+
+def _read_rivals(
+    search: Search, report: Report, log: str, policy: Path | None, on_progress: OnProgress | None
+) -> tuple[list[str], dict[str, object]]:
+    """Return the claims on the sought weights as lines and as JSON fields, if several authors entered them.
+
+    A search keeps no attestations, so the log is read a second time in that case.
+    """
+    hits = [
+        hit for hit in search.hits if hit.subject is not None and hit.kind in (Model.type_uri(), Release.type_uri())
+    ]
+    if len({hit.author for hit in hits}) < 2:
+        return [], {}
+    with open_auditor(log=log) as auditor:
+        claims = auditor.claims(report.size)
+        run_audit(log, policy, (), claims, auditor=auditor, on_progress=on_progress)
+        roots = {claim.digest(TENSORS) for hit in hits if (claim := claims.by_id(hit.id)) is not None}
+        sought = roots & {hit.digest for hit in hits} or roots  # a file, such as a tokenizer, can be in many models
+        if len(sought) != 1 or (root := sought.pop()) is None:
+            return [], {}
+        lineage = trace(claims, root)
+    step = spell_command("assess", root.hex(), "--publisher", "NAME", log=log, policy=policy)
+    value = lineage.to_value(report.date)
+    lines = describe_claims(show_claims(lineage, report), f"Assess one claim with: {step}")
+    return lines, {"claims": value["claims"], "contested": value["contested"]}
 
 
 def describe_completeness(search: Search, report: Report) -> str:

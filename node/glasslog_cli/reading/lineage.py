@@ -12,17 +12,20 @@ import typer
 from glasslog.audit import Report, Verdict
 from glasslog.claims import Claims, Lineage, list_terms, trace
 from glasslog.claims.findings import list_examinations, list_links
+from glasslog.report.attribution import show_claims
 from glasslog.report.lineage import PARTS_MAX, cut_lineage
 from glasslog_api.assessing import read_claims
 from glasslog_api.identifying import read_model
 from glasslog_cli.location_parameters import location_argument
 from glasslog_cli.output import print_document, print_error, print_text, printable
 from glasslog_cli.reading.assess import describe_lineage
+from glasslog_cli.reading.attribution import Publisher, describe_claims
 from glasslog_cli.reading.audit import show_audit_progress
 from glasslog_cli.reading.find import LOG_HELP, POLICY_HELP
 from glasslog_host.contexts import PolicyUsed, describe_policy
 from glasslog_host.files import write_whole
 from glasslog_reader.auditing.auditor import open_auditor
+from glasslog_reader.lineage.publisher import select_publisher
 
 
 class Format(Enum):
@@ -42,6 +45,7 @@ def command(
     form: Annotated[Format, typer.Option("--format", help="How it is written.")] = Format.TEXT,
     output: Annotated[Path | None, typer.Option("--output", "-o", help="A file; left out: standard output.")] = None,
     as_json: Annotated[bool, typer.Option("--json", help="Print one JSON object, as --format json does.")] = False,
+    publisher: Publisher = None,
 ) -> None:
     """Show what a model comes from, as far as the log says. Status: the audit's; 4 where nothing is about it."""
     if as_json and form not in (Format.TEXT, Format.JSON):
@@ -51,7 +55,7 @@ def command(
         root = read_model(model, on_progress)
         with open_auditor(log=log) as auditor:
             claims, report = read_claims(auditor, log, policy, root, at, on_progress)
-            lineage = trace(claims, root)
+            lineage = trace(claims, root, publisher=select_publisher(claims, report, root, publisher))
             text = _render(form, lineage, report, claims, used)
     if output is not None:
         write_whole(output, text.encode())
@@ -67,6 +71,7 @@ def command(
 
 def _render(form: Format, lineage: Lineage, report: Report, claims: Claims, policy: PolicyUsed) -> str:
     terms, tested = list_terms(claims, lineage), list_links(lineage, list_examinations(claims, lineage))
+    rivals = show_claims(lineage, report)
     match form:
         case Format.JSON:
             said = {digest.hex(): one.to_value() for digest, one in terms.items()}
@@ -77,11 +82,11 @@ def _render(form: Format, lineage: Lineage, report: Report, claims: Claims, poli
         case Format.SVG:
             from glasslog_reader.lineage.svg import draw_svg
 
-            return draw_svg(cut_lineage(lineage, report.date, tested), parts_max=PARTS_MAX, terms=terms)
+            return draw_svg(cut_lineage(lineage, report.date, tested), parts_max=PARTS_MAX, terms=terms, claims=rivals)
         case Format.PROV_JSON:
             from glasslog_reader.lineage.prov_json import write_prov_json
 
             return write_prov_json(lineage, terms, report.date, tested, origin=report.origin or "", size=claims.size)
         case Format.TEXT:
-            lines = describe_lineage(lineage, terms, tested, report.date)
+            lines = [*describe_claims(rivals), *describe_lineage(lineage, terms, tested, report.date)]
             return "".join(f"{printable(line)}\n" for line in [*lines, policy.line])

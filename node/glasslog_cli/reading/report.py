@@ -25,6 +25,7 @@ from glasslog_api.comparing import require_distinct
 from glasslog_api.identifying import read_model
 from glasslog_cli.location_parameters import location_option
 from glasslog_cli.output import print_error, print_json, print_line
+from glasslog_cli.reading.attribution import Publisher, describe_claims
 from glasslog_cli.reading.audit import Against, describe_answers
 from glasslog_cli.reading.verify import print_shown, verify_report
 from glasslog_host.contexts import PolicyUsed, describe_policy
@@ -100,6 +101,7 @@ def command(  # noqa: PLR0913, PLR0917 - Typer passes by name; a report states w
         list[str] | None, typer.Option(metavar="SHA256", help="With --verify: a key that has to have signed.")
     ] = None,
     json: Annotated[bool, typer.Option("--json", help="Print one JSON object.")] = False,
+    publisher: Publisher = None,
 ) -> None:
     """Write a report of a replica. Status: that of the audit; with --replay, 3 where it comes out otherwise."""
     if new_keys is not None:
@@ -107,6 +109,8 @@ def command(  # noqa: PLR0913, PLR0917 - Typer passes by name; a report states w
         return
     if verify is not None:
         print_shown(lambda: verify_report(verify, key or ()), json=json)
+    if publisher is not None and (model is None or replay is not None):
+        refuse("REPORT-01", "--publisher selects a claim on a model in a new report", "add --model, or leave it out")
     keys = None if sign_key is None else open_examiner_keys(sign_key)
     out = _Output(output, _choose_format(form, output), keys, font or ())
     if replay is not None:
@@ -115,7 +119,7 @@ def command(  # noqa: PLR0913, PLR0917 - Typer passes by name; a report states w
         refuse("REPORT-01", "a report needs a replica, --policy, --policy-source and --question", _HELP)
     else:
         order = _take_order(policy, policy_source, question, scope, model, examiner or (), reply, keys)
-        document, before = _make(target, order, bundle, against or ()), None
+        document, before = _make(target, replace(order, publisher=publisher), bundle, against or ()), None
         used = describe_policy(policy)
     out.write(document)
     if statement is not None:
@@ -289,15 +293,21 @@ def _tell(
     if json:
         file = None if output is None else str(output)
         again = None if differing is None else not differing
-        value = {"report_sha256": digest, "verdicts": verdicts, "file": file, "identical": again}
+        value = {
+            "report_sha256": digest,
+            "verdicts": verdicts,
+            "result": document.result,
+            "file": file,
+            "identical": again,
+        }
         print_json({**value, "trust_policy": policy.to_value()})
         return
     for sentence in document.summary.warning:
         print_line(sentence)
-    for line in describe_answers(document.summary.model):
+    for line in [*describe_claims(document.summary.claims), *describe_answers(document.summary.model)]:
         print_line(line)
     for answer in document.summary.answers:
-        print_line(f"{say(f'verdict.{answer.of}')}: {name_verdict(answer.word)}. {answer.sentence}")
+        print_line(f"{say(f'verdict.{answer.of}')}: {name_verdict(answer)}. {answer.sentence}")
         for point in answer.points:
             print_line(f"  {point}")
     print_line(policy.line)

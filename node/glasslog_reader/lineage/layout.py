@@ -30,6 +30,7 @@ _SWEEPS = 6
 _LETTERS = 26  # beside one another in the name in a box, 36 in its small lines
 _SMALL = 36
 _BREAKS = frozenset(" -./_,:@")
+_NAMED = "name:"  # begins the key of a part that has no digest
 _WIDE = frozenset("MWmw@%—")
 
 Spot: TypeAlias = "tuple[float, float]"
@@ -43,7 +44,7 @@ Key: TypeAlias = "tuple[str, str, int]"
 class Box:
     """A part, by its upper left corner. ``stated`` is false where the log has no statement of it.
 
-    What it is stands above its name, who stated it and when below.
+    What it is stands above its name, who entered it and when below.
     """
 
     x: float
@@ -101,7 +102,12 @@ def lay_out(
     said: dict[tuple[str, str], dict[str, list[int]]] = {}
     for link in lineage.links:
         if link.source in parts and link.target in parts and link.source != link.target:
-            said.setdefault((link.source, link.target), {}).setdefault(link.relation, []).append(link.index)
+            relation = f"{link.relation}, by digest" if link.is_matched else link.relation
+            said.setdefault((link.source, link.target), {}).setdefault(relation, []).append(link.index)
+    for number, named in enumerate(link for link in lineage.named_only if link.target in parts):
+        key = f"{_NAMED}{number}"
+        parts[key] = ShownPart(named.kind, key, named.name, "", 0)
+        said[key, named.target] = {named.relation: [named.index]}
     declared = {*said}
     for test in _strongest([one for one in lineage.tested if one.part in parts]):
         parts.setdefault(test.other.digest, test.other)
@@ -137,9 +143,16 @@ def describe_lineage(lineage: ShownLineage, parts_max: int) -> str:
     """Return the drawing in words, for who cannot see it."""
     names = {part.digest: show(part.name, 60) or part.digest[:16] for part in lineage.parts[:parts_max]}
     said = [
-        f"{names[link.source]} went into {names[link.target]} ({show(link.relation, 40)}, log index {link.index})."
+        f"{names[link.source]} went into {names[link.target]} ({show(link.relation, 40)}, log index {link.index}"
+        f"{', matched by digest' if link.is_matched else ''})."
         for link in lineage.links
         if link.source in names and link.target in names
+    ]
+    said += [
+        f"{show(named.name, 60)}, by name only, went into {names[named.target]} ({named.relation}, log index"
+        f" {named.index})."
+        for named in lineage.named_only
+        if named.target in names
     ]
     for test in lineage.tested:
         if test.part in names:
@@ -147,7 +160,7 @@ def describe_lineage(lineage: ShownLineage, parts_max: int) -> str:
             grade = say(f"finding.grade.{test.grade}")
             said.append(say("finding.drawn.in-words", grade=grade, index=test.index, **pair))
     stated = [
-        f"{names[part.digest]} was stated on {part.date}, {part.date_basis}."
+        f"{names[part.digest]} was entered by {show(part.author, 80)} on {part.date}, {part.date_basis}."
         for part in lineage.parts[:parts_max]
         if part.date is not None
     ]
@@ -242,7 +255,10 @@ def _write(part: ShownPart, terms: str, name_lines: int) -> tuple[tuple[str, ...
     above = wrap(f"{part.kind}, {terms}" if terms else part.kind, _SMALL, 3)
     name = wrap(part.name, _LETTERS, name_lines) or (f"{part.digest[:16]}…",)
     dated = () if part.date is None else (f"{part.date[:10]}, {part.date_basis}",)
-    return above, name, (*(wrap(part.author, _SMALL, 2) or ("pinned base" if part.pin else "no statement",)), *dated)
+    uncited = (
+        "pinned base" if part.pin else "by name only" if part.digest.startswith(_NAMED) else "no attestation cited"
+    )
+    return above, name, (*wrap(f"entered by {part.author}" if part.author else uncited, _SMALL, 3), *dated)
 
 
 def fit(text: str, most: int) -> str:

@@ -6,12 +6,14 @@ from collections.abc import Mapping
 from xml.etree import ElementTree as ET
 
 from glasslog.claims import Terms
-from glasslog.report.document import ShownLineage
-from glasslog_reader.lineage.layout import BOX_WIDTH, LINE_HEIGHT, Arrow, Box, describe_lineage, lay_out
+from glasslog.report.document import ShownClaims, ShownLineage
+from glasslog_reader.lineage.layout import BOX_WIDTH, LINE_HEIGHT, Arrow, Box, describe_lineage, lay_out, wrap
 from glasslog_reader.reporting.legible import show
+from glasslog_reader.reporting.words import tabulate_claims
 
 _ROW_MAX = 6  # beside one another, in a file of its own
 _NAME_LINES = 16  # in a file of its own: room for the longest name that a statement may have
+_MARGIN, _LABEL_WIDTH, _CELL_WIDTH, _CELL_LETTERS = 16, 130, 270, 36  # of the table of claims
 _INK, _FAINT, _LINE = "#1a1a1a", "#4a4a4a", "#44546a"
 FILLS = {"model": "#e8f0fb", "training run": "#eef6ea", "data set": "#fdf3e1"}
 _PAPER = "#ffffff"
@@ -34,19 +36,22 @@ def draw_svg(
     row_max: int = _ROW_MAX,
     alone: bool = True,
     terms: Mapping[bytes, Terms] | None = None,
+    claims: ShownClaims | None = None,
 ) -> str:
     """Return the drawing, readable where colours are not: kinds are in words, what has no statement is dashed.
 
     What only a test links is dotted, and has no arrow.
 
     Source and licence stand in a box where ``terms`` has them, all of the terms in the description.
+    Several authors' ``claims`` stand side by side above the drawing.
 
     ``alone``: a file of its own, which brings its dark colours along; a page forbids style inside it (G9).
     """
     brief = {digest.hex(): one.brief for digest, one in (terms or {}).items()}
     lines = _NAME_LINES if alone else 2
     layout = lay_out(lineage, parts_max=parts_max, row_max=row_max, name_lines=lines, terms=brief)
-    size = {"width": f"{layout.width:.0f}", "height": f"{layout.height:.0f}"}
+    header, wide, top = (None, 0, 0) if claims is None else _draw_claims(claims)
+    size = {"width": f"{max(layout.width, wide):.0f}", "height": f"{layout.height + top:.0f}"}
     size["viewBox"] = f"0 0 {size['width']} {size['height']}"
     look = {"class": "lineage", "role": "img", "aria-labelledby": "lineage-t lineage-d", "font-family": _FONT}
     svg = ET.Element("svg", {"xmlns": "http://www.w3.org/2000/svg"} | look | size)
@@ -60,21 +65,49 @@ def draw_svg(
         for box in layout.boxes
         if box.part.digest in said
     )
-    ET.SubElement(svg, "desc", {"id": "lineage-d"}).text = describe_lineage(lineage, parts_max) + rights + more
+    notes = "" if claims is None else f"{claims.heading}. {' '.join(claims.notes)} {show(claims.shown)} "
+    ET.SubElement(svg, "desc", {"id": "lineage-d"}).text = notes + describe_lineage(lineage, parts_max) + rights + more
     if alone:
         svg.set("style", "color-scheme: light dark")  # what surrounds the drawing in a browser
         ET.SubElement(svg, "style").text = _DARK
         ET.SubElement(svg, "rect", {"class": "paper", "width": "100%", "height": "100%", "fill": _PAPER})
+    drawing = svg
+    if header is not None:
+        svg.append(header)
+        drawing = ET.SubElement(svg, "g", {"transform": f"translate({max(0, wide - layout.width) / 2:.0f} {top})"})
     for arrow in layout.arrows:
-        _draw_arrow(svg, arrow)
+        _draw_arrow(drawing, arrow)
     for box in layout.boxes:
-        _draw_box(svg, box)
+        _draw_box(drawing, box)
     for arrow in layout.arrows:  # above all lines
         spot = {"x": f"{arrow.spot[0]:.1f}", "y": f"{arrow.spot[1]:.1f}"}
         ET.SubElement(
-            svg, "text", spot | {"class": "label faint", "font-size": "11", "fill": _FAINT} | _HALO
+            drawing, "text", spot | {"class": "label faint", "font-size": "11", "fill": _FAINT} | _HALO
         ).text = arrow.label
     return ET.tostring(svg, encoding="unicode") + "\n"
+
+
+def _draw_claims(claims: ShownClaims) -> tuple[ET.Element, int, int]:
+    """Return a group with one column for each claim, and its width and height."""
+    group, (heads, *rows) = ET.Element("g"), tabulate_claims(claims)
+    y = 2 * LINE_HEIGHT
+
+    def put(text: str, x: int, at: int, weight: str = "400") -> None:
+        look = {"x": str(x), "y": str(at), "font-size": "12", "font-weight": weight, "fill": _INK}
+        ET.SubElement(group, "text", look).text = text
+
+    for line in (claims.heading, *claims.notes):
+        put(line, _MARGIN, y, "700")
+        y += LINE_HEIGHT
+    for head, *cells in zip(heads, *rows, strict=True):
+        columns = [wrap(cell, _CELL_LETTERS, _NAME_LINES) for cell in cells]
+        put(head, _MARGIN, y, "700")
+        for column, lines in enumerate(columns):
+            for row, line in enumerate(lines):
+                put(line, _LABEL_WIDTH + _CELL_WIDTH * column, y + LINE_HEIGHT * row)
+        y += LINE_HEIGHT * max(map(len, columns))
+    put(show(claims.shown), _MARGIN, y, "700")
+    return group, _LABEL_WIDTH + _CELL_WIDTH * max(2, len(rows)), y
 
 
 def _draw_arrow(svg: ET.Element, arrow: Arrow) -> None:

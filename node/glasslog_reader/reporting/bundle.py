@@ -14,7 +14,7 @@ import struct
 import zipfile
 from collections.abc import Generator, Iterator, Sequence
 from contextlib import ExitStack, contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import cached_property, partial
 from hashlib import sha256
 from pathlib import Path
@@ -34,6 +34,7 @@ from glasslog.tiles import TILE_WIDTH, entries_path, join_entries, split_entries
 from glasslog_host.errors import OperatingError
 from glasslog_host.files import cannot_read
 from glasslog_reader.auditing.auditor import open_auditor
+from glasslog_reader.lineage.publisher import select_publisher
 from glasslog_reader.sources.tlog import TlogSource
 
 FORMAT = "glasslog-report-bundle/1"
@@ -96,6 +97,8 @@ def examine(log: Source, order: Order, others: Sequence[Side] = ()) -> ReportDoc
         report = audit(log, policy, listener=claims)
         if others:
             audit_against(report, log, others, policy)
+        if order.model is not None:
+            order = replace(order, publisher=select_publisher(claims, report, order.model, order.publisher))
         return build_report(claims, report, order)
 
 
@@ -278,6 +281,8 @@ def _encode_manifest(order: Order, others: Sequence[str | None]) -> bytes:
         "policy_sha256": sha256(order.policy).hexdigest(),
         "reply_sha256": _digest_of(order.reply),
     }
+    if order.publisher is not None:  # absent otherwise, as in earlier bundles
+        value["publisher"] = order.publisher
     if others:
         value["against_sha256"] = list(others)
     return (json.dumps(value, indent=2, ensure_ascii=True) + "\n").encode()
@@ -394,6 +399,7 @@ def _decode_manifest(manifest: bytes, policy: bytes, reply: bytes | None) -> tup
         finished=_text(told["finished"]),
         software=Software(*[_text(one) for one in _list(told["software"], 3)]),
         reply=reply,
+        publisher=_text(told["publisher"]) if "publisher" in told else None,
     )
     if reply is not None:
         reply.decode()

@@ -34,6 +34,7 @@ def render_page(document: ReportDocument, signature: bytes | None = None) -> byt
         "dated": words.describe_date, "newest": words.describe_newest,
         "describe": words.RESULTS.__getitem__, "about": words.describe_about, "compared": words.COMPARED.__getitem__,
         "grade": words.grade, "tested": words.title_tests, "tests": words.list_tests, "verdict": words.name_verdict,
+        "tabulate": words.tabulate_claims, "points": words.title_points,
     }  # fmt: skip
     environment.filters.update(filters)
     style = _load(_STYLE)

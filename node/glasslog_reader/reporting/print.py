@@ -14,7 +14,7 @@ from fpdf import FontFace
 from fpdf.enums import XPos, YPos
 
 from glasslog.report import ReportDocument
-from glasslog.report.document import Notice, VerdictAnswer
+from glasslog.report.document import Notice, ShownClaims, VerdictAnswer
 from glasslog.sentences import say, show_places
 from glasslog_reader.lineage.layout import BOX_WIDTH, Layout, describe_lineage, lay_out
 from glasslog_reader.lineage.svg import FILLS
@@ -27,6 +27,7 @@ from glasslog_reader.reporting.typesetting import Typesetter
 
 _FAMILY = "DejaVu"
 _GOOD, _BAD, _OPEN, _INK, _SOFT = (11, 93, 52), (155, 28, 28), (107, 74, 0), (20, 24, 28), (77, 87, 97)
+_CONTESTED = (91, 42, 134)
 _RULED = (150, 158, 166)
 _MILLIMETRES = 25.4 / 96
 _ROOM = 30  # millimetres for a heading and the first of what follows: a line or two, or a table's first row
@@ -86,14 +87,16 @@ class _Print(Typesetter):
             self.multi_cell(0, 9 * 0.52, text, align="L", new_x=XPos.LMARGIN, new_y=YPos.NEXT)
             self.ln(1.4)
 
-    def rows(self, heads: Sequence[str], rows: Sequence[Sequence[str]], widths: Sequence[int]) -> None:
+    def rows(
+        self, heads: Sequence[str], rows: Sequence[Sequence[str]], widths: Sequence[int], padding: float = 1
+    ) -> None:
         """Put a table; its head is repeated on every page."""
         self.ink(8)
         self.set_fill_color(255, 255, 255)
         self.set_draw_color(*_RULED)
         heading = FontFace(emphasis="BOLD", fill_color=(243, 245, 247))
         with self.table(
-            col_widths=tuple(widths), text_align="LEFT", v_align="TOP", line_height=4.2, padding=1,
+            col_widths=tuple(widths), text_align="LEFT", v_align="TOP", line_height=4.2, padding=padding,
             headings_style=heading, first_row_as_headings=bool(heads), wrapmode="CHAR" if not heads else "WORD",
         ) as table:  # fmt: skip
             for texts in [heads, *rows] if heads else rows:
@@ -178,6 +181,8 @@ def _first_page(out: _Print, document: ReportDocument) -> None:
         f"By {names}, finished {words.show_date(document.examiner.finished)} by the examiner's own clock.", 9, _SOFT
     )
     out.say(show(document.asked.question, 2000), 12.5)
+    if document.summary.claims is not None:
+        _claims(out, document.summary.claims)
     if document.summary.model:
         _model(out, document)
     out.say(f"{say('page.looked-at')} {show(document.asked.scope, 2000)}.", 9)
@@ -188,11 +193,23 @@ def _first_page(out: _Print, document: ReportDocument) -> None:
     out.ln(1)
     for answer in document.summary.answers:
         if answer.points:
-            out.say(say(f"verdict.{answer.of}.points"), 9.5, style="B")
+            out.say(words.title_points(answer), 9.5, style="B")
             out.points(show(point, 1200) for point in answer.points)
     out.head(say("page.limits"))
     out.points(document.summary.does_not_show)
     out.say(say("page.about"), 8.5, _SOFT)
+
+
+def _claims(out: _Print, claims: ShownClaims) -> None:
+    """Put several authors' claims on the same weights side by side."""
+    heads, *rows = words.tabulate_claims(claims)
+    out.put(claims.heading, 11.5, _INK, "B", gap=0.5)
+    out.put(" ".join(claims.notes), 9, _CONTESTED if claims.is_contested else _INK, "B", gap=1)
+    for start in range(0, len(rows), words.ABREAST_MAX):
+        columns = [[show(cell) for cell in row] for row in rows[start : start + words.ABREAST_MAX]]
+        authors, *table = zip(heads, *columns, strict=True)
+        out.rows(authors, table, (14, *[86 // len(columns)] * len(columns)), padding=0.5)
+    out.put(show(claims.shown), 9, _INK, gap=1.5)
 
 
 def _model(out: _Print, document: ReportDocument) -> None:
@@ -217,13 +234,14 @@ def _model(out: _Print, document: ReportDocument) -> None:
 
 def _answer(out: _Print, answer: VerdictAnswer) -> None:
     """Put a verdict: its word at the left, its question and the sentence beside it."""
-    color = {"good": _GOOD, "bad": _BAD, "open": _OPEN}[words.grade(answer.word)]
+    color = {"good": _GOOD, "bad": _BAD, "open": _OPEN, "contested": _CONTESTED}[words.grade(answer)]
+    out.need(12)  # its three parts begin on one page
     top = out.get_y() + 0.8
     out.set_xy(out.l_margin + 3, top)
     out.ink(8.5, _SOFT)
     out.cell(38, 4.4, say(f"verdict.{answer.of}"), new_x=XPos.LEFT, new_y=YPos.NEXT)
     out.ink(10.5, color, "B")
-    out.cell(38, 5, words.name_verdict(answer.word))
+    out.cell(38, 5, words.name_verdict(answer))
     bottom = out.get_y() + 5
     out.set_xy(out.l_margin + 42, top)
     out.ink(9, _SOFT)
@@ -332,7 +350,7 @@ def _rules(out: _Print, document: ReportDocument) -> None:
         out.say(f"{words.RESULTS[rule.result]}: {rule.rule} ({words.describe_about(rule)})", 10, color, "B")
         out.say(f"What must hold: {rule.must_hold}. Source: {rule.cites}.", 8.5, _SOFT)
         for one in rule.instances[:_SHOWN]:
-            out.say(f"•  {words.RESULTS[one.result]}: {show(one.fact)}{show_places(one.indices)}", 9)
+            out.say(f"•  {words.RESULTS[one.result]}: {show(one.line)}{show_places(one.indices)}", 9)
         if rule.result == "fail":
             out.say(f"This shows: {rule.shows} It does not show: {rule.does_not_show}", 9)
     out.say("All rules", 9, style="B")
@@ -353,10 +371,10 @@ def _lineage(out: _Print, document: ReportDocument) -> None:
     _draw(out, layout, scale)
     out.say(f"In words: {show(describe_lineage(lineage, words.DRAWN_MAX), 4000)}", 8, _SOFT)
     parts = [
-        (one.kind, show(one.name, 200) or "no statement", show(one.author, 80) or "nobody", one.digest)
+        (one.kind, show(one.name, 200) or "no name", show(one.author, 80) or "no attestation is cited", one.digest)
         for one in lineage.parts
     ]
-    out.rows(("Kind", "Name", "Stated by", "Digest"), parts, (14, 24, 22, 40))
+    out.rows(("Kind", "Name", "Entered by", "Digest"), parts, (14, 24, 22, 40))
     out.points(f"Missing: {show(one.fact)}" for one in lineage.missing)
 
 

@@ -7,13 +7,24 @@ from collections.abc import Sequence
 from datetime import UTC, datetime
 
 from glasslog.dating import CLAIMED
-from glasslog.report.document import Examined, ExaminedLog, JudgedRule, ReportDocument, Stated
-from glasslog.sentences import say
+from glasslog.report.document import (
+    Examined,
+    ExaminedLog,
+    JudgedRule,
+    ReportDocument,
+    ShownClaims,
+    Stated,
+    VerdictAnswer,
+)
+from glasslog.sentences import say, show_places
 from glasslog_reader.reporting.legible import show
 
 SECTIONS = ("stated", "tested", "log", "rules", "lineage", "record", "keys", "not", "reply", "again")
 DRAWN_MAX, ABREAST_MAX = 24, 3  # parts of a lineage that are drawn, in all and in a row; tables have the others
-_GOOD, _BAD = ("intact", "known", "consistent"), ("broken", "inconsistent")
+_GRADES = {
+    "intact": "good", "known": "good", "consistent": "good", "broken": "bad", "contradictory": "bad",
+    "contested": "contested",
+}  # fmt: skip
 _MONTHS = (
     "January", "February", "March", "April", "May", "June", "July", "August", "September", "October", "November",
     "December",
@@ -43,9 +54,9 @@ def order_rules(rules: Sequence[JudgedRule]) -> list[JudgedRule]:
     return sorted(rules, key=lambda rule: (_ORDER[rule.result], _WEIGHT[rule.severity], rule.rule))
 
 
-def grade(word: str) -> str:
-    """Return how a verdict is coloured: ``good``, ``bad`` or ``open``."""
-    return "good" if word in _GOOD else "bad" if word in _BAD else "open"
+def grade(answer: VerdictAnswer) -> str:
+    """Return how a verdict is coloured: ``good``, ``bad``, ``contested`` or ``open``."""
+    return _GRADES.get(answer.result or answer.word, "open")
 
 
 def title_tests(examined: Examined) -> str:
@@ -59,9 +70,26 @@ def list_tests(document: ReportDocument) -> list[str]:
     return list(dict.fromkeys(one.test for examined in document.examined for one in examined.tests))
 
 
-def name_verdict(word: str) -> str:
+def name_verdict(answer: VerdictAnswer) -> str:
     """Return a verdict as people read it."""
-    return "cannot be said" if word == "unable" else word
+    if answer.result is not None:
+        return say(f"result.{answer.result}")
+    return "cannot be said" if answer.word == "unable" else answer.word
+
+
+def title_points(answer: VerdictAnswer) -> str:
+    """Return the heading of a verdict's points: missing information is not called a contradiction."""
+    return say(f"claims.points.{answer.result}")
+
+
+def tabulate_claims(claims: ShownClaims) -> list[tuple[str, ...]]:
+    """Return the table of several authors' claims: the headings, then a row for each claim."""
+    heads = [say(f"model.claims.{head}") for head in ("author", "name", "licence", "date", "origin", "withdrawal")]
+    rows = [tuple(heads)]
+    for row in claims.rows:
+        entered = f"{show_date(row.date)}, {row.date_basis}{show_places([row.index])}"
+        rows.append((row.author, row.name, row.licence, entered, row.origin, row.withdrawal))
+    return rows
 
 
 def describe_date(stated: Stated) -> str:

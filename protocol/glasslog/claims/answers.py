@@ -2,28 +2,29 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
-from typing import cast
 
 from glasslog.audit.report import Report, Verdict
-from glasslog.claims.claim import Claim
+from glasslog.claims.attribution import Basis, call_reference
+from glasslog.claims.claim import Claim, digest_of
 from glasslog.claims.findings import Examination
 from glasslog.claims.ledger import Claims
-from glasslog.claims.lineage import Derivation, Lineage, Node, PartKind
-from glasslog.claims.terms import Terms, list_terms
+from glasslog.claims.lineage import Derivation, Lineage, NamedSource, PartKind
+from glasslog.claims.terms import list_terms
 from glasslog.predicates.base import Predicate
+from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.evaluation import Evaluation, EvaluationBar
 from glasslog.predicates.examining import AuditReport, Finding, Replay
 from glasslog.predicates.model import Model
 from glasslog.predicates.release import Release
-from glasslog.predicates.training_segment import TrainingSegment
 from glasslog.predicates.values import HEAD, STATEMENT, TENSORS, Resource
-from glasslog.predicates.withdrawal import Withdrawal
 from glasslog.sentences import say
 
 _LISTED = 4  # things of one kind; the others are counted
 _WEIGHT = {"evidence": 0, "lead": 1, "nothing": 2}
+_CITED = (Basis.ID, Basis.OWN)
+_RELATIONS = {"continued-from": "base", "trained-on": "data"}  # of a run, as phrases of origin
 _NAME_MAX = 80  # characters of a name inside a sentence
 
 
@@ -51,7 +52,7 @@ class Answer:
 def answer_about(
     claims: Claims, report: Report, lineage: Lineage, examinations: Sequence[Examination] = ()
 ) -> tuple[Answer, ...]:
-    """Return what the log answers about the model of a lineage; ``examinations`` are the graded findings about it.
+    """Return what the log answers about the claim of a lineage's publisher; ``examinations`` are graded findings.
 
     Where the log does not know these weights, or the record does not bear an answer, that is the only one.
     """
@@ -66,43 +67,32 @@ def answer_about(
         more += [say("model.foreign", count=claims.others)] if claims.others else []
         more += [say("model.sealed", count=claims.sealed_entries)] if claims.sealed_entries else []
         return (Answer(say("model.same"), say("model.cannot"), tuple(more), is_answered=False),)
-    models = [claim for claim in stated if isinstance(claim.said, Model)]
-    first = next(filter(effective.counts, models), (models or stated)[0])
-    history = _History.of(lineage)
-    owners = {one.author for one in stated if isinstance(one.said, Model | Release)}
-    owners |= {lineage.runs[head].author for head in history.runs}
+    own = [claim for claim in stated if claim.author == lineage.publisher] or stated
+    candidates = sorted(own, key=lambda claim: (not effective.counts(claim), not isinstance(claim.said, Model)))
+    first = next((claim for claim in candidates if isinstance(claim.said, Model)), candidates[0])
     looked_for = [one for one in examinations if one.reference.digest == lineage.root and not one.is_tested_later]
     used = _collect(say("model.used"), _tell_tests(looked_for))
     return (
-        _answer_same(report, first, stated, _list_withdrawals(claims, first.author, stated)),
-        _answer_data(lineage, history),
-        _answer_right(history.parts.values(), list_terms(effective, lineage)),
+        _answer_same(claims, report, lineage, first, own),
+        _answer_data(lineage),
+        _answer_right(effective, lineage),
         _collect(say("model.quality"), _list_results(effective, first.author, stated)),
-        _answer_checked(claims, history, stated, owners, examinations),
+        _answer_checked(claims, lineage, stated, examinations),
         *([used] if looked_for else []),
     )
 
 
-@dataclass(frozen=True, slots=True)
-class _History:
-    """What of a lineage the answers tell (Q6): the model's own ``parts``, and the edges that others add to them.
+def describe_base(relation: str, base: Resource) -> str:
+    """Return a stated base model as a phrase, such as "fine-tuned from X, by name only"."""
+    origin = say(f"model.origin.{relation}", name=_cut(call_reference(base)) or _name(base))
+    is_identified = digest_of(base, TENSORS) or digest_of(base, STATEMENT)
+    return origin if is_identified else say("model.origin.by-name", origin=origin)
 
-    Of those a run counts, with what it was on, where its own author says that it gave the model.
-    """
 
-    parts: Mapping[bytes, Node]
-    runs: tuple[bytes, ...]
-    own: Sequence[Derivation]
-    added: Sequence[Derivation]
-
-    @classmethod
-    def of(cls, lineage: Lineage) -> _History:
-        own, added = lineage.split()
-        parts = {digest: lineage.nodes[digest] for digest in (lineage.root, *(edge.source for edge in own))}
-        claimed = [edge.source for edge in added if edge.author == lineage.nodes[edge.source].author]
-        runs = tuple(one for one in dict.fromkeys([*parts, *claimed]) if lineage.nodes[one].kind is PartKind.RUN)
-        added += [edge for head in runs if head not in parts for edge in lineage.edges if edge.target == head]
-        return cls(parts, runs, own, added)
+def describe_named(source: NamedSource) -> str:
+    """Return a source that has only a name or URL as a phrase."""
+    key = "base" if source.key in ("generated-by", "made-from") else _RELATIONS.get(source.key, source.key)
+    return say("model.origin.by-name", origin=say(f"model.origin.{key}", name=_cut(source.name)))
 
 
 _Told = tuple[str, int]  # a sentence, and the log index that it rests on
@@ -121,63 +111,90 @@ def _collect(question: str, told: Iterator[_Told] | Sequence[_Told]) -> Answer:
     return Answer(question, says, tuple(more), tuple(sorted({*[*places.values()][:_LISTED]})))
 
 
-def _list_withdrawals(claims: Claims, author: str, stated: Sequence[Claim[Predicate]]) -> list[Claim[Withdrawal]]:
-    """Return what those took back who stated the weights (Q6): the first ``author`` first, and by id too."""
-    makers = {one.author for one in stated if isinstance(one.said, Model | Release | TrainingSegment)}
-    own = [one for one in stated if one.author == author and isinstance(one.said, Model | Release)]
-    found = {one.index: one for each in own for one in claims.withdrawing(each)}
-    found |= {one.index: cast("Claim[Withdrawal]", one) for one in stated
-              if isinstance(one.said, Withdrawal) and one.author in makers}  # fmt: skip
-    return sorted(found.values(), key=lambda one: (one.author != author, one.index))[:_LISTED]
-
-
 def _answer_same(
-    report: Report, first: Claim[Predicate], stated: Sequence[Claim[Predicate]], taken_back: Sequence[Claim[Withdrawal]]
+    claims: Claims, report: Report, lineage: Lineage, first: Claim[Predicate], own: Sequence[Claim[Predicate]]
 ) -> Answer:
-    """Name who was ``first`` to state these weights as a model, or else to state anything about them."""
+    """Say who entered the weights, who else did, and what that author and those it cites withdrew (Q6)."""
     if isinstance(first.said, Model):
         says = say("model.same.named", author=first.author, name=_cut(first.said.name))
     else:
         says = say("model.same.stated", author=first.author)
-    others = dict.fromkeys(one.author for one in stated if isinstance(one.said, Model) and one.author != first.author)
+    others = [claimant.author for claimant in lineage.claimants if claimant.author != first.author]
     more = [say("model.same.date", date=report.date(first.index, first.time))]
-    more += [say("model.same.others", names=", ".join([*others][:_LISTED]))] if others else []
-    for one in taken_back:
-        more.append(say("model.same.withdrawn", author=one.author, since=one.said.since, reason=one.said.reason))
+    more += [say("model.same.others", names=", ".join(others[:_LISTED]))] if others else []
+    works = [claim for claim in own if isinstance(claim.said, Model | Release)]
+    withdrawals = {claim.index: claim.said for work in works for claim in claims.withdrawing(work)}
+    told = [
+        (say("model.same.withdrawn", author=first.author, since=said.since, reason=said.reason), index)
+        for index, said in sorted(withdrawals.items())
+    ]
+    for node in lineage.nodes.values():
+        for claim in node.withdrawals[:1] if node.digest != lineage.root or node.author != first.author else ():
+            values = {"since": claim.said.since, "reason": claim.said.reason}
+            sentence = say("model.same.cited-withdrawn", name=_cut(node.name), author=node.author, **values)
+            told.append((sentence, claim.index))
+    more += [sentence for sentence, _ in told[:_LISTED]]
     more += [] if report.verdict is Verdict.INTACT else [say("model.unconfirmed")]
-    return Answer(say("model.same"), says, tuple(more), (first.index, *(one.index for one in taken_back)))
+    return Answer(say("model.same"), says, tuple(more), (first.index, *(index for _, index in told[:_LISTED])))
 
 
-def _answer_data(lineage: Lineage, history: _History) -> Answer:
-    """Tell what the runs that gave the model were on, which models it was made from, and what nobody says."""
-    own, added = (
-        [told for edge in edges for told in _tell_source(lineage, edge)] for edges in (history.own, history.added)
-    )
-    told = _collect(say("model.data"), [*own, *_tell_operations(lineage), *added])
-    untrained = [one for one in lineage.untrained if one.digest in history.parts]
-    unknown = tuple(say("model.data.unknown", name=_cut(one.name)) for one in untrained[:_LISTED])
+def _answer_data(lineage: Lineage) -> Answer:
+    """Tell what each model of the lineage was made from and trained on, and for which ones nothing is stated."""
+    own, ancestors = list[_Told](), list[_Told]()
+    for edge in (*lineage.edges, *lineage.named):
+        if lineage.nodes[edge.target].kind is PartKind.DATASET:
+            continue
+        model = _find_model(lineage, edge.target, edge.author)
+        if isinstance(edge, NamedSource):
+            name = _call(lineage, model, edge.author)
+            sentences = [say("model.data.stated", author=edge.author, name=name, origin=describe_named(edge))]
+        else:
+            sentences = list(_tell_source(lineage, edge, model))
+        (own if model == lineage.root else ancestors).extend((sentence, edge.index) for sentence in sentences)
+    told = _collect(say("model.data"), [*own, *_tell_operations(lineage), *ancestors])
+    untrained = lineage.untrained[:_LISTED]
+    unknown = tuple(say("model.data.unstated", author=node.author, name=_cut(node.name)) for node in untrained)
     if not unknown or told.is_answered:
         return replace(told, more=(*told.more, *unknown))
     return Answer(told.question, unknown[0], unknown[1:], is_answered=False)
 
 
-def _tell_source(lineage: Lineage, edge: Derivation) -> Iterator[_Told]:
-    source, target = lineage.nodes[edge.source], lineage.nodes[edge.target]
-    is_later = source.leaf is not None and source.leaf > edge.index and source.author != edge.author
-    name = _cut(edge.called if is_later else source.name) or f"{source.digest.hex()[:16]}…"
-    if source.kind is PartKind.MODEL and target.kind is not PartKind.DATASET and edge.pin is not None:
-        yield say("model.data.pinned", author=edge.author, name=edge.pin), edge.index
-    elif source.kind is PartKind.MODEL and target.kind is not PartKind.DATASET:
-        yield say("model.data.base", author=edge.author, name=name), edge.index
-    elif source.kind is PartKind.DATASET and target.kind is PartKind.RUN:
-        stated = lineage.datasets.get(source.digest)
-        records = stated[0].said.records if stated and not is_later else None
-        if not stated:
-            yield say("model.data.undescribed", author=edge.author, name=name), edge.index
-        elif records is None:
-            yield say("model.data.named", author=edge.author, name=name), edge.index
-        else:
-            yield say("model.data.counted", author=edge.author, name=name, count=records), edge.index
+def _tell_source(lineage: Lineage, edge: Derivation, model: bytes) -> Iterator[str]:
+    """Tell an edge in its author's own words, and how the reference was resolved unless it cites an attestation."""
+    source, found = lineage.nodes[edge.source], edge.attestation
+    if source.kind is PartKind.RUN:
+        return
+    if model != edge.target and any((other.source, other.target) == (edge.source, model) for other in lineage.edges):
+        return  # the model's own attestation names the base that its run started from
+    pin = edge.pin or (source.pin.base if source.pin and edge.basis is Basis.PIN else None)
+    name = str(pin) if pin else _cut(edge.called) or f"{source.digest.hex()[:16]}…"
+    if source.kind is PartKind.DATASET and found is None:
+        origin = say("model.origin.undescribed", name=name)
+    elif found and isinstance(found.said, Dataset) and found.said.records is not None and edge.basis in _CITED:
+        origin = say("model.origin.counted", name=name, count=found.said.records)
+    else:
+        origin = say(f"model.origin.{_RELATIONS.get(edge.key, edge.key)}", name=name)
+    told = say("model.data.stated", author=edge.author, name=_call(lineage, model, edge.author), origin=origin)
+    if pin:
+        told = say("model.data.pin", told=told)
+    elif edge.candidates:
+        told = say("model.data.ambiguous", told=told, names=", ".join(edge.candidates[:_LISTED]))
+    elif found and edge.basis is Basis.DIGEST:
+        told = say("model.data.matched", told=told, name=_cut(found.said.name), author=found.author)
+    yield told
+
+
+def _find_model(lineage: Lineage, digest: bytes, author: str) -> bytes:
+    """Return the model that a run gave, if ``author`` attests that model; else the digest itself."""
+    made = (edge.target for edge in (lineage.edges if digest in lineage.runs else ()) if edge.source == digest)
+    return next((root for root in made if any(m.author == author for m in lineage.models.get(root, ()))), digest)
+
+
+def _call(lineage: Lineage, digest: bytes, author: str) -> str:
+    """Return one author's own name for a node; the start of its digest if that author has none."""
+    runs = [lineage.runs[digest]] if digest in lineage.runs else []
+    works = (*lineage.models.get(digest, ()), *lineage.datasets.get(digest, ()), *runs)
+    return next((_cut(work.said.name) for work in works if work.author == author), f"{digest.hex()[:16]}…")
 
 
 def _tell_operations(lineage: Lineage) -> Iterator[_Told]:
@@ -189,28 +206,37 @@ def _tell_operations(lineage: Lineage) -> Iterator[_Told]:
                 yield say(f"model.made.{one.repeated}", author=claim.author, what=what), claim.index
 
 
-def _answer_right(parts: Iterable[Node], terms: Mapping[bytes, Terms]) -> Answer:
+def _answer_right(claims: Claims, lineage: Lineage) -> Answer:
     """Tell licences, sources and grants of the model and of what went into it, as stated: by its authors first."""
-    told, added = list[_Told](), list[_Told]()
-    for node in parts:
+    told, added, terms = list[_Told](), list[_Told](), list_terms(claims, lineage)
+    for node in lineage.nodes.values():
         if node.leaf is None and node.pin is not None:
             told.append((say("model.right.pinned", name=node.pin.base), node.pin.index))
         if node.kind is PartKind.RUN or node.leaf is None:
             continue
         name, found = _cut(node.name), terms[node.digest]
         for licence, author in found.licences.items():
-            said = say("model.right.licence", name=name, licence=licence, author=author)
+            said = say("model.right.licence", name=_call(lineage, node.digest, author), licence=licence, author=author)
             (told if author == node.author else added).append((said, found.licensed_at[licence]))
         if not found.licences:
-            told.append((say("model.right.no-licence", name=name), node.leaf))
+            told.append((say("model.right.unstated", author=node.author, name=name), node.leaf))
         if found.sources:
             told.append((say("model.right.source", name=name, author=node.author, sources=found.source), node.leaf))
         for one in found.grants:
             whom, by = _cut(one.to or say("model.right.everybody")), _cut(one.by)
             stated = by if by == one.author else say("model.right.as-stated", by=by, author=one.author)
-            said = say("model.right.grant", name=name, by=stated, to=whom)
-            (told if one.author == node.author else added).append((said, one.index))
+            if one.author == node.author:
+                told.append((say("model.right.grant", name=name, by=stated, to=whom), one.index))
+            else:
+                called = _call_subject(claims.at(one.index), node.digest)
+                added.append((say("model.right.grant", name=called, by=stated, to=whom), one.index))
     return _collect(say("model.right"), [*told, *added])
+
+
+def _call_subject(claim: Claim[Predicate] | None, digest: bytes) -> str:
+    """Return an attestation's name for its subject of this digest, else the start of the digest."""
+    names = (subject.name for subject in (claim.subjects if claim else ()) if digest in subject.digest.values())
+    return _cut(next(names, None) or "") or f"{digest.hex()[:16]}…"
 
 
 def _list_results(claims: Claims, author: str, stated: Sequence[Claim[Predicate]]) -> Iterator[_Told]:
@@ -257,23 +283,25 @@ def _tell_result(claims: Claims, claim: Claim[Predicate], said: Evaluation) -> s
 
 
 def _answer_checked(
-    claims: Claims, history: _History, stated: Sequence[Claim[Predicate]], owners: set[str],
-    examinations: Sequence[Examination],
-) -> Answer:  # fmt: skip
-    """Tell what others did to check the model, evidence first; what its owners repeated is called theirs."""
-    replays = [one for head in history.runs for one in claims.of(Replay, HEAD, head)]
-    checks = [one for one in stated if not isinstance(one.said, Replay)]
-    parts = [one for one in examinations if one.suspect.digest in history.parts and not one.is_tested_later]
-    told = _tell_tests([one for one in parts if one.author not in owners])
-    told += _tell_checks(claims, [one for one in (*replays, *checks) if one.author not in owners])
+    claims: Claims, lineage: Lineage, stated: Sequence[Claim[Predicate]], examinations: Sequence[Examination]
+) -> Answer:
+    """Tell what others did to check the model, evidence first. Checks by those who entered it are marked as theirs."""
+    entered = {claim.author for claim in stated if isinstance(claim.said, Model | Release)}
+    owners = entered | {run.author for run in lineage.runs.values()}
+    replays = [replay for head in lineage.runs for replay in claims.of(Replay, HEAD, head)]
+    checks = [claim for claim in stated if not isinstance(claim.said, Replay)]
+    tests = [test for test in examinations if test.suspect.digest in lineage.nodes and not test.is_tested_later]
+    told = _tell_tests([test for test in tests if test.author not in owners])
+    told += _tell_checks(claims, [claim for claim in (*replays, *checks) if claim.author not in owners])
+    tests = [test for test in tests if test.author in owners and test.suspect.digest == lineage.root]
+    told += _tell_tests([test for test in tests if test.author != lineage.publisher])
     if told:
         return _collect(say("model.checked"), told)
-    own = [one for one in replays if one.author in owners]
-    more = tuple([say("model.checked.own", sentence=sentence) for sentence, _ in _tell_checks(claims, own[:1])])
-    return Answer(
-        say("model.checked"), say("model.checked.nobody"), more, tuple([one.index for one in own[:1]]),
-        is_answered=False,
-    )  # fmt: skip
+    repeated = _tell_checks(claims, [replay for replay in replays if replay.author in owners][:1])
+    own = [(say("model.checked.own", sentence=sentence), index) for sentence, index in repeated]
+    own += _tell_tests(tests)[:1]
+    more, indices = tuple(sentence for sentence, _ in own), tuple(index for _, index in own)
+    return Answer(say("model.checked"), say("model.checked.nobody"), more, indices, is_answered=False)
 
 
 def _tell_tests(examinations: Iterable[Examination]) -> list[_Told]:

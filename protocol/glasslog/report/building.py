@@ -90,6 +90,7 @@ class Order:
     finished: str
     software: Software
     reply: bytes | None
+    publisher: str | None = None
 
 
 def build_report(claims: Claims, report: Report, order: Order) -> ReportDocument:
@@ -99,9 +100,10 @@ def build_report(claims: Claims, report: Report, order: Order) -> ReportDocument
 
     Raises:
         ProofError: POLICY-nn, the policy is none.
+        ProtocolError: as ``assess``.
         UnicodeDecodeError: the reply is not UTF-8.
     """
-    assessment = None if order.model is None else assess(claims, report, order.model)
+    assessment = None if order.model is None else assess(claims, report, order.model, publisher=order.publisher)
     judgement = judge_claims(claims, report) if assessment is None else assessment.judgement
     bft = Policy.parse(order.policy).bft()
     rules = tuple([_custody_rule(result) for result in judgement.results])
@@ -111,13 +113,14 @@ def build_report(claims: Claims, report: Report, order: Order) -> ReportDocument
     reply = None if order.reply is None else Reply(sha256(order.reply).hexdigest(), order.reply.decode())
     verdicts = Verdicts(judgement.ledger.value, judgement.signer.value, judgement.consistency.value, WORLD)
     is_linked = any(one.links for one in examinations)
-    summary = summarize(judgement, () if assessment is None else assessment.answers, is_linked=is_linked)
+    summary = summarize(judgement, assessment, is_linked=is_linked)
     return ReportDocument(
         format=FORMAT,
-        asked=Asked(order.question, order.scope, None if order.model is None else order.model.hex()),
+        asked=Asked(order.question, order.scope, None if order.model is None else order.model.hex(), order.publisher),
         examiner=Examiner(order.examiners, order.finished, order.keys),
         summary=summary,
         verdicts=verdicts,
+        result=judgement.result.value,
         standing=Standing(tell_standing(judgement), stated, stated_count),
         log=_log(judgement),
         policy=Trusted(
@@ -178,7 +181,10 @@ def _digest(data: bytes | None) -> str | None:
 
 def _custody_rule(result: Result) -> JudgedRule:
     value, rule = {outcome.value: count for outcome, count in result.counts.items()}, result.rule
-    instances = [Instance(one.outcome.value, one.indices[:INDICES_MAX], one.fact) for one in result.kept]
+    instances = [
+        Instance(found.outcome.value, found.indices[:INDICES_MAX], found.fact, found.author, found.model, found.line)
+        for found in result.kept
+    ]
     return JudgedRule(
         rule.name, rule.severity.value, rule.question.value, result.outcome.value, rule.holds, rule.cites, rule.shows,
         rule.does_not_show, value["pass"], value["fail"], value["unable"], tuple(instances),

@@ -46,21 +46,54 @@ class Examiner:
 
 @dataclass(frozen=True, slots=True)
 class Asked:
-    """The question in the examiner's words; ``model`` is the content root that it is about."""
+    """The question in the examiner's words; ``model`` is the content root that it is about.
+
+    ``publisher`` is the author whose claim on those weights the examiner selected, if any.
+    """
 
     question: str
     scope: str
     model: str | None
+    publisher: str | None = None
 
 
 @dataclass(frozen=True, slots=True)
 class VerdictAnswer:
-    """One of the four verdicts: in a word, in a sentence, and by the points that it rests on."""
+    """One of the four verdicts: in a word, in a sentence, and by the points that it rests on.
+
+    For the verdict on claims, readers are shown ``result`` in place of ``word``.
+    """
 
     of: str
     word: str
     sentence: str
     points: tuple[str, ...]
+    result: str | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class ShownClaim:
+    """One author's claim on the weights, in that author's words. ``index`` and the date are of its first entry."""
+
+    author: str
+    name: str
+    licence: str
+    origin: str
+    withdrawal: str
+    index: int
+    date: str
+    date_basis: str
+
+
+@dataclass(frozen=True, slots=True)
+class ShownClaims:
+    """Several authors' claims on the same weights, in log order. ``shown`` says which one the rest is about."""
+
+    heading: str
+    notes: tuple[str, ...]
+    rows: tuple[ShownClaim, ...]
+    shown: str
+    is_contested: bool
 
 
 @dataclass(frozen=True, slots=True)
@@ -68,12 +101,14 @@ class Summary:
     """The report in plain sentences, for who reads one page of it; ``model`` answers questions about the asked one.
 
     ``warning`` comes before all else: that two histories were signed, and by whom. Empty where none is known of.
+    ``claims`` is set where several authors entered the weights, and comes before the answers.
     """
 
     warning: tuple[str, ...]
     model: tuple[Answer, ...]
     answers: tuple[VerdictAnswer, ...]
     does_not_show: tuple[str, ...]
+    claims: ShownClaims | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -227,11 +262,17 @@ class LedgerRule:
 
 @dataclass(frozen=True, slots=True)
 class Instance:
-    """One place that did not pass a custody rule, with the log indices that it rests on."""
+    """One place that did not pass a custody rule, with the log indices that it rests on.
+
+    ``line`` is the fact after the ``model`` and the ``author`` that it concerns.
+    """
 
     result: str
     indices: tuple[int, ...]
     fact: str
+    author: str | None = None
+    model: str | None = None
+    line: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -288,7 +329,7 @@ class Reply:
 
 @dataclass(frozen=True, slots=True)
 class ShownPart:
-    """A model, training run or data set in a lineage; ``author`` is empty where the log has no statement of it.
+    """A model, training run or data set in a lineage; ``author`` is empty where no attestation was resolved for it.
 
     The date is that of the statement. ``pin`` says who cites a pinned base, by which repository and commit (Q13).
     """
@@ -305,9 +346,24 @@ class ShownPart:
 
 @dataclass(frozen=True, slots=True)
 class ShownLink:
-    """``source`` went into ``target``, as the statement at ``index`` says."""
+    """``source`` went into ``target``, as the statement at ``index`` says.
+
+    ``is_matched`` if that statement cites no attestation, and the source's name and author come from a digest match.
+    """
 
     source: str
+    target: str
+    relation: str
+    index: int
+    is_matched: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class NamedLink:
+    """Something went into ``target`` for which the statement at ``index`` gives only a name or URL."""
+
+    kind: str
+    name: str
     target: str
     relation: str
     index: int
@@ -344,6 +400,7 @@ class ShownLineage:
     missing: tuple[Missing, ...]
     missing_count: int
     tested: tuple[TestedLink, ...] = ()
+    named_only: tuple[NamedLink, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -387,6 +444,7 @@ class ReportDocument:
     examiner: Examiner
     summary: Summary
     verdicts: Verdicts
+    result: str
     standing: Standing
     log: ExaminedLog
     policy: Trusted

@@ -22,7 +22,7 @@ def group_tests(examinations: Sequence[Examination], date: DateOf) -> tuple[Exam
 def _show_group(found: Sequence[Examination], date: DateOf) -> Examined:
     suspect, tests = found[0].suspect, tuple([_show(one, date) for one in found])
     digest = suspect.digest.hex() or None
-    return Examined(suspect.name, suspect.kind.value, digest, found[0].examiner, found[0].author, tests)
+    return Examined(found[0].suspect_called, suspect.kind.value, digest, found[0].examiner, found[0].author, tests)
 
 
 def _show(one: Examination, date: DateOf) -> ShownTest:

@@ -6,15 +6,18 @@ from collections import deque
 from collections.abc import Sequence
 from dataclasses import replace
 
+from glasslog.claims.attribution import Basis
 from glasslog.claims.findings import Examination, list_links
 from glasslog.claims.lineage import Lineage, Node
 from glasslog.dating import DateOf
-from glasslog.report.document import Missing, ShownLineage, ShownLink, ShownPart, TestedLink
+from glasslog.report.document import Missing, NamedLink, ShownLineage, ShownLink, ShownPart, TestedLink
+from glasslog.sentences import say
 
 PARTS_MAX = 200
 LINKS_MAX = 400
 MISSING_MAX = 100
 TESTED_MAX = 20
+NAMED_MAX = 20
 
 
 def cut_lineage(traced: Lineage, date: DateOf, examinations: Sequence[Examination] = ()) -> ShownLineage:
@@ -23,7 +26,10 @@ def cut_lineage(traced: Lineage, date: DateOf, examinations: Sequence[Examinatio
     ordered = sorted(traced.nodes.values(), key=lambda node: (depths[node.digest], node.digest))
     parts = [_part(node, depths[node.digest], date) for node in ordered[:PARTS_MAX]]
     shown = {part.digest for part in parts}
-    links = [ShownLink(one.source.hex(), one.target.hex(), one.relation, one.index) for one in traced.edges]
+    links = [
+        ShownLink(edge.source.hex(), edge.target.hex(), edge.relation, edge.index, edge.basis is Basis.DIGEST)
+        for edge in traced.edges
+    ]
     links = list(dict.fromkeys(links))
     kept = [one for one in links if one.source in shown and one.target in shown][:LINKS_MAX]
     missing = [Missing(fact, None if index < 0 else index) for fact, index in traced.missing]
@@ -33,9 +39,15 @@ def cut_lineage(traced: Lineage, date: DateOf, examinations: Sequence[Examinatio
         for one in list_links(traced, examinations)
         if one.suspect.digest.hex() in shown
     ]
+    by_name = [
+        NamedLink(link.kind.value, link.name, link.target.hex(), say(f"lineage.relation.{link.key}"), link.index)
+        for link in traced.named
+        if link.target.hex() in shown
+    ]
     return ShownLineage(
-        root, tuple(parts), len(traced.nodes), tuple(kept), len(links), named, len(missing), tuple(tested[:TESTED_MAX])
-    )
+        root, tuple(parts), len(traced.nodes), tuple(kept), len(links), named, len(missing), tuple(tested[:TESTED_MAX]),
+        tuple(by_name[:NAMED_MAX]),
+    )  # fmt: skip
 
 
 def _part(node: Node, depth: int, date: DateOf) -> ShownPart:

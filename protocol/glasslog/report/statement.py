@@ -32,10 +32,11 @@ def make_statement(document: ReportDocument) -> Statement:
     subjects = [Subject("audit report", {"sha256": document.digest})]
     if document.asked.model is not None:
         subjects.append(Subject("model", {TENSORS: bytes.fromhex(document.asked.model)}))
-    reply = document.reply
+    reply, claims = document.reply, document.summary.claims
+    scope = document.asked.scope if claims is None else f"{claims.shown} {document.asked.scope}"
     report = AuditReport(
         question=_cut(document.asked.question, _TEXT_MAX),
-        scope=_cut(document.asked.scope, _TEXT_MAX),
+        scope=_cut(scope, _TEXT_MAX),
         origin=log.origin,
         genesis=_sha256(log.genesis),
         size=log.size,
@@ -59,7 +60,7 @@ def make_statement(document: ReportDocument) -> Statement:
 
 def _rule(rule: JudgedRule) -> RuleResult:
     indices = dict.fromkeys(index for one in rule.instances for index in one.indices)
-    notes = "; ".join(one.fact for one in rule.instances)
+    notes = "; ".join(one.line for one in rule.instances)
     severity, result = cast("_Severity", rule.severity), cast("_Result", rule.result)
     note, kept = _cut(notes, _NOTE_MAX) if notes else None, tuple(indices)[:_INDICES_MAX]
     return RuleResult(rule=rule.rule, severity=severity, result=result, indices=kept, note=note)

@@ -3,23 +3,26 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
+from dataclasses import replace
 
 from glasslog.audit.author_forks import AUTHOR_FORK
 from glasslog.audit.report import NO_TRUTH, Report, Verdict
 from glasslog.bundle.verifying import Finalizer, name_finalizers
 from glasslog.claims import Judgement, Outcome, Question, Result, SignerVerdict, standing_sentence
-from glasslog.claims.answers import Answer
+from glasslog.claims.assessing import Assessment
 from glasslog.claims.claim import Claim
 from glasslog.claims.findings import Examination
 from glasslog.dating import show_time
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.values import TENSORS
+from glasslog.report.attribution import show_claims
 from glasslog.report.document import Stated, Summary, VerdictAnswer
 from glasslog.report.saying import say_claim
 from glasslog.sentences import say, show_places
 
 STATED_MAX = 100
 FAILED_MAX = 6  # on the first page; the table has all
+_GAPS_MAX = 2
 _SIGNATURE_RULES = {"AUDIT-13", "AUDIT-16"}  # broken where the checkpoint is not signed as the policy asks for
 
 
@@ -66,21 +69,24 @@ def tell_standing(judgement: Judgement) -> str:
     return say("standing.all", size=report.published, validators=names, by=by)
 
 
-def summarize(judgement: Judgement, model: tuple[Answer, ...], *, is_linked: bool) -> Summary:
-    """Return the first page; ``model`` are the answers about the model that was asked about.
+def summarize(judgement: Judgement, assessment: Assessment | None, *, is_linked: bool) -> Summary:
+    """Return the first page; ``assessment`` is of the model that was asked about, if any.
 
     ``is_linked``: the report tells of a test that links two, and the first page must not accuse by that.
     """
     answers = (
         VerdictAnswer("ledger", judgement.ledger.value, _ledger_words(judgement), ()),
         VerdictAnswer("signer", judgement.signer.value, _signer_words(judgement), ()),
-        _claims_answer(judgement),
+        _claims_answer(judgement, assessment),
         VerdictAnswer("world", "not assessed", say("world.not-assessed"), ()),
     )
     others = count_others(judgement.report)
     history = say("limits.compared", others=others) if others else say("limits.alone")
     limits = [say(f"limits.{one}") for one in ["link"] * is_linked + ["truth", "omission", "keys", "later"]]
-    return Summary(_warning(judgement.report), model, answers, (*limits, history))
+    summary = Summary(_warning(judgement.report), (), answers, (*limits, history))
+    if assessment is None:
+        return summary
+    return replace(summary, model=assessment.answers, claims=show_claims(assessment.lineage, judgement.report))
 
 
 def _warning(report: Report) -> tuple[str, ...]:
@@ -144,17 +150,36 @@ def _signer_words(judgement: Judgement) -> str:
     return say("signer.unknown")
 
 
-def _claims_answer(judgement: Judgement) -> VerdictAnswer:
-    word, sentence = judgement.consistency.value, judgement.rules_sentence
-    failed = [one for one in judgement.weighing if one.outcome is Outcome.FAIL]
-    unable = [one.rule.name for one in judgement.weighing if one.outcome is Outcome.UNABLE]
-    points = [_point(one) for one in failed[:FAILED_MAX]]
-    points += [say("claims.more", count=len(failed) - FAILED_MAX)] if len(failed) > FAILED_MAX else []
-    points += [say("claims.open", rules=", ".join(unable))] if unable else []
+def _claims_answer(judgement: Judgement, assessment: Assessment | None) -> VerdictAnswer:
+    """Return the result, with contradictions apart from missing information."""
+    word, result = judgement.consistency.value, judgement.result.value
     if judgement.ledger is Verdict.BROKEN or judgement.report.is_partial:
         cause = "split" if judgement.report.is_split else "partial" if judgement.report.is_partial else "broken"
-        sentence, points = say(f"claims.{cause}-record"), []
-    return VerdictAnswer("claims", word, sentence, tuple(points))
+        return VerdictAnswer("claims", word, say(f"claims.{cause}-record"), ())
+    failed = [one for one in judgement.weighing if one.outcome is Outcome.FAIL]
+    points = [_point(one) for one in failed[:FAILED_MAX]]
+    points += [say("claims.more", count=len(failed) - FAILED_MAX)] if len(failed) > FAILED_MAX else []
+    missing = [] if assessment is None else assessment.lineage.missing
+    gaps = [say("claims.gap", fact=fact + show_places([at] if at >= 0 else [])) for fact, at in missing[:_GAPS_MAX]]
+    gaps += _tell_undecided(judgement)
+    points += [" ".join(gaps)] if gaps else []
+    roots = [f"{root.hex()[:16]}…" for root in judgement.contested[:FAILED_MAX]] if assessment is None else []
+    points += [say("claims.contested", roots=", ".join(roots))] if roots else []
+    sentence = f"{say(f'result.{result}.means')} {judgement.rules_sentence}"
+    return VerdictAnswer("claims", word, sentence, tuple(points), result)
+
+
+def _tell_undecided(judgement: Judgement) -> list[str]:
+    """Name the undetermined rules, grouped by the first model and author that each concerns."""
+    groups: dict[tuple[str | None, str | None], list[str]] = {}
+    for result in judgement.weighing:
+        if result.outcome is Outcome.UNABLE:
+            first = next(found for found in result.kept if found.outcome is Outcome.UNABLE)
+            groups.setdefault((first.subject, first.author), []).append(result.rule.name)
+    return [
+        say("claims.open-for" if author else "claims.open", subject=subject, author=author, rules=", ".join(rules))
+        for (subject, author), rules in groups.items()
+    ]
 
 
 def _point(result: Result) -> str:
@@ -162,4 +187,4 @@ def _point(result: Result) -> str:
     first = next(one for one in result.kept if one.outcome is Outcome.FAIL)
     others = result.counts[Outcome.FAIL] - 1
     more = f" {say('claims.more-places', count=others)}" if others else ""
-    return f"{result.rule.shows} {say('claims.here', fact=first.fact + show_places(first.indices[:5]))}{more}"
+    return f"{result.rule.shows} {say('claims.here', fact=first.line + show_places(first.indices[:5]))}{more}"
