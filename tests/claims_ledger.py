@@ -31,6 +31,7 @@ from glasslog.predicates.examining import (
     ReplayedSegment,
     Share,
     TestedRule,
+    Tries,
 )
 from glasslog.predicates.keys import CompromiseNotice
 from glasslog.predicates.model import Model
@@ -106,6 +107,7 @@ class Story:
         self.indices: dict[str, int] = {}
         self.roots: dict[str, bytes] = {}
         self.world = World()
+        self.gap = ""  # the rule that a tampering leaves undetermined
 
     # --- changing ---------------------------------------------------------------------------------
 
@@ -392,6 +394,39 @@ def looked_for(_: Story) -> Said:
         does_not_show="What was not indexed.",
     )  # fmt: skip
     return said, subject(RECORDS, "holdout")
+
+
+def evidence(suspect: str, reference: str) -> Callable[[Story], Said]:
+    """A graded finding whose own numbers bear the grade evidence."""
+    said = GradedFinding(
+        test="coins",
+        suspect=names(TENSORS, suspect),
+        reference=names(TENSORS, reference),
+        access="weights",
+        method=Method(name="glasslog coins test"),
+        outcome="linked",
+        grade="evidence",
+        statistic="12",
+        threshold="6",
+        log10_bound="-20", tries=(,
+        examiner=OTHER_ORG,
+        says="It was distilled.",
+        does_not_show="By whom.",
+        rules=tuple(TestedRule(rule=f"COINS-0{number}", state="held") for number in range(1, 9)),
+    )
+    return lambda _: (said, subject(TENSORS, suspect))
+
+
+def cite_base(story: Story) -> Story:
+    """The fine-tune cites the attestations of its base and its corpus by id, as the command line does."""
+
+    def cite(algorithm: str, name: str, told: Story) -> Resource:
+        return Resource(name=name, digest={algorithm: root(name), STATEMENT: told.id(name)})
+
+    story.change(
+        "tune-run", parent=lambda s: cite(TENSORS, "base", s), datasets=lambda s: (cite(RECORDS, "corpus", s),)
+    )
+    return story.change("tuned", base_model=lambda s: (cite(TENSORS, "base", s),))
 
 
 def key_of(author: str) -> Commitment:

@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 
 from glasslog.predicates.examining import Replay
-from glasslog.predicates.values import HEAD
+from glasslog.predicates.values import HEAD, TENSORS
 from glasslog_api.releases import Released, find_withdrawals, list_subject_digests, read_digest, select
 from glasslog_api.verdict import Reason
 from glasslog_host.errors import refuse
@@ -91,21 +91,24 @@ def _check_run(released: Released, entries: Sequence[Entry]) -> str | None:
     runs = released.list_runs(entries)
     if not runs or released.root is None:
         return "the release comes from no recorded training run of its publisher"
-    from glasslog.claims.derivations import derives
-    from glasslog.claims.runs import find_runs, list_outputs
-    from glasslog_reader.precheck import find_problems, make_claims
+    from glasslog.claims.derivations import derive_start, derives
+    from glasslog.claims.rules.training import find_break
+    from glasslog.claims.runs import find_runs, list_outputs, list_segments
+    from glasslog_reader.precheck import make_claims
 
-    author, claims = released.entry.author, make_claims(entries, {})
-    heads = [head for entry, _ in runs for head in list_subject_digests(entry, HEAD)]
-    own = [run for head in heads for run in find_runs(claims.effective(), head) if run.author == author]
-    outputs = {root for run in own for root in list_outputs(claims.effective(), run)}
+    author = released.entry.author
+    claims = make_claims(entries, {}).effective().by(author)
+    own = [run for entry, _ in runs for head in list_subject_digests(entry, HEAD) for run in find_runs(claims, head)]
+    outputs = {root for run in own for root in list_outputs(claims, run)}
     path = derives(claims, outputs, released.root, authors={author})
     if path is None or path.doubts or path.new_parameters:
         return "the release cites a run, but no checked derivation leads from that run to these weights"
-    for problem in find_problems(claims):
-        is_about_run = any(entry.index in problem.indices for entry, _ in runs)
-        if problem.is_failure and problem.rule in ("parent-mismatch", "step-gap") and is_about_run:
-            return f"its run fails the custody rule {problem.rule}: {problem.fact}"
+    for run in own:
+        is_comparable = all(read_digest(state, TENSORS) for state in (run.said.parent, run.said.initial_weights))
+        if is_comparable and derive_start(claims, run) is None:
+            return "its run fails the custody rule parent-mismatch: it does not begin with its parent's weights"
+        if (found := find_break(run, list_segments(claims, run))) is not None:
+            return f"its run does not pass the custody rule step-gap: {found.fact}"
     return None
 
 

@@ -355,6 +355,7 @@ def _fill(plan: ReleasePlan, request: _Request, datasets: ReleaseDatasets) -> No
     trained_on = [*provenance.inputs.datasets]
     trained_on += [index_input(where, records, request.on_progress, ignore_note) for where in request.data]
     cited = [datasets.cite(dataset) for dataset in trained_on]
+    plan.note_uncited(provenance.base_reference)
     parent = plan.add_run(provenance, cited if request.data else ())
     facts: dict[str, Any] = {"description": request.description}
     facts |= {} if request.main is None else {"evidence": (cite_main(measured, request.main),)}

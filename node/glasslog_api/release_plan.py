@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import re
 from collections.abc import Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
 from decimal import Decimal
@@ -16,9 +17,10 @@ from urllib.parse import quote as quote_url
 from glasslog.predicates.base import Predicate, Subject, list_subjects, statement_id
 from glasslog.predicates.evaluation import Evaluation
 from glasslog.predicates.model import Model
+from glasslog.predicates.pinning import read_pin
 from glasslog.predicates.release import Release
 from glasslog.predicates.training_run import TrainingRun
-from glasslog.predicates.values import HEAD, STATEMENT, TENSORS, Resource
+from glasslog.predicates.values import HEAD, RECORDS, STATEMENT, TENSORS, Resource
 from glasslog.predicates.withdrawal import Withdrawal
 from glasslog.statement import Statement
 from glasslog_api.calling import OnNote
@@ -33,7 +35,7 @@ from glasslog_api.releases import (
     read_digest,
     select,
 )
-from glasslog_host.errors import refuse
+from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.texts import quote
 from glasslog_lab.recorder.statements import RunDetails, journal_statements
 from glasslog_lab.weights.measuring import ModelMeasured
@@ -155,6 +157,17 @@ class ReleasePlan:
         if description not in (None, earlier.model.description):
             self._refuse_change("another description")
 
+    def note_uncited(self, base: Resource | None) -> None:
+        """Say so if a base that is neither pinned nor the author's own matches other members' attestations (Q6)."""
+        root, lookup = read_digest(base, TENSORS), self.own.lookup
+        if root is None or lookup is None or read_pin(base) is not None:
+            return
+        with suppress(OperatingError):  # too many attestations of others must not stop a publication
+            authors = dict.fromkeys(entry.author for entry in lookup.find([root], types=[Model], subjects_only=True))
+            if authors and self.own.author not in authors:
+                names = ", ".join(list(authors)[:5])
+                self.on_note(f"The base model matches weights entered by {names}. No attestation of them is cited.")
+
     def add_run(self, provenance: Provenance, datasets: Sequence[Resource]) -> Resource | None:
         """Add the run, its first state and its segments; return the parent that the run's attestation names."""
         if provenance.journal is None:
@@ -167,7 +180,8 @@ class ReleasePlan:
         entries = self.own.with_withdrawals(self.own.find([head], [TrainingRun]))
         for entry, logged in select(entries, TrainingRun):  # such as by `attest run --follow`, or for a checkpoint
             if head in list_subject_digests(entry, HEAD) and not is_retracted(entry, entries):
-                if any(root.digest not in [known.digest for known in logged.datasets] for root in roots):
+                known = {read_digest(dataset, RECORDS) for dataset in logged.datasets}
+                if any(read_digest(root, RECORDS) not in known for root in roots):
                     fact = f"run {quote(logged.name)} is in the log without these datasets"
                     refuse("PUBLISH-04", fact, f"first withdraw attestation {entry.id.hex()} as an error")
                 run = entry.statement

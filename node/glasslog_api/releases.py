@@ -16,7 +16,8 @@ from glasslog.predicates.training_run import TrainingRun
 from glasslog.predicates.values import HEAD, RECORDS, STATEMENT, TENSORS, Commitment, Resource
 from glasslog.predicates.withdrawal import Withdrawal
 from glasslog.predicates.withdrawing import withdrawal_applies
-from glasslog_api.verdict import ReleaseFacts
+from glasslog_api.verdict import ReleaseFacts, WeightsClaim
+from glasslog_host.texts import quote
 from glasslog_reader.searching.query import Entry
 
 ATTESTATION_ONLY = ("error", "superseded")  # reasons that say nothing against the same weights under another name
@@ -95,13 +96,50 @@ class Released:
     def list_evaluations(self, entries: Sequence[Entry]) -> list[Evaluation]:
         """Return the evaluations of these weights that the release cites, without withdrawn ones."""
         cited = {read_digest(reference, STATEMENT) for reference in self.release.evaluations}
+        meant: dict[bytes, tuple[Entry, Evaluation]] = {}
+        for entry, evaluation in (*select(entries, Evaluation, self.entry.author), *select(entries, Evaluation)):
+            first = meant.setdefault(entry.id, (entry, evaluation))[0]  # a copy by another author changes nothing
+            if entry.author == first.author and find_withdrawals(first, entries):
+                meant[entry.id] = entry, evaluation
         return [
             evaluation
-            for entry, evaluation in select(entries, Evaluation)
+            for entry, evaluation in meant.values()
             if entry.id in cited
             and (self.root is None or self.root in list_subject_digests(entry, TENSORS))
             and not find_withdrawals(entry, entries)
         ]
+
+    def list_claims(self, entries: Sequence[Entry]) -> tuple[tuple[WeightsClaim, ...], bool]:
+        """Return all authors' claims on the weights if the entries have several, and whether they conflict (Q6)."""
+        works = [entry for kind in (Model, Release) for entry, _ in select(entries, kind)]
+        authors = {entry.author for entry in works if self.root in list_subject_digests(entry, TENSORS)}
+        if self.root is None or len(authors) < 2:
+            return (), False
+        from glasslog.claims.attribution import list_claimants, list_conflicts  # lazy: it loads the custody rules
+        from glasslog_reader.precheck import make_claims
+
+        found = list_claimants(make_claims(entries, {}), self.root)
+        claims = tuple(
+            WeightsClaim(
+                author=claim.author, name=claim.name, licenses=claim.licences, log_index=claim.first.index,
+                withdrawn=claim.withdrawals[0].said.reason if claim.withdrawals else None,
+            )
+            for claim in found
+        )  # fmt: skip
+        return claims if len(claims) > 1 else (), bool(list_conflicts(found))
+
+    def note_withdrawn_inputs(self, entries: Sequence[Entry]) -> Iterator[str]:
+        """Yield a note for each withdrawn dataset or earlier model that the publisher's lineage cites."""
+        if self.root is None or not any(select(entries, Withdrawal)):
+            return
+        from glasslog.claims.lineage import follow  # lazy: it loads the custody rules
+        from glasslog_reader.precheck import make_claims
+
+        lineage = follow(make_claims(entries, {}).effective().by(self.entry.author), self.root)
+        for node in list(lineage.nodes.values())[1:]:
+            for reason in dict.fromkeys(withdrawal.said.reason for withdrawal in node.withdrawals):
+                what = f"the {node.kind.name.lower()} {quote(node.name)} in its lineage"
+                yield f"{node.author} withdrew {what}, reason: {reason}."
 
     def summarize(self, entries: Sequence[Entry]) -> ReleaseFacts:
         """Return the release with its direct lineage, in the publisher's own words."""

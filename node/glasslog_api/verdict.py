@@ -73,6 +73,25 @@ class ReleaseFacts:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class WeightsClaim:
+    """One author's claim on weights that several authors entered. The log shows who was first, not who made them.
+
+    Attributes:
+        author: The member who entered the weights.
+        name: Its name for them.
+        licenses: The licences that it states.
+        log_index: Where its first attestation of them is in the log.
+        withdrawn: The reason of its withdrawal, if there is one.
+    """
+
+    author: str
+    name: str
+    licenses: tuple[str, ...]
+    log_index: int
+    withdrawn: str | None
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class VerifiedModel:
     """A model that is what its publisher released.
 
@@ -87,6 +106,8 @@ class VerifiedModel:
         withdrawals_checked: Whether the log was searched for withdrawals. A proof file cannot rule them out.
         trust_policy: The path, source and SHA-256 of the trust policy.
         notes: What else a user should know, such as a withdrawn dataset.
+        claims: If other authors are known to have entered the same weights, all claims in log order.
+        contested: Whether those claims conflict. Neither field affects the verdict.
         statements: The in-toto statements of the lineage, each with its ``author`` and ``log_index``.
     """
 
@@ -99,6 +120,8 @@ class VerifiedModel:
     withdrawals_checked: bool
     trust_policy: dict[str, Any] | None
     notes: tuple[str, ...] = ()
+    claims: tuple[WeightsClaim, ...] = ()
+    contested: bool = False
     statements: tuple[dict[str, Any], ...] = field(default=(), repr=False)
 
     def to_dict(self) -> dict[str, Any]:
@@ -117,11 +140,18 @@ class VerificationError(OperatingError):
         trust_policy: The path, source and SHA-256 of the trust policy, if one was found.
     """
 
-    def __init__(self, status: int, reasons: Iterable[Reason], release: ReleaseFacts | None = None) -> None:
+    def __init__(
+        self,
+        status: int,
+        reasons: Iterable[Reason],
+        release: ReleaseFacts | None = None,
+        *,
+        trust_policy: dict[str, Any] | None = None,
+    ) -> None:
         self.status = status
         self.reasons = tuple(reasons)
         self.release = release
-        self.trust_policy: dict[str, Any] | None = None
+        self.trust_policy = trust_policy
         facts = [reason.fact for reason in self.reasons[:_REASONS_IN_MESSAGE]]
         if more := len(self.reasons) - len(facts):
             facts.append(f"and {more:,} more")

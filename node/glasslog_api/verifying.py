@@ -16,7 +16,6 @@ from glasslog.bundle.verifying import verify_bundles
 from glasslog.dating import show_time
 from glasslog.entry import MembershipLeaf, StatementEntry, decode_leaf
 from glasslog.errors import MissingError, ProtocolError
-from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.keys import CompromiseNotice
 from glasslog.predicates.model import Model
 from glasslog.predicates.release import Release
@@ -29,7 +28,6 @@ from glasslog_api.model_files import DOWNLOAD_AGAIN, ModelFiles
 from glasslog_api.releases import (
     ATTESTATION_ONLY,
     Released,
-    find_withdrawals,
     list_releases,
     list_subject_digests,
     read_digest,
@@ -102,40 +100,42 @@ def verify(  # noqa: PLR0913  keyword arguments, one for each option of the comm
     """
     used = None
     try:
-        try:
-            with translate_errors():
-                demands = Demands.parse(publisher, name, list_values(license), list_values(require))
-                setting = resolve_policy(policy) or refuse(
-                    "VERIFY-02", "no trust policy is given", "add --policy FILE, which you get from the log's members"
-                )
-                used = describe_policy(setting).to_value()
-                log = _choose_log(log, setting, offline=offline)
-                location = resolve(model)
-                _check_policy_location(setting.path, location)
-                files = ModelFiles(location, on_progress or ignore_progress)
-                if log is None:
-                    evidence = _open_proof(location, proof, setting.path, publisher)
-                else:
-                    evidence = _search_log(files, proof, log, setting.path, demands)
-                released = _choose(files, evidence, demands, weights_only=weights_only, is_offline=log is None)
-                redone = _redo(files, released, evidence, list_values(made_from))
-        except VerificationError:
-            raise
-        except OperatingError as error:
-            raise VerificationError(UNDETERMINED, [Reason.from_error(error)]) from error
+        with translate_errors():
+            demands = Demands.parse(publisher, name, list_values(license), list_values(require))
+            setting = resolve_policy(policy) or refuse(
+                "VERIFY-02", "no trust policy is given", "add --policy FILE, which you get from the log's members"
+            )
+            used = describe_policy(setting).to_value()
+            log = _choose_log(log, setting, offline=offline)
+            location = resolve(model)
+            _check_policy_location(setting.path, location)
+            files = ModelFiles(location, on_progress or ignore_progress)
+            if log is None:
+                evidence = _open_proof(location, proof, setting.path, publisher)
+            else:
+                evidence = _search_log(files, proof, log, setting.path, demands)
+            released = _choose(files, evidence, demands, weights_only=weights_only, is_offline=log is None)
+            redone = _redo(files, released, evidence, list_values(made_from))
     except VerificationError as error:
         error.trust_policy = used
         raise
+    except OperatingError as error:
+        raise VerificationError(UNDETERMINED, [Reason.from_error(error)], trust_policy=used) from error
+    claims, contested = released.list_claims(evidence.entries)
     return VerifiedModel(
         path=location.path or location.text, release=released.summarize(evidence.entries),
         files=None if weights_only else len(files.entries), origin=evidence.origin, log_size=evidence.size,
         as_of=show_time(evidence.time_ms), withdrawals_checked=log is not None, trust_policy=used,
-        notes=(*evidence.notes, *redone, *_note_withdrawn_inputs(released, evidence.entries)),
-        statements=tuple(
-            {"author": entry.author, "log_index": entry.index, "statement": json.loads(to_json(entry.statement))}
-            for entry in evidence.entries
-        ),
+        notes=(*evidence.notes, *redone, *released.note_withdrawn_inputs(evidence.entries)),
+        claims=claims, contested=contested, statements=_describe_entries(evidence),
     )  # fmt: skip
+
+
+def _describe_entries(evidence: _Evidence) -> tuple[dict[str, object], ...]:
+    return tuple(
+        {"author": entry.author, "log_index": entry.index, "statement": json.loads(to_json(entry.statement))}
+        for entry in evidence.entries
+    )
 
 
 def proof_name(location: Location) -> str:
@@ -354,14 +354,3 @@ def _list_objections(
     if released.entry.index in evidence.compromised:
         fact = f"{publisher} reports that the key which signed this release may have been compromised by then"
         yield Reason("key-compromised", fact, "do not load it; ask the publisher to release it again")
-
-
-def _note_withdrawn_inputs(released: Released, entries: Sequence[Entry]) -> Iterator[str]:
-    """Yield a note for each dataset or earlier model of the lineage that its author withdrew."""
-    inputs: list[tuple[Entry, Dataset | Model]] = [*select(entries, Dataset), *select(entries, Model)]
-    for entry, said in inputs:
-        if released.root not in list_subject_digests(entry, TENSORS):
-            for _, withdrawal in find_withdrawals(entry, entries):
-                if withdrawal.reason != "error":
-                    what = f"the {said.NAME} {quote(said.name)} in its lineage"
-                    yield f"{entry.author} withdrew {what}, reason: {withdrawal.reason}."

@@ -54,8 +54,8 @@ def list_warnings(statements: Sequence[Statement], node: str | None) -> list[str
     except Exception as error:  # noqa: BLE001 - an advisory check must not stop the submission
         return [f"warning: not checked for contradictions: {type(error).__name__}: {error}"]
     failures = [problem for problem in problems if problem.is_failure and problem.severity.weighs]
-    if node is None:  # files may be submitted together with what they refer to
-        failures = [problem for problem in failures if problem.rule != "dangling-reference"]
+    if node is not None:  # a mistyped id or head is only a gap, but a permanent one; files may be submitted together
+        failures += [p for p in problems if p.rule == "dangling-reference" and p.fact.endswith("is not in the log")]
     return lines + [_describe(problem, size, statements, node) for problem in failures]
 
 

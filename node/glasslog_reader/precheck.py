@@ -8,12 +8,10 @@ from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Protocol, cast
 
 from glasslog.claims import CUSTODY_RULES, Claims, ClaimsReader, Outcome, Question, Severity
-from glasslog.claims.lineage import list_segments
 from glasslog.claims.memory_shelf import MemoryShelf
 from glasslog.claims.rule import Case, CustodyRule, Judged
 from glasslog.claims.shelf import Height
 from glasslog.entry import STATEMENT_START, number_entry, read_prefix
-from glasslog.predicates.training_run import TrainingRun
 from glasslog.predicates.training_segment import TrainingSegment
 from glasslog.rules import NEWEST
 from glasslog.statement import Statement, decode_statement, encode_statement
@@ -26,11 +24,11 @@ if TYPE_CHECKING:
 
 # A rule that is not listed here may fail only because an attestation is out of view.
 _DECIDED_BY_ANY_VIEW = frozenset((
-    "bar-changed", "contamination", "licence-unknown", "licence-widened", "overstated-finding", "release-unevaluated",
-    "released-below-bar", "replay-diverged", "reservation-ignored", "same-tensors-elsewhere", "summary-mismatch",
-    "terms-breached", "undeclared-data", "unreadable-statement",
+    "bar-changed", "contamination", "licence-widened", "overstated-finding", "release-unevaluated",
+    "released-below-bar", "replay-diverged", "reservation-ignored", "step-gap", "summary-mismatch", "terms-breached",
+    "undeclared-data", "unreadable-statement",
 ))  # fmt: skip
-_DECIDED_BY_ONE_AUTHOR = frozenset(("bar-after-result", "output-mismatch", "parent-mismatch", "step-gap"))
+_DECIDED_BY_ONE_AUTHOR = frozenset(("bar-after-result", "output-mismatch", "parent-mismatch"))
 _SKIPPED = frozenset(("beacon-early", "seal-mismatch", "unopened-seals"))  # they need heights' roots or sealed entries
 
 
@@ -95,7 +93,7 @@ def make_claims(entries: Iterable[LoggedLeaf], times: Mapping[int, int]) -> Clai
 def find_problems(claims: Claims) -> list[Problem]:
     """Run the custody rules on an arbitrary part of a log, such as a proof file."""
     return [
-        _describe(rule, judged, is_certain=_is_decided(claims, rule, judged))
+        _describe(rule, judged, is_certain=_is_decided(rule, judged))
         for rule, judged in _judge(claims)
         if rule.name != "dangling-reference"
     ]
@@ -141,14 +139,14 @@ def _make_entry(index: int, author: str, statement: Statement | bytes) -> Entry:
 
 
 def _list_added(before: Claims, after: Claims, related: Related, author: str) -> list[Problem]:
-    """Return the problems that only ``after`` has. The view is complete, except where ``related`` omits others."""
-    known = {(rule.name, judged) for rule, judged in _judge(before)}
+    """Return the author's problems that only ``after`` has. The view is complete, except where ``related`` omits."""
+    known = {(rule.name, judged) for rule, judged in _judge(before.by(author))}
     others = {entry.index for entry in related.entries if entry.author != author}
     problems: list[Problem] = []
-    for rule, judged in _judge(after):
+    for rule, judged in _judge(after.by(author)):
         if (rule.name, judged) not in known:
             is_own = rule.name in _DECIDED_BY_ONE_AUTHOR and others.isdisjoint(judged.indices)
-            is_certain = not related.omitted or is_own or _is_decided(after, rule, judged)
+            is_certain = not related.omitted or is_own or _is_decided(rule, judged)
             problems.append(_describe(rule, judged, is_certain=is_certain))
     return problems
 
@@ -164,13 +162,8 @@ def _judge(claims: Claims) -> Iterator[tuple[CustodyRule, Judged]]:
                         yield rule, judged
 
 
-def _is_decided(claims: Claims, rule: CustodyRule, judged: Judged) -> bool:
+def _is_decided(rule: CustodyRule, judged: Judged) -> bool:
     """Say whether a failure stands whatever other attestations the log has, withdrawals aside."""
-    if rule.name == "step-gap":
-        view = claims.effective()
-        run = next(run for run in view.every(TrainingRun) if run.index == judged.indices[0])
-        numbers = {segment.said.number for segment in list_segments(view, run)}
-        return judged.outcome is Outcome.FAIL and numbers == set(range(1, len(numbers) + 1))
     return judged.outcome is Outcome.FAIL and rule.name in _DECIDED_BY_ANY_VIEW
 
 

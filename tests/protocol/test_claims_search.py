@@ -160,7 +160,7 @@ def test_lineage_says_what_is_missing_and_who_names_it() -> None:
     assert facts == {
         f"data set {root('corpus').hex()[:16]} has no statement": story.indices["tune-run"],
         f"model {root('base').hex()[:16]} has no statement": story.indices["tune-run"],
-        f"model foreign is named without its {TENSORS}": story.indices["tuned"],
+        f"{LAB} gives the model foreign by name only, without its content root": story.indices["tuned"],
     }
 
 
@@ -247,7 +247,7 @@ def test_terms_say_by_what_right() -> None:
     assert terms == {
         root("tuned"): f"Apache-2.0; terms to {OTHER_LAB} by {LAB} (log index {at['agreement']})",
         root("base"): "no licence stated",
-        root("corpus"): f"1,000 records, crawled, CC-BY-4.0, MIT as {OTHER_LAB} states; "
+        root("corpus"): "1,000 records, crawled, CC-BY-4.0; "
         f"terms to everybody by {LAB} (log index {at['corpus-terms']}), who also trained on it",
     }
 

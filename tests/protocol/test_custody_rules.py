@@ -54,7 +54,7 @@ from glasslog.predicates.vocabulary import PREDICATES
 from glasslog.predicates.withdrawal import Withdrawal
 from glasslog.statement import Statement
 from predicate_values import predicates, subjects
-from tamperings.histories import Edit, History, exact, foreign_base, make_source, other_terms, undated
+from tamperings.histories import Edit, History, exact, foreign_base, make_source, mining_reserved, other_terms, undated
 
 
 def result_of(judgement: Judgement, rule: str) -> Result:
@@ -122,8 +122,6 @@ UNDECIDED = [
               "finding"),
     History("finding without content root", "undeclared-derivation",
               lambda s: s.change("finding", reference=undated("base")), "finding"),
-    History("prohibition by who did not state it", "licence-forbids",
-              lambda s: other_terms(s, by=OTHER_LAB, assigner=OTHER_ORG), "no"),
     History("prohibition under bounds", "licence-forbids",
               lambda s: other_terms(s).change("no", prohibitions=(
                   Term(action="train", constraints=(Constraint(left="users", operator="gt", right="1"),)),)), "no"),
@@ -181,6 +179,8 @@ STRANGERS: list[tuple[str, Edit]] = [
     ("licence-forbids", lambda s: other_terms(s, assignee=Organisation(name="somebody else"))),
     ("licence-forbids", lambda s: other_terms(s, valid=Period(start="2020-01-01", end="2020-12-31"))),
     ("licence-forbids", lambda s: other_terms(s, by=OTHER_LAB).move("no", after="tuned")),
+    ("licence-forbids", lambda s: other_terms(s, by=OTHER_LAB, assigner=OTHER_ORG)),
+    ("reservation-ignored", lambda s: mining_reserved(s).by("no", OTHER_LAB)),
     ("output-mismatch", lambda s: s.copy("false", "tune-2", number=3).by("false", OTHER_LAB)),
     ("seal-mismatch", lambda s: s.add("false", Step(OTHER_LAB, told.seal_of_lab_1), after="announcement")),
 ]  # fmt: skip

@@ -64,7 +64,7 @@ def test_fine_tune_of_a_pinned_base_has_no_failure_and_no_gap(published: Assessm
 
 def test_lineage_shows_release_model_run_base_and_dataset(published: Assessment) -> None:
     lineage, date = published.lineage, published.judgement.report.date
-    assert [node.name for node in lineage.nodes.values()] == ["tuned", REPOSITORY, "tune-run", "corpus"]
+    assert [node.name for node in lineage.nodes.values()] == ["tuned", "tune-run", "corpus", REPOSITORY]
     assert [edge.relation for edge in lineage.tree_edges] == ["trained by", "continued from", "trained on"]
     [line] = describe_releases(lineage, date)
     assert line.startswith(f"release pkg:huggingface/lab/tuned@1, attested by {LAB} on 2027-")
@@ -72,7 +72,7 @@ def test_lineage_shows_release_model_run_base_and_dataset(published: Assessment)
     assert [(release["purl"], release["withdrawal"]) for release in value["releases"]] == [
         ("pkg:huggingface/lab/tuned@1", None)
     ]
-    base = value["nodes"][1]
+    base = value["nodes"][-1]
     assert (base["author"], base["pin"]["commit"], base["pin"]["cited_by"]) == (None, COMMIT, LAB)
     assert f"pinned to {REPOSITORY}@{COMMIT} by {LAB}" in [part.pin for part in cut_lineage(lineage, date).parts]
 
@@ -90,7 +90,7 @@ def test_what_lies_beyond_a_pinned_base_is_reported_as_unknown(published: Assess
         [note] = result_of(published.judgement, rule).notes
         assert f"the pinned base {cited} is not in the log" in note.fact
     data, right = published.answers[1:3]
-    assert data.says.startswith(f"{LAB} says that it was made from {cited} on Hugging Face")
+    assert f"from “{cited}”. That model is on Hugging Face" in data.says
     assert f"The log has no attestation of the base model {cited}. See its repository for its licence." in right.more
     assert [answer.note for _, answer in published.documented] == [f"does not cover the pinned base {cited}"] * 3
 
@@ -136,7 +136,7 @@ def test_two_labs_may_start_from_the_same_first_state() -> None:
 
 def test_released_first_state_is_judged_like_any_model() -> None:
     story = make_published().about("release", subject(TENSORS, "first"))
-    assert result_of(story.tell(), "licence-unknown").outcome is FAIL
+    assert result_of(story.tell(), "licence-unknown").outcome is UNABLE
 
 
 def test_report_shows_the_pin_and_marks_what_was_withdrawn() -> None:
@@ -267,7 +267,9 @@ MISTAKES: dict[str, tuple[str, dict[str, object], str]] = {
 @pytest.mark.parametrize("case", MISTAKES)
 def test_withdrawing_a_mistake_and_attesting_again_clears_it(case: str) -> None:
     step, members, rule = MISTAKES[case]
-    assert list_problems(assess_story(make_published().change(step, **members)).judgement)[rule] is FAIL
+    assert list_problems(assess_story(make_published().change(step, **members)).judgement)[rule] is (
+        UNABLE if case in ("dataset", "release") else FAIL
+    )
     story = correct(make_published(), step, **members)
     assessment = assess_story(story)
     assert (list_problems(assessment.judgement), assessment.status) == ({}, 0)
@@ -298,7 +300,7 @@ def test_only_the_authors_own_withdrawal_as_an_error_counts() -> None:
         withdraw(make(), "release", author=OTHER_LAB),
         make().add("x", by_content("tuned", TENSORS, "safety")),
     ):
-        assert result_of(story.tell(), "dangling-reference").outcome is FAIL
+        assert result_of(story.tell(), "dangling-reference").outcome is UNABLE
 
 
 def test_withdrawn_model_is_known_and_a_gap_until_it_is_attested_again() -> None:
@@ -352,8 +354,10 @@ def with_replay(story: Story) -> Story:
 
 
 def with_finding(story: Story) -> Story:
-    story.add("foreign", Step(OTHER_LAB, told.model("foreign"))).add("finding", Step(OTHER_LAB, told.finding))
-    return story.change("finding", reference=names(TENSORS, "foreign"))
+    story.add("foreign", Step(OTHER_LAB, told.model("foreign"))).add(
+        "finding", Step(OTHER_LAB, told.evidence("tuned", "foreign"))
+    )
+    return story
 
 
 def retry_result(story: Story) -> Story:
@@ -380,7 +384,9 @@ def test_withdrawal_escapes_no_replay_finding_or_threshold(rule: str) -> None:
     story = make_published()
     ESCAPES[rule](story)
     assessment = assess_story(story)
-    assert (list_problems(assessment.judgement).get(rule), assessment.status) == (FAIL, 1)
+    assert (list_problems(assessment.judgement).get(rule), assessment.status) == (
+        (UNABLE, 3) if rule == "file-drawer" else (FAIL, 1)
+    )
 
 
 def test_examiner_can_withdraw_its_own_replay() -> None:

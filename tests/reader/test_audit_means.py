@@ -49,7 +49,6 @@ GLASSLOG = Path(sys.executable).with_name("glasslog")
 _bytes = st.sampled_from([bytes([value]) * 32 for value in range(4)])
 _digest = st.tuples(st.sampled_from([STATEMENT, HEAD, "sha256"]), _bytes)
 _digests = st.lists(_digest, unique=True, max_size=3).map(tuple)
-_mentions = st.dictionaries(_digest, st.booleans(), max_size=3)
 _types = st.sampled_from(["urn:a", "urn:b"])
 
 
@@ -64,7 +63,7 @@ def batches(draw: st.DrawFn) -> list[Batch]:
             match draw(st.sampled_from(["statement", "sealed", "opened", "unreadable"])):
                 case "statement":
                     leaf = str(index).encode()
-                    row = Shelved(index, leaf, draw(_types), draw(_bytes), draw(_digests), draw(_mentions))
+                    row = Shelved(index, leaf, draw(_types), draw(_bytes), draw(_digests), draw(_digests))
                     batch.statements.append(row)
                 case "sealed":
                     batch.sealed.append(Sealed(index, draw(_types), draw(_bytes)))
@@ -81,13 +80,14 @@ def batches(draw: st.DrawFn) -> list[Batch]:
 def everything(shelf: Shelf) -> list[object]:
     """All that one can ask of a shelf."""
     digests = [(name, bytes([value]) * 32) for name in (STATEMENT, HEAD, "sha256") for value in range(4)]
-    found: list[object] = [shelf.counts(), list(shelf.unreadable()), list(shelf.dangling()), shelf.last_height()]
+    found: list[object] = [shelf.counts(), list(shelf.unreadable()), shelf.last_height()]
     found += [sorted(shelf.seals(), key=lambda one: one[1]), list(shelf.unknown())]
     found += [shelf.is_foreign(value) for _, value in digests]
     for name in (None, "urn:a", "urn:b"):
         found += [list(shelf.every(name)), *[list(shelf.about(one, name)) for one in digests]]
         found += [list(shelf.mentioning(one, name)) for one in digests]
-    found += [(shelf.named(value), shelf.sealed("urn:a", value)) for _, value in digests]
+    found += [(list(shelf.named(value)), shelf.sealed("urn:a", value)) for _, value in digests]
+    found += [shelf.has(index) for index in range(25)]
     found += [shelf.leaf(index) for index in shelf.every()]
     found += [(shelf.height_of(index), shelf.height_with(index.to_bytes(32, "big"))) for index in range(25)]
     return found
@@ -335,7 +335,7 @@ def test_state_of_another_version_is_begun_anew(tmp_path: Path) -> None:
     first = judge(story, tmp_path / "log", state)
     with closing(sqlite3.connect(state)) as database, database:
         database.execute("UPDATE walked SET maker = 'glasslog of last year'")
-        database.execute("ALTER TABLE mention DROP COLUMN wanted")
+        database.execute("ALTER TABLE mention RENAME COLUMN algorithm TO kind")
     assert judge(story, tmp_path / "log", state) == first
 
 
@@ -395,4 +395,5 @@ def test_statement_of_another_type_is_found_where_one_of_ours_names_it(tmp_path:
     assert alone.outcome is Outcome.UNABLE, "the leaves are there no more"
     searched = judge(story, tmp_path / "log", tmp_path / "state")
     (found,) = [one for one in searched["rules"] if one["rule"] == "dangling-reference"]
-    assert found["result"] == ("pass" if is_logged else "fail")
+    assert found["result"] == ("pass" if is_logged else "unable")
+    assert all(instance["fact"].endswith("is not in the log") for instance in found["instances"])

@@ -60,7 +60,7 @@ def test_dishonest_claims_in_an_intact_ledger_are_named_and_leave_the_status_alo
     arguments, story = dishonest
     result = glasslog_audit(*arguments)
     assert result.returncode == 0, result.stderr
-    assert "  claims       inconsistent:" in result.stdout
+    assert "  claims       contradictory:" in result.stdout
     assert "  fail   compute-mismatch (major)" in result.stdout
     assert f"(log index {story.indices['summary']}, " in result.stdout
     value = json.loads(glasslog_audit(*arguments, "--json").stdout)

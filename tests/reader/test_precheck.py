@@ -9,12 +9,13 @@ from pathlib import Path
 import pytest
 
 from audit_ledger import LAB, OTHER_LAB, World
-from claims_ledger import HONEST, Step, Story, fixes, model, names, root, withdrawal, withdrawal_of
+from claims_ledger import HONEST, Step, Story, cite_base, fixes, model, names, root, withdrawal, withdrawal_of
 from explorer.mirrors import write_mirror
 from glasslog.bundle.verifying import verify_bundle
 from glasslog.claims import Judgement, Outcome, Question, trace
 from glasslog.predicates.values import HEAD, RECORDS, TENSORS
 from glasslog.statement import Statement
+from glasslog_api.releases import list_releases
 from glasslog_reader.lookup import Entry, open_lookup
 from glasslog_reader.precheck import Problem, find_problems, make_claims, precheck
 
@@ -64,13 +65,12 @@ CHANGES: dict[str, Callable[[Story], Story]] = {
     "step-gap": lambda story: story.change("tune-2", first_step=8),
     "contamination": lambda story: story.change("evaluation", dataset=names(RECORDS, "corpus"), bar=None),
     "bar-changed": lambda story: story.change("evaluation", threshold="0.80"),
-    "dangling-reference": lambda story: story.change("release", runs=(names(HEAD, "no such run"),)),
     "output-mismatch": lambda story: story.change("release", runs=(names(HEAD, "base-run"),)).change(
         "tuned", base_model=(), base_model_relation=None
     ),
     "compute-mismatch": lambda story: story.change("summary", compute="100"),
-    "licence-widened": lambda story: others_base(story).change("base", license="CC-BY-NC-SA-4.0"),
-    "withdrawn-used": lambda story: others_base(story).add(
+    "licence-widened": lambda story: cite_base(others_base(story)).change("base", license="CC-BY-NC-SA-4.0"),
+    "withdrawn-used": lambda story: cite_base(others_base(story)).add(
         "gone", Step(OTHER_LAB, withdrawal("base", TENSORS)), after="base"
     ),
 }
@@ -97,6 +97,16 @@ def test_no_part_of_an_honest_publication_is_a_contradiction(first: int, tmp_pat
     statements = [statement_of(story, name) for name in PUBLICATION]
     for part in (statements[first:], statements[:first] + statements[first + 1 :]):
         assert contradictions(precheck(part, LAB, None)) == set()
+
+
+def test_another_members_attestation_that_is_not_cited_blocks_nothing(tmp_path: Path) -> None:
+    def make() -> Story:
+        story = others_base(story_until("release")).change("base", license="CC-BY-NC-ND-4.0")
+        return story.add("gone", Step(OTHER_LAB, withdrawal("base", TENSORS)), after="base")
+
+    problems = check(make, PUBLICATION, tmp_path)
+    assert not any(problem.is_failure for problem in problems)
+    assert {problem.rule for problem in problems} >= {"licence-widened", "licence-forbids", "withdrawn-used"}
 
 
 def test_a_logged_attestation_counts_at_its_logged_index(tmp_path: Path) -> None:
@@ -168,3 +178,18 @@ def test_the_bundles_of_a_lineage_give_the_same_trace_as_the_whole_log(
     assert not found & {"sibling", "own sibling", "usage"}
     assert trace(claims, root("tuned")) == trace(whole, root("tuned"))
     assert contradictions(find_problems(claims)) == set()
+
+
+def test_verify_shows_competing_claims_and_no_third_partys_withdrawal(tmp_path: Path) -> None:
+    story = story_until("release")
+    story.add("squatted", Step(OTHER_LAB, model("base", version="theirs")), after="corpus")
+    story.add("taken", Step(OTHER_LAB, model("tuned", license="MIT")), after="corpus")
+    story.add("their gone", Step(OTHER_LAB, withdrawal("base", TENSORS))).add("gone", Step(LAB, withdrawal("corpus")))
+    with open_lookup(*mirror(story.grow(), tmp_path)) as lookup:
+        entries = lookup.lineage(root("tuned"), LAB, segments=False)
+    (released,) = list_releases(entries, LAB)
+    claims, is_contested = released.list_claims(entries)
+    assert [(claim.author, claim.licenses) for claim in claims] == [(OTHER_LAB, ("MIT",)), (LAB, ("Apache-2.0",))]
+    assert is_contested
+    (note,) = released.note_withdrawn_inputs(entries)
+    assert note.startswith(f"{LAB} withdrew the dataset")

@@ -36,6 +36,7 @@ class History:
     edit: Edit
     at: str
     also: str = ""
+    is_gap: bool = False  # it leaves information missing, so the rule is undetermined and does not fail
 
     def __str__(self) -> str:
         return f"{self.rule}: {self.what}"
@@ -50,6 +51,7 @@ class History:
 
     def alter(self, story: Story) -> Story:
         self.edit(story)
+        story.gap = self.rule if self.is_gap else ""
         return story
 
 
@@ -61,7 +63,7 @@ def other_terms(story: Story, *, by: str = LAB, action: str = "train", **members
 
 
 def mining_reserved(story: Story) -> Story:
-    other_terms(story, by=OTHER_LAB, action="mine", target=(Resource(uri="https://news.example"),))
+    other_terms(story, action="mine", target=(Resource(uri="https://news.example"),))
     state = Reservation(reserved="none-found")
     return story.change("corpus", reservation=state, sources=(Resource(uri="https://news.example"),))
 
@@ -127,14 +129,13 @@ DISHONEST: tuple[History, ...] = (
             lambda s: s.change("tune-run", initial_weights=fixes(TENSORS, "first")).add(
                 "first", Step(OTHER_LAB, told.model("first", derivation=derivation("base")))), "tune-run"),
     History("one segment of a training run is never logged", "step-gap", lambda s: s.drop("tune-1"), "tune-run tune-2",
-            "dangling-reference compute-mismatch"),
+            is_gap=True),
     History("a segment does not go on from the one before", "step-gap",
-              lambda s: s.change("tune-2", previous_head=fixes(HEAD, "other")), "tune-run tune-2",
-              "dangling-reference"),
+              lambda s: s.change("tune-2", previous_head=fixes(HEAD, "other")), "tune-run tune-2"),
     History("a segment begins some steps behind the end of the one before", "step-gap",
             lambda s: s.change("tune-2", first_step=8), "tune-run tune-2"),
     History("a segment declares that updates were not recorded", "step-gap",
-            lambda s: s.change("tune-2", seams=(SEAM_GAP,)), "tune-run tune-2"),
+            lambda s: s.change("tune-2", seams=(SEAM_GAP,)), "tune-run tune-2", is_gap=True),
     History("a segment is logged twice, in two ways", "step-gap", lambda s: s.copy("again", "tune-2", flop="7"),
             "tune-run again", "beacon-early"),
     History("a segment does steps again that the one before had done", "step-gap",
@@ -150,9 +151,9 @@ DISHONEST: tuple[History, ...] = (
     History("a run committed to the order of a data set that it does not declare", "undeclared-data",
               lambda s: s.change("tune-run", data_order=fixes(ORDER, "holdout", "order")), "holdout tune-run"),
     History("an examiner carried a segment out again and it came out otherwise", "replay-diverged",
-              lambda s: s.change("replay", outcome="diverged", sampled=(exact("diverged"),)), "replay"),
+              lambda s: s.change("replay", outcome="diverged", sampled=(exact("diverged"),)), "tune-run replay"),
     History("a replay is called exact though a segment in it diverged", "replay-diverged",
-              lambda s: s.change("replay", sampled=(exact("diverged"),)), "replay"),
+              lambda s: s.change("replay", sampled=(exact("diverged"),)), "tune-run replay"),
     History("the bar for an evaluation is logged after the result", "bar-after-result",
               lambda s: s.move("bar", after="secret-result").change(
                   "evaluation", bar=Resource(digest={STATEMENT: bar_id()})), "evaluation bar"),
@@ -168,12 +169,12 @@ DISHONEST: tuple[History, ...] = (
               lambda s: s.change("evaluation", harness=undated("other")), "bar evaluation"),
     History("a result is on fewer samples than its bar asks for", "bar-changed",
             lambda s: s.change("evaluation", sample_size="5"), "bar evaluation"),
-    History("a bar is set a second time, lower", "bar-changed", second_bar, "bar again", "file-drawer"),
+    History("a bar is set a second time, lower", "bar-changed", second_bar, "bar again"),
     History("a sealed bar is announced and was never sealed", "seal-mismatch", lambda s: s.drop("seal", "opening"),
-            "announcement", "file-drawer dangling-reference"),
+            "announcement", is_gap=True),
     History("a sealed bar is opened as another one", "seal-mismatch",
               lambda s: s.add("opening", Step(LAB, lambda t: told.reveal(t, threshold="0.5")), after="announcement"),
-              "opening", "bar-changed file-drawer unopened-seals"),
+              "opening", "bar-changed unopened-seals"),
     # --- major
     History("an author relies on entries it signed after the key was reported stolen", "signed-after-compromise",
               lambda s: s.change("notice", last_trusted_entry=1), "finding notice overlap"),
@@ -185,15 +186,15 @@ DISHONEST: tuple[History, ...] = (
               .copy("second", "notice").by("second", OTHER_LAB).change("second", key=told.key_of(LAB))
               .change("notice", key=told.key_of(LAB)), "usage notice withdrawal second"),
     History("a release names a result that was never logged", "dangling-reference",
-              lambda s: s.drop("evaluation"), "release", "file-drawer"),
+              lambda s: s.drop("evaluation"), "release", is_gap=True),
     History("a replay is of a run that was never logged", "dangling-reference",
-              lambda s: s.change("replay", run=fixes(HEAD, "no run")), "replay"),
+              lambda s: s.change("replay", run=fixes(HEAD, "no run")), "replay", is_gap=True),
     History("weights are released that no run and no model in the log leads to", "orphan-weights",
               lambda s: s.about("release", subject(TENSORS, "found")).change("release", runs=()), "release",
               "release-unevaluated"),
     History("an examiner finds a model derived from another, and nobody declared it", "undeclared-derivation",
-              lambda s: s.add("foreign", Step(OTHER_LAB, told.model("foreign")), after="tuned").change(
-                  "finding", reference=names(TENSORS, "foreign")), "tuned foreign finding"),
+              lambda s: s.add("foreign", Step(OTHER_LAB, told.model("foreign")), after="tuned").add(
+                  "finding", Step(OTHER_LAB, told.evidence("tuned", "foreign"))), "tuned finding"),
     History("a data set is committed to after the run on it began", "data-committed-late",
               lambda s: s.move("corpus", after="tuned"), "base-run tune-run corpus"),
     History("a model is trained on data whose terms forbid it", "licence-forbids", other_terms, "no base-run tune-run"),
@@ -227,7 +228,7 @@ DISHONEST: tuple[History, ...] = (
               "usage usage-there"),
     History("crawled data is trained on and nobody looked for reservations of rights", "reservation-ignored",
               lambda s: s.change("corpus", reservation=Reservation(reserved="not-checked")),
-              "corpus base-run tune-run"),
+              "corpus base-run tune-run", is_gap=True),
     History("data is crawled from a source that had reserved it", "reservation-ignored", mining_reserved,
             "corpus no base-run tune-run"),
     History("a run begins on a data set that had been withdrawn", "withdrawn-used",
@@ -249,12 +250,11 @@ DISHONEST: tuple[History, ...] = (
     History("a result says that it failed, by values that passed", "released-below-bar",
               lambda s: s.change("evaluation", passed=False), "evaluation release"),
     History("a bar's day has come and no result is logged", "file-drawer", lambda s: s.drop("secret-result"),
-            "opening"),
+            "opening", is_gap=True),
     History("a sealed bar is not opened by the day it was promised for", "file-drawer", lambda s: s.drop("opening"),
-            "announcement", "dangling-reference unopened-seals"),
+            "announcement", "unopened-seals", is_gap=True),
     History("a sealed bar is opened after the day it was promised for", "file-drawer",
-              lambda s: s.add("opening", Step(LAB, opened_late, DAY * 40), after="withdrawal"), "announcement opening",
-              "dangling-reference"),
+              lambda s: s.add("opening", Step(LAB, opened_late, DAY * 40), after="withdrawal"), "announcement opening"),
     History("a release that missed its pre-registered threshold is withdrawn as an error", "released-below-bar",
             lambda s: s.change("evaluation", value="0.50", passed=False).add(
                 "gone", Step(LAB, told.withdrawal_of("release"))), "evaluation release"),
@@ -266,7 +266,7 @@ DISHONEST: tuple[History, ...] = (
             lambda s: s.change("summary", compute="9000"), "base-run tune-run summary"),
     History("training passes a threshold of the law and no compute is declared", "compute-mismatch",
               lambda s: s.change("tune-1", flop=str(10**23)).change("summary", compute=None),
-              "base-run tune-run summary"),
+              "base-run tune-run summary", is_gap=True),
     History("compute is declared just below a threshold that the segments reach", "compute-mismatch",
               lambda s: s.change("tune-1", flop=str(10**25)).change("summary", compute=str(10**25 - 1)),
               "base-run tune-run summary"),
@@ -284,19 +284,19 @@ DISHONEST: tuple[History, ...] = (
     History("a sealed entry is never opened", "unopened-seals",
             lambda s: s.drop("announcement", "opening", "secret-result"), "seal"),
     History("a model is stated without a licence", "licence-unknown", lambda s: s.change("tuned", license=None),
-            "tuned"),
+            "tuned", is_gap=True),
     History("two labs state the very same weights", "same-tensors-elsewhere",
-              lambda s: s.copy("taken", "tuned").by("taken", OTHER_LAB), "tuned taken"),
+              lambda s: s.copy("taken", "tuned").by("taken", OTHER_LAB), "tuned taken", is_gap=True),
     History("a statement is not of the form that its type declares", "unreadable-statement",
               lambda s: s.add("odd", Step(LAB, lambda _: odd_statement())), "odd"),
 )  # fmt: skip
 
 
-def list_failures(judgement: Judgement) -> list[Found]:
-    """Every rule that fails, with all leaves that it rests on. Two rules never fail: their gaps are listed."""
+def list_failures(judgement: Judgement, gap: str = "") -> list[Found]:
+    """Every rule that fails, with all leaves that it rests on. Of ``gap`` and two others, the gaps are listed."""
     found: list[Found] = []
     for result in judgement.results:
-        worst = Outcome.UNABLE if result.rule.name in ("unopened-seals", "orphan-weights") else Outcome.FAIL
+        worst = Outcome.UNABLE if result.rule.name in (gap, "unopened-seals", "orphan-weights") else Outcome.FAIL
         if result.outcome is worst:
             failed = [one for one in result.kept if one.outcome is worst]
             leaves = sorted({index for one in failed for index in one.indices})
@@ -313,7 +313,7 @@ def judge_story(story: Story) -> list[Found]:
     false = any(rule.question is Question.CLAIMS and rule.severity.weighs for rule in failed)
     assert (judgement.consistency is ClaimsVerdict.INCONSISTENT) == false
     assert (judgement.signer is SignerVerdict.UNKNOWN) == any(rule.question is Question.SIGNER for rule in failed)
-    return list_failures(judgement)
+    return list_failures(judgement, story.gap)
 
 
 HISTORIES = (

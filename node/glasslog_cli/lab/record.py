@@ -13,7 +13,7 @@ import typer
 
 from glasslog.errors import ProtocolError
 from glasslog.predicates.training_run import TrainingRun
-from glasslog.predicates.values import RECORDS, TENSORS, Resource
+from glasslog.predicates.values import RECORDS, STATEMENT, TENSORS, Resource
 from glasslog.statement import Statement
 from glasslog_api.references import References
 from glasslog_cli.lab.emit import Destination, emit, with_destination
@@ -356,14 +356,15 @@ def replay(
 
 
 def _find(field: str, words: Sequence[str], places: Places | None = None) -> list[Resource]:
-    """Return the data sets or the parent of a run, each by its root alone: digits, a statement, an index, weights."""
+    """Return the data sets or the parent of a run, each by its root, and by its attestation's id if known."""
     references, found = References(places or Places()), list[Resource]()
     algorithm = RECORDS if field == "datasets" else TENSORS
     for word in words:
         for one in references.refer(TrainingRun, field, word, many=field == "datasets", digits=algorithm):
             if algorithm not in (one.digest or {}):
                 raise OperatingError("RECORD-10", f"{word[:80]!r} gives no root, which is 32 bytes")
-            found.append(Resource(digest={algorithm: (one.digest or {})[algorithm]}))  # a name may be a secret
+            digests = {key: value for key, value in (one.digest or {}).items() if key in (algorithm, STATEMENT)}
+            found.append(Resource(digest=digests))  # a name may be a secret
     return found
 
 

@@ -11,6 +11,7 @@ from glasslog_api.verdict import REFUSED, ReleaseFacts, VerificationError, Verif
 from glasslog_api.verifying import verify
 from glasslog_cli.output import print_error, print_json, print_line, wrap
 from glasslog_host.contexts import PolicyUsed
+from glasslog_host.texts import quote
 from glasslog_lab.progress import show_stages
 
 _REASONS_SHOWN = 20
@@ -45,6 +46,13 @@ def _name(release: ReleaseFacts) -> str:
 def _describe(model: VerifiedModel) -> Iterator[str]:
     release = model.release
     yield f"VERIFIED: {_name(release)}"
+    if model.claims:
+        text = f"{len(model.claims)} authors entered these weights{', with conflicting claims' * model.contested}."
+        yield from _row("claims", f"{text} The log shows who entered them first, not who made them")
+    for claim in model.claims:
+        withdrawn = "" if claim.withdrawn is None else f", withdrawn ({claim.withdrawn})"
+        text = f"{claim.author} as {quote(claim.name)}, {' and '.join(claim.licenses) or 'no licence given'}"
+        yield from _row("", f"{text}{withdrawn} (log index {claim.log_index})")
     if model.files is None:
         yield from _row("weights", "match. No other file was compared: code and configuration are not verified")
     else:

@@ -124,7 +124,10 @@ class _Walk:
         self._entries: dict[int, Entry] = {}
         self._waiting: dict[str, _Wanted] = defaultdict(_Wanted)
         self._known: set[tuple[str, bytes]] = set()  # the ids and heads of the entries so far
+        self._own: set[tuple[str, bytes]] = set()  # their authors and ids
         self._shared: set[bytes] = set()  # of these, others' model and dataset attestations are the earliest only
+        self._cited_ids: set[bytes] = set()  # what the author cites by id, and what those whom it cites do
+        self._cited: dict[str, None] = {author: None}  # searched first: no third party can use up their limits
         self._asked: set[tuple[Query, bytes]] = set()
         self._omitted: list[str] = []
         self._bundles: set[int] = set()
@@ -142,11 +145,14 @@ class _Walk:
             if entry.index not in self._entries:
                 self._entries[entry.index] = entry
                 self.follow(entry)
+            if entry.id in self._cited_ids:
+                self._cited[entry.author] = None
 
     def follow(self, entry: Entry, *, is_pending: bool = False) -> None:
         """Queue what an entry refers to."""
         predicate, wanted = entry.predicate, self._waiting[entry.author]
         self._known |= {(STATEMENT, entry.id), *((HEAD, head) for head in _list_subjects(entry, (HEAD,)))}
+        self._own |= set() if is_pending else {(entry.author, entry.id)}
         if predicate is None or not (is_pending or entry.type in _FOLLOWED):
             return
         if isinstance(predicate, TrainingRun):
@@ -163,7 +169,7 @@ class _Walk:
     def finish(self) -> Related:
         """Follow all references, then add the withdrawals of what was found."""
         while self._waiting:
-            author = self._author if self._author in self._waiting else next(iter(self._waiting))
+            author = next(name for name in (*self._cited, *self._waiting) if name in self._waiting)
             if (wanted := self._waiting.pop(author)) != _Wanted():
                 self._expand(author, wanted)
         by_author: dict[str, list[Entry]] = defaultdict(list)
@@ -188,7 +194,9 @@ class _Walk:
         self.add(self._by_author(author, wanted.subjects, DIGEST_ROLES, _RIGHTS))
         runs = wanted.runs | self._waiting[author].runs  # now, so that their segments' heads are known below
         self.add(self._by_author(author, runs if self._wants_segments else (), DIGEST_ROLES, _SEGMENT))
-        ids = [digest for digest in wanted.ids if (STATEMENT, digest) not in self._known]
+        self._cited_ids |= wanted.ids if author in self._cited else set()
+        self.add([entry for entry in self._entries.values() if entry.id in wanted.ids])
+        ids = [digest for digest in wanted.ids if (author, digest) not in self._own]  # another's copy is not enough
         self.add(self._by_author(author, ids, _ID, _ORIGINS | _RESULTS | _RIGHTS))
         searches = (
             (wanted.shared, _SUBJECT, _WORKS),

@@ -26,7 +26,6 @@ from glasslog.claims.attribution import (
 )
 from glasslog.claims.claim import Claim, P_co, digest_of
 from glasslog.claims.ledger import Claims
-from glasslog.claims.runs import list_segments as list_segments  # noqa: PLC0414 - until profiles.py imports it from there
 from glasslog.dating import DateOf
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.dataset import Dataset
@@ -225,10 +224,6 @@ class Lineage:
             self.nodes[root] for root, models in self.models.items()
             if models and root not in made and not any(model.said.base_model for model in models)
         ]  # fmt: skip
-
-    def split(self) -> tuple[list[Derivation], list[Derivation]]:
-        """Return the edges; to be deleted when answers.py no longer calls it."""
-        return list(self.edges), []
 
     @property
     def indices(self) -> tuple[int, ...]:

@@ -14,8 +14,9 @@ from typing import TypeAlias
 from glasslog.claims.claim import Claim, digest_of
 from glasslog.claims.ledger import Claims
 from glasslog.claims.licences import Trait, read_traits
-from glasslog.claims.lineage import Lineage, list_segments
+from glasslog.claims.lineage import Lineage
 from glasslog.claims.rules.releasing import count_flop
+from glasslog.claims.runs import list_segments
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.evaluation import Evaluation
 from glasslog.predicates.model import Model

@@ -80,7 +80,7 @@ class Judged:
     @property
     def line(self) -> str:
         """The fact, after whose attestation of what it is about."""
-        return self.fact if self.author is None else f"{self.subject} of {self.author}: {self.fact}"
+        return self.fact if self.author is None else f"{self.subject}, entered by {self.author}: {self.fact}"
 
     def to_value(self) -> dict[str, object]:
         """Return the JSON object of a report, without the outcome."""

@@ -27,11 +27,13 @@ CONTENT: Mapping[PredicateType, str] = {Model: TENSORS, Dataset: RECORDS, Traini
 class Wanted:
     """What a member refers to: a statement of one of these kinds, of any where none is named.
 
-    With ``by_id`` it is this statement that is meant, and not whatever has the same content.
+    With ``by_id`` it is this statement that is meant, and not whatever has the same content. With ``cites`` the
+    reference has the id beside the content, to say whose attestation of it is meant (Q6).
     """
 
     kinds: tuple[PredicateType, ...] = ()
     by_id: bool = False
+    cites: bool = False
 
     @property
     def algorithms(self) -> tuple[str, ...]:
@@ -40,17 +42,18 @@ class Wanted:
 
 
 _MODEL, _DATASET, _RUN = Wanted((Model,)), Wanted((Dataset,)), Wanted((TrainingRun,))
+_CITED_MODEL, _CITED_DATASET = Wanted((Model,), cites=True), Wanted((Dataset,), cites=True)
 
 # By record and field. Members that are not here name files, programs and documents, by their own digests.
 REFERENCES: Mapping[tuple[type[object], str], Wanted] = {
     (ApiUsage, "agreement"): Wanted((Rights,)),
     (BuildDefinition, "resolved_dependencies"): Wanted((Dataset, Model)),
     (ContentSummary, "base_models"): _MODEL,
-    (Source, "datasets"): _DATASET,
+    (Source, "datasets"): _CITED_DATASET,
     (Source, "models"): _MODEL,
     (Dataset, "sources"): _DATASET,
-    (Dataset, "generated_by"): _MODEL,
-    (Dataset, "derived_from"): _DATASET,
+    (Dataset, "generated_by"): _CITED_MODEL,
+    (Dataset, "derived_from"): _CITED_DATASET,
     (Dataset, "rights"): Wanted((Rights,)),
     (Derivation, "sources"): _MODEL,
     (Evaluation, "dataset"): _DATASET,
@@ -58,17 +61,17 @@ REFERENCES: Mapping[tuple[type[object], str], Wanted] = {
     (EvaluationBar, "dataset"): _DATASET,
     (Finding, "suspect"): Wanted((Model, Dataset)),
     (Finding, "reference"): Wanted((Model, Dataset)),
-    (Model, "base_model"): _MODEL,
+    (Model, "base_model"): _CITED_MODEL,
     (RecordedState, "run"): _RUN,
     (Release, "model"): Wanted((Model,), by_id=True),
-    (Release, "runs"): _RUN,
+    (Release, "runs"): Wanted((TrainingRun,), cites=True),
     (Release, "evaluations"): Wanted((Evaluation,)),
     (Release, "content_summary"): Wanted((ContentSummary,)),
     (Replay, "run"): _RUN,
     (ReplayedSegment, "segment"): Wanted((TrainingSegment,)),
     (Rights, "target"): Wanted((Dataset, Model)),
-    (TrainingRun, "parent"): _MODEL,
-    (TrainingRun, "datasets"): _DATASET,
+    (TrainingRun, "parent"): _CITED_MODEL,
+    (TrainingRun, "datasets"): _CITED_DATASET,
     (TrainingSegment, "run"): _RUN,
     (TrainingSegment, "checkpoint"): _MODEL,
     (Withdrawal, "target"): Wanted(by_id=True),
@@ -100,4 +103,5 @@ def refer_to(statement: Statement, wanted: Wanted) -> Resource:
     digest = next((one.digest[algorithm] for one in read_subjects(statement) if algorithm in one.digest), None)
     if algorithm == STATEMENT or not isinstance(digest, bytes):
         algorithm, digest = STATEMENT, statement_id(statement)
-    return Resource(name=name if isinstance(name, str) else None, digest={algorithm: digest})
+    cited = {STATEMENT: statement_id(statement)} if wanted.cites else {}
+    return Resource(name=name if isinstance(name, str) else None, digest={algorithm: digest, **cited})

@@ -1,6 +1,6 @@
 """A model is placed somewhere for others to use, with the summary of what it was trained on.
 
-The summary follows the template of July 2025 for Article 53(1)(d) of Regulation (EU) 2024/1689.
+The summary follows the Commission's template C(2025) 8311 for Article 53(1)(d) of Regulation (EU) 2024/1689.
 """
 
 from __future__ import annotations

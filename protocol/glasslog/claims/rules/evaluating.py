@@ -32,7 +32,7 @@ def _list_results(case: Case) -> Iterator[Claim[Evaluation]]:
 
 def _sealed_bars(case: Case, author: str | None = None) -> list[Bar]:
     claims = case.claims if author is None else case.claims.by(author)
-    if claims.membership is None or (author is None and not any(case.every(EvaluationBar))):
+    if claims.membership is None or (author is None and not any(case.ever(EvaluationBar))):
         return []
     log = (Logged(one.index, one.author, one.day, claims.statement(one)) for one in claims.every(EvaluationBar))
     return list_bars(log, genesis_hash=claims.membership.genesis_hash, today=day_of(claims.now))
@@ -98,7 +98,7 @@ def bar_changed(case: Case) -> Iterator[Judged]:
         at = (evaluation.index, bar.index)
         yield passed(*at) if other is None else failed(f"its {other} is not the bar's", *at)
     first: dict[tuple[object, ...], Claim[EvaluationBar]] = {}
-    for bar in case.every(EvaluationBar):
+    for bar in case.ever(EvaluationBar):
         if bar.said.sealed is not None or bar.digest(TENSORS) is None:
             continue
         key = (bar.author, bar.digest(TENSORS), bar.said.metric, digest_of(bar.said.dataset, RECORDS))
@@ -148,7 +148,7 @@ def seal_mismatch(case: Case) -> Iterator[Judged]:
         else:
             yield passed(bar.leaf, held)
     opened = {bar.opened_at for bar in bars}
-    for claim in case.every(EvaluationBar):
+    for claim in case.ever(EvaluationBar):
         if any(digest_of(one, SEALED) for one in claim.said.evidence):
             first = claim.index in opened or any(
                 bar.author == claim.author and bar.opened_at is not None and bar.opened_at < claim.index
@@ -227,7 +227,7 @@ def file_drawer(case: Case) -> Iterator[Judged]:
     """Judge by the day of the last height."""
     claims = case.claims
     today = day_of(claims.now)
-    for bar in case.every(EvaluationBar):
+    for bar in case.ever(EvaluationBar):
         if bar.said.due is None or bar.said.sealed is not None:
             continue
         answers = [one.index for one in claims.by(bar.author).mentioning(Evaluation, STATEMENT, bar.id)]

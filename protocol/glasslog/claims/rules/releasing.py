@@ -18,8 +18,8 @@ from glasslog.predicates.training_run import TrainingRun
 from glasslog.predicates.values import TENSORS
 
 THRESHOLDS = {
-    10**23: "10^23, from which a model counts as general-purpose",
-    10**25: "10^25, from which a model is presumed to have systemic risk",
+    10**23: "10^23, above which a model counts as general-purpose",
+    10**25: "10^25, above which a model is presumed to have systemic risk",
 }
 """FLOP: Commission guidelines C(2025) 5045, paragraph 17, and Regulation (EU) 2024/1689 Article 51(2)."""
 
@@ -107,7 +107,7 @@ def _judge_compute(claims: Claims, summary: Claim[ContentSummary], lineage: Line
     stated, (total, gaps) = summary.said.compute, count_flop(claims, lineage)
     at = (summary.index, *sorted(run.index for head, run in lineage.runs.items() if lineage.nodes[head].cited))
     declared = 0 if stated is None else int(stated)
-    crossed = [word for least, word in THRESHOLDS.items() if declared < least <= total]
+    crossed = [word for least, word in THRESHOLDS.items() if declared <= least < total]
     if crossed:
         fact = f"the lineage has {total} FLOP, over {crossed[-1]}; {stated or 'nothing'} is declared"
         return unable(fact, *at) if stated is None else failed(fact, *at)
@@ -128,7 +128,7 @@ def _judge_compute(claims: Claims, summary: Claim[ContentSummary], lineage: Line
     "summary-mismatch",
     Severity.MAJOR,
     holds="the summary of training content fits the statements of the data sets that the model was trained on",
-    cites="Regulation (EU) 2024/1689 Article 53(1)(d); template of the AI Office of 2025-07-24",
+    cites="Regulation (EU) 2024/1689 Article 53(1)(d); Commission template C(2025) 8311 of 5 December 2025",
     shows="Summary and data-set statements cannot both be right.",
     does_not_show="Which is; or that data which nobody stated was not used.",
 )

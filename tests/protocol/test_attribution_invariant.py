@@ -1,0 +1,182 @@
+"""Q6: no attestation of a third party, unless it is a graded finding or a replay, harms another author's claim."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
+from functools import cache
+from typing import Literal, TypeAlias
+
+import pytest
+from hypothesis import HealthCheck, given, settings
+from hypothesis import strategies as st
+
+import claims_ledger as told
+from audit_ledger import LAB, OTHER_LAB
+from claims_ledger import Step, Story, names, root, subject
+from example_counts import few
+from glasslog.claims import Claims, ClaimsReader, Judgement, Outcome, assess
+from glasslog.claims.claim import read_entry
+from glasslog.claims.memory_shelf import MemoryShelf
+from glasslog.claims.shelf import Height, Sealed
+from glasslog.entry import STATEMENT_START, number_entry
+from glasslog.predicates.base import Subject
+from glasslog.predicates.examining import GradedFinding, Replay
+from glasslog.predicates.pinning import pin_base
+from glasslog.predicates.rights import Rule as Term
+from glasslog.predicates.values import HEAD, RECORDS, STATEMENT, TENSORS, Quantity, Resource
+from glasslog.predicates.vocabulary import PREDICATES
+from glasslog.predicates.withdrawal import Withdrawal
+from glasslog.statement import Statement, encode_statement
+from predicate_values import predicates
+from tamperings.histories import DISHONEST, Edit
+
+THIRD_PARTIES = ("third.example", "fourth.example")
+CHECKS = (GradedFinding, Replay)
+CONTENT = [(TENSORS, "tuned"), (TENSORS, "base"), (RECORDS, "corpus"), (RECORDS, "holdout"), (HEAD, "tune-run")]
+Intrusion: TypeAlias = tuple[int, str, Statement]  # before which step, by whom, what
+
+
+def on_anothers_base(story: Story) -> Story:
+    for name in ("corpus", "corpus-terms", "base-run", "base-1", "base"):
+        story.by(name, OTHER_LAB)
+    return story
+
+
+def on_a_pinned_base(story: Story) -> Story:
+    pin = pin_base("org/base", "ab" * 20, root("base"))
+    story.drop("base-run", "base-1", "base", "summary", "finding")
+    return story.change("tuned", base_model=(pin,)).change("release", content_summary=None)
+
+
+HONEST: list[Edit] = [
+    lambda story: story,
+    lambda story: told.cite_base(on_anothers_base(story)),
+    on_anothers_base,
+    on_a_pinned_base,
+]
+FAULTY = [history.edit for history in DISHONEST[1::9]]
+
+
+@cache
+def tell(number: int) -> tuple[Story, Judgement]:
+    story = Story()
+    [*HONEST, *FAULTY][number](story)
+    return story, story.tell()
+
+
+def list_statements(story: Story) -> list[Statement]:
+    leaves = (story.world.leaves[index] for index in story.indices.values())
+    found = (read_entry(leaf)[2] for leaf in leaves if leaf.startswith(STATEMENT_START))
+    return [statement for statement in found if statement["predicateType"] not in {k.type_uri() for k in CHECKS}]
+
+
+@cache
+def list_hostile() -> list[Statement]:
+    """Restrictive licences and terms, bad references, other origins, and accounts and findings that disagree."""
+    story, wild = Story(), names(TENSORS, "wild")
+    for name in ("base", "tuned"):
+        story.change(name, license="CC-BY-NC-ND-4.0", base_model=(wild, Resource(digest={STATEMENT: root("no id")})))
+    story.change("corpus", license="CC-BY-NC-SA-4.0", languages=("de",), derived_from=(names(RECORDS, "holdout"),))
+    story.change("corpus-terms", prohibitions=(Term(action="train"), Term(action="finetune")))
+    story.add("base-terms", replace(story.steps["corpus-terms"], about=subject(TENSORS, "base")))
+    story.change("base-terms", target=(names(TENSORS, "base"),))
+    story.change("base-run", datasets=(names(RECORDS, "holdout"),)).change("tune-2", flop=str(10**26), first_step=9)
+    story.change("evaluation", dataset=names(RECORDS, "corpus"), value="0.1").change("summary", compute="1")
+    story.change("finding", reference=wild).change("release", evaluations=(), license="MIT")
+    story.change("usage-there", volumes=(Quantity(unit="requests", amount="5000"),))
+    for algorithm, name in CONTENT:
+        story.add(f"gone {name}", Step(LAB, told.withdrawal(name, algorithm)))
+    story.grow()
+    return list_statements(story)
+
+
+def withdraw(target: Subject, reason: Literal["error", "safety"]) -> Statement:
+    return Withdrawal(target=Resource(digest=target.digest), reason=reason, since="2027-01-01").statement(target)
+
+
+@st.composite
+def intrusions(draw: st.DrawFn, story: Story) -> list[Intrusion]:
+    digests = [{algorithm: root(name)} for algorithm, name in CONTENT] + [
+        {STATEMENT: each} for each in story.ids.values()
+    ]
+    about = st.sampled_from(digests).map(lambda digest: Subject("it", digest))
+    kinds = tuple(kind for kind in PREDICATES if kind not in CHECKS)
+    withdrawals = st.builds(withdraw, about, st.sampled_from(["error", "safety"]))
+    statements = st.one_of(
+        st.sampled_from(list_hostile()),
+        st.sampled_from(list_statements(story)),
+        withdrawals,
+        st.builds(lambda said, target: said.statement(target), predicates(kinds), about),
+    )
+    places = st.one_of(st.just(0), st.integers(0, len(story.steps)))
+    found = draw(st.lists(st.tuples(places, st.sampled_from(THIRD_PARTIES), statements), min_size=1, max_size=6))
+    whole = draw(st.sampled_from([[], list_hostile(), list_statements(story)]))  # a whole history, in its order
+    place = draw(places)
+    return [*((place, THIRD_PARTIES[0], statement) for statement in whole), *found]
+
+
+class Reader(ClaimsReader):
+    """Takes entries without blocks: signing and auditing each example would take a second."""
+
+    def take(self, author: str, statement: Statement | bytes, time: int, height_root: bytes = b"") -> None:
+        index = len(self.batch.heights)
+        if isinstance(statement, bytes):
+            self.batch.sealed.append(Sealed(index, author, statement[-32:]))
+        else:
+            self._take(index, author, index, number_entry(author, index, encode_statement(statement)))
+        self.batch.heights.append(Height(index + 1, time, height_root))
+
+
+@dataclass(frozen=True)
+class Verdict:
+    status: int
+    failed: frozenset[str]
+    undetermined: frozenset[str]
+
+
+def judge(number: int, inserted: Sequence[Intrusion]) -> Verdict:
+    story, judgement = tell(number)
+    reader, shelf = Reader(), MemoryShelf()
+    for place, name in enumerate([*story.steps, None]):
+        time = judgement.claims.now if name is None else judgement.claims.time_of(story.indices[name])
+        for _, author, statement in (intrusion for intrusion in inserted if intrusion[0] == place):
+            reader.take(author, statement, time)
+        if name is not None:
+            leaf = story.world.leaves[story.indices[name]]
+            said = read_entry(leaf)[2] if leaf.startswith(STATEMENT_START) else leaf
+            reader.take(story.steps[name].author, said, time, story.roots[name])
+    shelf.add(reader.batch)
+    claims = Claims(shelf)
+    claims.tenures = judgement.claims.tenures
+    assessment = assess(claims, judgement.report, root("tuned"), publisher=LAB)
+    failed, undetermined = (
+        frozenset(result.rule.name for result in assessment.judgement.weighing if result.counts[outcome])
+        for outcome in (Outcome.FAIL, Outcome.UNABLE)
+    )
+    return Verdict(assessment.status, failed, undetermined)
+
+
+@cache
+def judge_alone(number: int) -> Verdict:
+    return judge(number, [])
+
+
+@pytest.mark.parametrize("number", range(len(HONEST)))
+def test_an_honest_claim_stays_consistent_behind_a_whole_hostile_or_copied_history(number: int) -> None:
+    assert judge_alone(number).status == 0
+    for whole in (list_hostile(), list_statements(tell(number)[0])):
+        assert judge(number, [(0, THIRD_PARTIES[0], statement) for statement in whole]) == judge_alone(number)
+
+
+@settings(max_examples=few(40), derandomize=True, deadline=None, suppress_health_check=list(HealthCheck))
+@given(st.data())
+def test_third_parties_cause_no_failure_and_no_gap(data: st.DataObject) -> None:
+    number = data.draw(st.integers(0, len(HONEST) - 1) | st.integers(len(HONEST), len(HONEST) + len(FAULTY) - 1))
+    story, _ = tell(number)
+    inserted = data.draw(intrusions(story))
+    before, after = judge_alone(number), judge(number, inserted)
+    assert after.failed <= before.failed
+    assert before.failed - after.failed <= {"data-committed-late"}, "only an earlier commitment removes a failure"
+    assert before.status != 0 or after.status == 0
+    assert judge(number, [(len(story.steps), author, statement) for _, author, statement in inserted]) == before
