@@ -50,6 +50,8 @@ class AuditResult:
         size: The number of leaves that were audited.
         claims: Whether the attestations agree with one another: ``consistent``, ``inconsistent`` or ``unable``;
             None if that was not checked. It does not affect ``verdict`` or ``status``.
+        result: ``claims`` with its cause: ``consistent``, ``contradictory``, ``incomplete``, ``contested``, or
+            ``undetermined`` for a broken or partly read log; None if that was not checked.
         trust_policy: The ``path``, ``source`` and ``sha256`` of the trust policy; None if there was none.
         evidence_files: The files written to ``evidence_out``.
         details: The protocol's objects, from which the command prints its text. Not a stable interface.
@@ -61,6 +63,7 @@ class AuditResult:
     next_step: str | None
     size: int
     claims: str | None
+    result: str | None = None
     trust_policy: dict[str, str | None] | None
     evidence_files: tuple[str, ...]
     details: AuditDetails = field(repr=False, compare=False)
@@ -164,6 +167,7 @@ def _make_result(
         next_step=report.next_step,
         size=report.size,
         claims=None if judgement is None else judgement.consistency.value,
+        result=None if judgement is None else judgement.result.value,
         trust_policy=policy.to_value(),
         evidence_files=tuple(map(str, evidence or ())),
         details=AuditDetails(report, seconds, judgement, dates, since, policy, value),

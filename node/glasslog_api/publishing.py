@@ -235,6 +235,8 @@ def _release(
 ) -> Publication:
     """Plan the attestations and check them; unless it is a dry run, send them and write the proof."""
     notes, dry_run, measured = request.on_note, request.dry_run, _measure(request)
+    for line in measured.list_notes():
+        notes(line)
     history = [] if session is None else session.read_history(request.name, request.version)
     own = OwnEntries("publisher", None) if session is None else session.own
     terms = {"source": request.data_source, "license": request.data_license}
@@ -396,7 +398,8 @@ def _take_fingerprint(request: _Request, measured: ModelMeasured) -> Statement |
     except OperatingError as error:
         if error.code != "IMPRINT-01":
             raise
-        request.on_note("No fingerprint is published: the model has too few large floating-point matrices.")
+        cause = measured.packing or "the model has too few large floating-point matrices"
+        request.on_note(f"No fingerprint is published: {cause}.")
         return None
     if taken.root != measured.content_root:
         refuse("FILE-05", f"{location} changed while it was read")

@@ -96,18 +96,16 @@ class Released:
     def list_evaluations(self, entries: Sequence[Entry]) -> list[Evaluation]:
         """Return the evaluations of these weights that the release cites, without withdrawn ones."""
         cited = {read_digest(reference, STATEMENT) for reference in self.release.evaluations}
-        meant: dict[bytes, tuple[Entry, Evaluation]] = {}
-        for entry, evaluation in (*select(entries, Evaluation, self.entry.author), *select(entries, Evaluation)):
-            first = meant.setdefault(entry.id, (entry, evaluation))[0]  # a copy by another author changes nothing
-            if entry.author == first.author and find_withdrawals(first, entries):
-                meant[entry.id] = entry, evaluation
-        return [
-            evaluation
-            for entry, evaluation in meant.values()
+        own = {entry.id for entry, _ in select(entries, Evaluation, self.entry.author)}
+        standing = {
+            entry.id: evaluation
+            for entry, evaluation in select(entries, Evaluation)
             if entry.id in cited
+            and (entry.id not in own or entry.author == self.entry.author)  # another author's copy does not stand in
             and (self.root is None or self.root in list_subject_digests(entry, TENSORS))
             and not find_withdrawals(entry, entries)
-        ]
+        }
+        return list(standing.values())
 
     def list_claims(self, entries: Sequence[Entry]) -> tuple[tuple[WeightsClaim, ...], bool]:
         """Return all authors' claims on the weights if the entries have several, and whether they conflict (Q6)."""

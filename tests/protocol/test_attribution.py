@@ -77,6 +77,12 @@ def test_an_attestation_logged_after_the_reference_fills_no_gap() -> None:
     assert lineage.missing[0][0].startswith(f"{LAB} neither attests")
 
 
+def test_an_own_attestation_that_is_later_withdrawn_as_an_error_resolves_nothing() -> None:
+    lineage = assess_story(told.cite_base(Story()).add("undo", Step(LAB, told.withdrawal_of("base"))), "tuned").lineage
+    assert {edge.basis for edge in lineage.edges if edge.source == root("base")} == {Basis.NONE}
+    assert "withdrawn as an error" in lineage.missing[0][0]
+
+
 def test_what_a_cited_author_logs_later_changes_nothing() -> None:
     story = told.cite_base(Story())
     for name in ("corpus", "corpus-terms", "base-run", "base-1", "base"):

@@ -98,13 +98,14 @@ def resolve(claims: Claims, by: Claim[Predicate], kind: type[Work], reference: o
             candidates = _group(view, found)
             if candidates:
                 return Resolved(digest, Basis.ID, candidates, len(candidates) == 1, pin)
+            break
     if digest is None:
         return Resolved(None, Basis.NONE)
     if candidates := _group(own, _find_works(own, kind, digest, by)):
         return Resolved(digest, Basis.OWN, candidates, binds=True, pin=pin)
     if kind is Model and (pin is not None or own.find_pin(by.author, digest) is not None):
         return Resolved(digest, Basis.PIN, pin=pin)
-    candidates = _group(earlier, _find_works(earlier, kind, digest, by))
+    candidates = _group(earlier, (work for work in _find_works(earlier, kind, digest, by) if work.author != by.author))
     basis = Basis.NONE if not candidates else Basis.DIGEST if len(candidates) == 1 else Basis.AMBIGUOUS
     return Resolved(digest, basis, candidates)
 

@@ -455,7 +455,7 @@ class _Walk:
         for candidate in picked:
             node = Node.of(kind, resolved.digest or b"", candidate.attestations[0])
             node = replace(node, basis=resolved.basis, cited=is_cited)
-            view = self._own if candidate.author == self._own.author else candidate.view
+            view = self._own if self._own.counts(candidate.attestations[0]) else candidate.view
             (self._cited if is_cited else self._matched).append(_Visit(node, view, at))
 
     def _pick(self, kind: PartKind, digest: bytes, resolved: Resolved[_Work]) -> tuple[Candidate[_Work], ...]:
