@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from copy import deepcopy
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -14,9 +14,10 @@ from glasslog.claims.ledger import Claims, identify
 from glasslog.claims.profiles import PROFILES
 from glasslog.claims.rule import Outcome
 from glasslog.dating import Date
+from glasslog.predicates.values import TENSORS
 from glasslog_api.auditing import date_findings, resolve_settings, run_audit
 from glasslog_api.calling import OnProgress, StrPath, optional_path, translate_errors
-from glasslog_api.identifying import read_model
+from glasslog_api.identifying import read_roots
 from glasslog_api.proving import Proof, require_policy, write_proofs
 from glasslog_host.commands import spell_command
 from glasslog_host.contexts import PolicyUsed
@@ -128,9 +129,9 @@ def assess(
         target, trusted, used = resolve_settings(log, policy)
         folder = optional_path(proofs)
         require_policy(trusted, folder)
-        root = read_model(model, on_progress)
+        roots = read_roots(model, on_progress)
         with open_auditor(log=target) as auditor:
-            claims, report = read_claims(auditor, target, trusted, root, at, on_progress)
+            claims, report, root = read_claims(auditor, target, trusted, roots, at, on_progress)
             publisher = select_publisher(claims, report, root, publisher)
             assessment = assessing.assess(claims, report, root, PROFILES.get(profile or "", ()), publisher=publisher)
             return _make_result(assessment, write_proofs(target, trusted, assessment.indices, folder), used)
@@ -168,12 +169,19 @@ def _make_result(assessment: assessing.Assessment, proofs: Mapping[int, Proof], 
 
 
 def read_claims(
-    auditor: Auditor, log: str, policy: Path | None, root: bytes, at: int | None, on_progress: OnProgress | None
-) -> tuple[Claims, Report]:
-    """Audit a log, and return its claims as of size ``at``, or of its end.
+    auditor: Auditor,
+    log: str,
+    policy: Path | None,
+    roots: Sequence[bytes],
+    at: int | None,
+    on_progress: OnProgress | None,
+) -> tuple[Claims, Report, bytes]:
+    """Audit a log, and return its claims as of size ``at``, or of its end, and the first of ``roots`` that it knows.
+
+    A model has a second root if an earlier release read its files differently.
 
     Raises:
-        OperatingError: ASSESS-02 no height ends at that size; FIND-08 the log knows ``root`` as something other than
+        OperatingError: ASSESS-02 no height ends at that size; FIND-08 the log knows the root as something other than
             a model; as ``run_audit``.
     """
     claims = auditor.claims(at)
@@ -181,9 +189,10 @@ def read_claims(
     if at is not None and claims.size != at:
         near = f"the last one before it ends at {claims.size}" if claims.size else "none ends before it"
         refuse("ASSESS-02", f"no height ends at size {at}: {near}")
+    root = next((root for root in roots if claims.about(TENSORS, root)), roots[0])
     if (found := identify(claims, root)) is not None:
         step = f"see what is said of it: {spell_command('find', root.hex(), log=log)}"
         if found.model is not None:
             step += f"; the model in question has the content root {found.model.hex()}"
         refuse("FIND-08", f"{root.hex()} is no model in this log, but {found.what}", step)
-    return claims, report
+    return claims, report, root

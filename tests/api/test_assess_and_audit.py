@@ -120,7 +120,7 @@ def test_reference_by_log_index_falls_back_to_the_default_log(monkeypatch: pytes
         attest_model("model", base_model=index)
     monkeypatch.setenv("GLASSLOG_LOG", "replica")
     unverified = attest_model("model", base_model=index)
-    assert [*unverified.statement["predicate"]["baseModel"][0]["digest"].values()] == [logged.content_root]
+    assert unverified.statement["predicate"]["baseModel"][0]["digest"]["glasslogTensorsV1"] == logged.content_root
     assert any("not verified" in note for note in unverified.notes)
     monkeypatch.setenv("GLASSLOG_POLICY", "policy")
     assert attest_model("model", base_model=index).notes == ()
@@ -137,7 +137,7 @@ def test_command_names_its_trust_policy(command: str) -> None:
 def test_lineage_shows_releases_and_pinned_bases() -> None:
     assert "\nrelease pkg:" in run_command(f"lineage {TUNED} --log replica --policy policy")[1]
     status, output, _ = run_command("lineage model --log replica --policy policy")
-    assert (status, "no statement" in output) == (0, False)
+    assert (status, "no attestation" in output) == (0, False)
     assert f"pinned to lab/public@{COMMIT[:12]}" in output
 
 

@@ -137,7 +137,7 @@ def test_rules_that_the_first_page_counts_are_those_that_its_table_shows() -> No
     kept = [one for one in document.custody_rules if one.result == "pass" and one.severity in ("critical", "major")]
     count = sum(one.verdict == "claims" for one in kept)
     said = next(answer for answer in document.summary.answers if answer.of == "claims")
-    assert said.sentence == f"Of the {count} rules that weigh here, {count} held."
+    assert said.sentence.endswith(f"is missing. Of the {count} rules that weigh here, {count} held.")
 
 
 def test_copy_that_was_compared_with_no_other_says_so_on_the_first_page() -> None:
@@ -252,7 +252,7 @@ def test_statement_is_read_by_its_predicate_and_names_the_report() -> None:
     assert (said.ledger, said.signer, said.claims) == ("intact", "known", "inconsistent")
     assert "compute-mismatch" in {one.rule for one in said.rules if one.result == "fail"}
     whole = AuditReport.read(make_statement(report_story(dishonest(), model=None, **texts)))
-    assert {one.rule for one in whole.rules if one.result == "fail"} >= {"compute-mismatch", "file-drawer"}
+    assert {(one.rule, one.result) for one in whole.rules} >= {("compute-mismatch", "fail"), ("file-drawer", "unable")}
     assert {name for one in list_subjects(statement) for name in one.digest} == {"sha256", TENSORS}
 
 

@@ -218,18 +218,19 @@ def test_statuses_of_find(place: Path) -> None:
 
 def test_assess_shows_lineage_requirements_and_verdicts(place: Path) -> None:
     result = glasslog(place, "assess", root("tuned").hex(), "--profile", "eu-gpai")
-    assert result.returncode == 3, result.stderr
+    assert result.returncode == 0, result.stderr
+    assert re.search(r"\n  not asked .*architecture, .*: exempt by Article 53\(2\)", result.stdout)
     for line in (
         "  model tuned ",
-        "  MISSING   architecture",
-        "  stated    compute",
-        "  energy: ",
+        "  stated    ",
+        "not assessed: the log cannot answer these",
+        "only if the model has no systemic risk",
         "  claims       consistent",
     ):
         assert line in result.stdout
     value = json.loads(glasslog(place, "assess", root("tuned").hex(), "--profile", "eu-gpai", "--json").stdout)
-    assert value["status"] == 3
-    assert {one["requirement"] for one in value["requirements"] if one["answer"] == "missing"} == {
+    assert value["status"] == 0
+    assert {one["requirement"] for one in value["requirements"] if one["answer"] == "not asked"} >= {
         "acceptable-use", "architecture", "downstream",
     }  # fmt: skip
     assert len(value["lineage"]["nodes"]) == 5
@@ -306,7 +307,7 @@ def test_every_command_gives_an_entry_the_same_date(place: Path) -> None:
     assert dates.items() <= {one["index"]: (one["date"], one["date_basis"]) for one in assessed["dates"]}.items()
     assert f"log index {node['index']}  {words}  " in glasslog(place, "find", tuned).stdout
     assert f" on {words}" in glasslog(place, "lineage", tuned).stdout.splitlines()[0]
-    assert f" was stated on {words}." in glasslog(place, "lineage", tuned, "--format", "svg").stdout
+    assert f" was entered by {LAB} on {words}." in glasslog(place, "lineage", tuned, "--format", "svg").stdout
     prov = json.loads(glasslog(place, "lineage", tuned, "--format", "prov-json").stdout)
     entity = prov["entity"][f"glasslog:model:{tuned}"]
     assert (entity["glasslog:date"], entity["glasslog:date_basis"]) == dates[node["index"]]

@@ -48,7 +48,7 @@ def folder(tmp_path_factory: pytest.TempPathFactory) -> Path:
         "--bundle", "bundle.zip", "--statement", "statement.json",
     )  # fmt: skip
     assert done.returncode == 0, done.stderr
-    assert "The statements: inconsistent." in done.stdout
+    assert "The statements: contradictory." in done.stdout
     return folder
 
 

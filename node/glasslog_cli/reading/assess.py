@@ -148,7 +148,7 @@ def _title(node: Node, date: DateOf) -> str:
     facts = [] if node.leaf is None else [f"entered by {node.author} on {date(node.leaf, node.time)}"]
     facts += [] if node.pin is None else [str(node.pin)]
     facts += [f"entered by {', '.join(node.candidates)}, and none is cited"] if node.candidates else []
-    return f"{node.kind.value}{name} {node.digest.hex()[:16]}, {', '.join(facts) or 'no attestation cited'}"
+    return f"{node.kind.value}{name} {node.digest.hex()[:16]}, {', '.join(facts) or 'no attestation to follow'}"
 
 
 def _label(edge: Derivation, source: Node) -> str:

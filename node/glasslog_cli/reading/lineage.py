@@ -15,7 +15,7 @@ from glasslog.claims.findings import list_examinations, list_links
 from glasslog.report.attribution import show_claims
 from glasslog.report.lineage import PARTS_MAX, cut_lineage
 from glasslog_api.assessing import read_claims
-from glasslog_api.identifying import read_model
+from glasslog_api.identifying import read_roots
 from glasslog_cli.location_parameters import location_argument
 from glasslog_cli.output import print_document, print_error, print_text, printable
 from glasslog_cli.reading.assess import describe_lineage
@@ -52,9 +52,9 @@ def command(
         raise typer.BadParameter(f"--json and --format {form.value} exclude one another")
     form, used = Format.JSON if as_json else form, describe_policy(policy)
     with show_audit_progress() as on_progress:
-        root = read_model(model, on_progress)
+        roots = read_roots(model, on_progress)
         with open_auditor(log=log) as auditor:
-            claims, report = read_claims(auditor, log, policy, root, at, on_progress)
+            claims, report, root = read_claims(auditor, log, policy, roots, at, on_progress)
             lineage = trace(claims, root, publisher=select_publisher(claims, report, root, publisher))
             text = _render(form, lineage, report, claims, used)
     if output is not None:

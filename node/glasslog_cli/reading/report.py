@@ -21,8 +21,9 @@ from glasslog.report import Order, ReportDocument, make_statement
 from glasslog.report.document import Software
 from glasslog.sentences import say
 from glasslog.statement import to_json
+from glasslog_api.assessing import read_claims
 from glasslog_api.comparing import require_distinct
-from glasslog_api.identifying import read_model
+from glasslog_api.identifying import read_roots
 from glasslog_cli.location_parameters import location_option
 from glasslog_cli.output import print_error, print_json, print_line
 from glasslog_cli.reading.attribution import Publisher, describe_claims
@@ -32,7 +33,7 @@ from glasslog_host.contexts import PolicyUsed, describe_policy
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.files import cannot_write, read_small, write_whole
 from glasslog_host.installation import advise_extra
-from glasslog_reader.auditing.auditor import measure_software
+from glasslog_reader.auditing.auditor import measure_software, open_auditor
 from glasslog_reader.files import about_file, read_policy_file
 from glasslog_reader.reporting.bundle import (
     COPIES_MAX,
@@ -118,8 +119,9 @@ def command(  # noqa: PLR0913, PLR0917 - Typer passes by name; a report states w
     elif target is None or policy is None or policy_source is None or question is None:
         refuse("REPORT-01", "a report needs a replica, --policy, --policy-source and --question", _HELP)
     else:
-        order = _take_order(policy, policy_source, question, scope, model, examiner or (), reply, keys)
-        document, before = _make(target, replace(order, publisher=publisher), bundle, against or ()), None
+        order = _take_order(policy, policy_source, question, scope, examiner or (), reply, keys)
+        order = replace(order, model=_find_root(model, target, policy), publisher=publisher)
+        document, before = _make(target, order, bundle, against or ()), None
         used = describe_policy(policy)
     out.write(document)
     if statement is not None:
@@ -145,7 +147,6 @@ def _take_order(
     policy_source: str,
     question: str,
     scope: str,
-    model: str | None,
     examiners: Sequence[str],
     reply: Path | None,
     keys: ExaminerKeys | None,
@@ -171,13 +172,22 @@ def _take_order(
         scope=scope or "the whole log at this size; nothing outside it",
         policy=data,
         policy_source=policy_source,
-        model=None if model is None else read_model(model),
+        model=None,
         examiners=tuple(examiners),
         keys=() if keys is None else keys.public,
         finished=show_time(int(1000 * time.time())),
         software=measure_software(),
         reply=said,
     )
+
+
+def _find_root(model: str | None, target: str, policy: Path) -> bytes | None:
+    """Return the model's content root; of two readings of its files, the one that the log knows."""
+    roots = [] if model is None else read_roots(model)
+    if len(roots) < 2:
+        return next(iter(roots), None)
+    with open_auditor(log=target) as auditor:
+        return read_claims(auditor, target, policy, roots, None, None)[2]
 
 
 def _make(target: str, order: Order, bundle: Path | None, against: Sequence[str]) -> ReportDocument:

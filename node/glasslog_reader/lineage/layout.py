@@ -256,7 +256,7 @@ def _write(part: ShownPart, terms: str, name_lines: int) -> tuple[tuple[str, ...
     name = wrap(part.name, _LETTERS, name_lines) or (f"{part.digest[:16]}…",)
     dated = () if part.date is None else (f"{part.date[:10]}, {part.date_basis}",)
     uncited = (
-        "pinned base" if part.pin else "by name only" if part.digest.startswith(_NAMED) else "no attestation cited"
+        "pinned base" if part.pin else "by name only" if part.digest.startswith(_NAMED) else "no attestation to follow"
     )
     return above, name, (*wrap(f"entered by {part.author}" if part.author else uncited, _SMALL, 3), *dated)
 

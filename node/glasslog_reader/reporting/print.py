@@ -96,7 +96,7 @@ class _Print(Typesetter):
         self.set_draw_color(*_RULED)
         heading = FontFace(emphasis="BOLD", fill_color=(243, 245, 247))
         with self.table(
-            col_widths=tuple(widths), text_align="LEFT", v_align="TOP", line_height=4.2, padding=padding,
+            col_widths=tuple(widths), text_align="LEFT", v_align="TOP", line_height=4.2, padding=(padding, 1),
             headings_style=heading, first_row_as_headings=bool(heads), wrapmode="CHAR" if not heads else "WORD",
         ) as table:  # fmt: skip
             for texts in [heads, *rows] if heads else rows:
@@ -235,7 +235,7 @@ def _model(out: _Print, document: ReportDocument) -> None:
 def _answer(out: _Print, answer: VerdictAnswer) -> None:
     """Put a verdict: its word at the left, its question and the sentence beside it."""
     color = {"good": _GOOD, "bad": _BAD, "open": _OPEN, "contested": _CONTESTED}[words.grade(answer)]
-    out.need(12)  # its three parts begin on one page
+    out.need(6 + 4.6 * (1 + min(len(answer.sentence), 1200) // 65))  # about its height: it stays on one page
     top = out.get_y() + 0.8
     out.set_xy(out.l_margin + 3, top)
     out.ink(8.5, _SOFT)
@@ -371,7 +371,7 @@ def _lineage(out: _Print, document: ReportDocument) -> None:
     _draw(out, layout, scale)
     out.say(f"In words: {show(describe_lineage(lineage, words.DRAWN_MAX), 4000)}", 8, _SOFT)
     parts = [
-        (one.kind, show(one.name, 200) or "no name", show(one.author, 80) or "no attestation is cited", one.digest)
+        (one.kind, show(one.name, 200) or "no name", show(one.author, 80) or "no attestation to follow", one.digest)
         for one in lineage.parts
     ]
     out.rows(("Kind", "Name", "Entered by", "Digest"), parts, (14, 24, 22, 40))

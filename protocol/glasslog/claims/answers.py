@@ -190,11 +190,11 @@ def _find_model(lineage: Lineage, digest: bytes, author: str) -> bytes:
     return next((root for root in made if any(m.author == author for m in lineage.models.get(root, ()))), digest)
 
 
-def _call(lineage: Lineage, digest: bytes, author: str) -> str:
-    """Return one author's own name for a node; the start of its digest if that author has none."""
+def _call(lineage: Lineage, digest: bytes, author: str, default: str = "") -> str:
+    """Return one author's own name for a node, else ``default``, else the start of its digest."""
     runs = [lineage.runs[digest]] if digest in lineage.runs else []
     works = (*lineage.models.get(digest, ()), *lineage.datasets.get(digest, ()), *runs)
-    return next((_cut(work.said.name) for work in works if work.author == author), f"{digest.hex()[:16]}…")
+    return next((_cut(work.said.name) for work in works if work.author == author), default or f"{digest.hex()[:16]}…")
 
 
 def _tell_operations(lineage: Lineage) -> Iterator[_Told]:
@@ -216,8 +216,10 @@ def _answer_right(claims: Claims, lineage: Lineage) -> Answer:
             continue
         name, found = _cut(node.name), terms[node.digest]
         for licence, author in found.licences.items():
-            said = say("model.right.licence", name=_call(lineage, node.digest, author), licence=licence, author=author)
-            (told if author == node.author else added).append((said, found.licensed_at[licence]))
+            index = found.licensed_at[licence]
+            called = _call(lineage, node.digest, author, _call_subject(claims.at(index), node.digest))
+            said = say("model.right.licence", name=called, licence=licence, author=author)
+            (told if author == node.author else added).append((said, index))
         if not found.licences:
             told.append((say("model.right.unstated", author=node.author, name=name), node.leaf))
         if found.sources:

@@ -1,0 +1,178 @@
+"""What assess, lineage, find and reports show when several authors enter the same weights (Q6, Q12, G1)."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterator
+from contextlib import chdir
+from dataclasses import replace
+from pathlib import Path
+from xml.etree import ElementTree as ET
+
+import pytest
+
+import glasslog
+from audit_ledger import LAB, OTHER_LAB, World, make_author, write_tiles_folder
+from claims_ledger import Said, Step, Story, model, names, root, subject
+from glasslog.predicates.base import Subject
+from glasslog.predicates.values import STATEMENT, TENSORS, Resource
+from glasslog.predicates.withdrawal import Withdrawal
+from glasslog_api.assessing import read_claims
+from glasslog_reader.auditing.auditor import open_auditor
+from graded_findings import EXAMINER, OF_WEIGHTS, graded
+from surface.outputs import run_command
+
+ORDER = "The log shows who entered these weights first, not who made them."
+LOG = "--log log --policy policy"
+REPORT = "report log --policy policy --policy-source test --question Whose?"
+PUBLIC = root("public").hex()
+
+
+def entered(author: str, weights: str, name: str, **members: object) -> Step:
+    about = Subject(name, {TENSORS: root(weights)})
+    return Step(author, model(weights, **members), members={"name": name}, about=about)
+
+
+def withdraw(story: Story) -> Said:
+    said = Withdrawal(target=story.ref("aurora"), reason="safety", since="2027-03-01")
+    return said, Subject("Aurora", {STATEMENT: story.id("aurora")})
+
+
+def cite(story: Story) -> Said:
+    base = Resource(name="Aurora", digest={TENSORS: root("public"), STATEMENT: story.id("aurora")})
+    return model("citing", base_model=(base,))(story)
+
+
+@pytest.fixture(scope="module", autouse=True)
+def folder(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Path]:
+    """Lab 1 enters a public model as its own, and withdraws it. Lab 2 enters it later, and builds on it."""
+    story = Story()
+    story.world = World(authors=[make_author(name) for name in (LAB, OTHER_LAB, EXAMINER)])
+    base = replace(names(TENSORS, "public"), name="gpt2")
+    tested = {**OF_WEIGHTS, "suspect": names(TENSORS, "suspect"), "reference": replace(base, name="the original")}
+    story.steps = {
+        "aurora": entered(LAB, "public", "Aurora", license="LicenseRef-Aurora"),
+        "gpt2": entered(OTHER_LAB, "public", "gpt2", license="MIT"),
+        "distilled": entered(OTHER_LAB, "distilled", "small", base_model=(base,), base_model_relation="distilled"),
+        "citing": Step(OTHER_LAB, cite),
+        "named": entered(LAB, "named", "mini", base_model=(Resource(name="org/base"),), base_model_relation="finetune"),
+        "suspect": entered(EXAMINER, "suspect", "suspect"),
+        "tested": Step(EXAMINER, graded(subject(TENSORS, "suspect"), **tested)),
+        "matched": entered(LAB, "matched", "grandchild", base_model=(replace(names(TENSORS, "distilled"), name="s"),)),
+        "withdrawal": Step(LAB, withdraw),
+    }
+    path = tmp_path_factory.mktemp("attributed")
+    (path / "log").mkdir()
+    write_tiles_folder(story.grow(), path / "log")
+    (path / "policy").write_bytes(story.world.policy.format())
+    with chdir(path):
+        yield path
+
+
+def assess(weights: str) -> str:
+    return run_command(f"assess {root(weights).hex()} {LOG}")[1]
+
+
+@pytest.mark.parametrize("command", [f"assess {PUBLIC} {LOG}", f"lineage {PUBLIC} {LOG}", f"find {PUBLIC} {LOG}",
+                                     f"{REPORT} --model {PUBLIC}"])  # fmt: skip
+def test_claims_stand_side_by_side_before_any_name(command: str) -> None:
+    output = run_command(command)[1]
+    rows = [[cell.strip() for cell in line.split("|")] for line in output.splitlines() if "|" in line]
+    assert rows[:3] == [
+        ["Entered by", LAB, OTHER_LAB], ["Name", "Aurora", "gpt2"], ["Licence", "LicenseRef-Aurora", "MIT"],
+    ]  # fmt: skip
+    assert output.index(ORDER) < output.index("Contested: ") < output.index("Aurora")
+    assert next(row[2] for row in rows if row[0] == "Withdrawal") == "none"
+
+
+def test_publisher_selects_one_claim() -> None:
+    first, chosen = (glasslog.assess(PUBLIC, log="log", policy="policy", publisher=name) for name in (None, OTHER_LAB))
+    assert (first.result, first.publisher, first.status) == ("contested", LAB, 3)
+    assert (chosen.result, chosen.publisher, chosen.contested) == ("incomplete", OTHER_LAB, True)
+    assert [claim["name"] for claim in chosen.claims] == ["Aurora", "gpt2"]
+    answers = json.dumps(chosen.to_dict()["answers"])
+    assert ("gpt2" in answers, "Aurora" in answers, "safety" in answers) == (True, False, False)
+
+
+@pytest.mark.parametrize("command", [f"assess {PUBLIC} {LOG}", f"lineage {PUBLIC} {LOG}", f"{REPORT} --model {PUBLIC}"])
+def test_unknown_publisher_is_a_usage_error_that_lists_the_authors(command: str) -> None:
+    status, output, error = run_command(f"{command} --publisher {EXAMINER}")
+    assert (status, output, error.split()[0]) == (2, "", "ASSESS-03")
+    assert f"{LAB}, {OTHER_LAB}" in error
+
+
+def test_report_refuses_a_publisher_without_a_model() -> None:
+    assert run_command(f"{REPORT} --publisher {LAB}")[2].startswith("REPORT-01")
+
+
+def test_descendant_quotes_its_author_and_shows_only_a_cited_withdrawal() -> None:
+    output = assess("distilled")
+    assert f"{OTHER_LAB} says that “small” was distilled from “gpt2”." in output
+    assert ("Aurora" in output, "safety" in output) == (False, False)
+    assert f"Its lineage cites “Aurora”, which {LAB} withdrew as of 2027-03-01. Reason: safety." in assess("citing")
+
+
+def test_match_by_digest_is_marked_and_each_sentence_names_its_model() -> None:
+    output = assess("matched")
+    assert f"was made from “s”. It cites no attestation; the digest matches “small”, entered by {OTHER_LAB}." in output
+    assert f"which {LAB} calls “s”, matched by digest: model small" in output
+    assert f"{OTHER_LAB} says that “small” was distilled from “gpt2”." in output
+
+
+def test_base_with_only_a_name_is_shown_in_every_format() -> None:
+    assert f"{LAB} says that “mini” was fine-tuned from “org/base”, by name only." in assess("named")
+    for form in ("text", "svg", "prov-json"):
+        output = run_command(f"lineage {root('named').hex()} {LOG} --format {form}")[1]
+        assert any("org/base" in line and "by name only" in line and "missing" not in line
+                   for line in output.splitlines()), form  # fmt: skip
+
+
+def test_examiner_who_entered_a_suspect_is_not_its_owner_and_keeps_its_words() -> None:
+    answers = assess("suspect").partition("\nlineage\n")[0]
+    assert f"{EXAMINER} entered them" in answers
+    assert "“suspect” is linked with “the original”" in answers
+    assert f"{EXAMINER} itself entered what it examined." in answers
+
+
+def test_drawing_and_prov_have_each_claim() -> None:
+    drawing = ET.fromstring(run_command(f"lineage {PUBLIC} {LOG} --format svg")[1])
+    texts = [text.text for text in drawing.iter("{http://www.w3.org/2000/svg}text")]
+    assert texts.index(ORDER) < texts.index("gpt2") < texts.index(f"entered by {LAB}")
+    prov = json.loads(run_command(f"lineage {PUBLIC} {LOG} --format prov-json")[1])
+    entries = [
+        (each["prov:label"], each["prov:agent"], each["glasslog:name"]) for each in prov["wasAttributedTo"].values()
+    ]
+    assert entries == [
+        ("entered by", f"glasslog:author:{LAB}", "Aurora"), ("entered by", f"glasslog:author:{OTHER_LAB}", "gpt2"),
+    ]  # fmt: skip
+
+
+def test_first_page_has_the_claims_above_the_answers() -> None:
+    pdfium = pytest.importorskip("pypdfium2", reason="PDFs are read by pypdfium2")
+    run_command(f"{REPORT} --model {PUBLIC} -o contested.pdf")
+    page = " ".join(pdfium.PdfDocument("contested.pdf")[0].get_textpage().get_text_range().split())
+    parts = (ORDER, "Contested: ", "Aurora gpt2", "entered them, as")
+    places = [page.replace("\u2068", "").replace("\u2069", "").index(part) for part in parts]
+    assert places == sorted(places)
+
+
+def test_results_have_their_own_words_and_colours() -> None:
+    for weights, colour, word in (("public", "contested", "contested"), ("named", "open", "incomplete")):
+        run_command(f"{REPORT} --model {root(weights).hex()} -o page.html")
+        page = Path("page.html").read_text("utf-8")
+        assert f'<div class="{colour}"><dt>The statements<span class="word">{word}</span>' in page
+        assert (ORDER in page) == (weights == "public")
+
+
+def test_root_of_an_earlier_reading_is_used_only_if_the_log_knows_no_other() -> None:
+    for roots, used in ((("new", "public"), "public"), (("named", "public"), "named"), (("new", "old"), "new")):
+        with open_auditor(log="log") as auditor:
+            assert read_claims(auditor, "log", None, [root(name) for name in roots], None, None)[2] == root(used)
+
+
+def test_bundle_keeps_the_publisher() -> None:
+    run_command(f"{REPORT} --model {PUBLIC} --publisher {OTHER_LAB} -o report.json --bundle report.zip")
+    status, output, _ = run_command("report --replay report.zip")
+    assert (status, "identical, byte for byte" in output) == (0, True)
+    report = json.loads(Path("report.json").read_text("utf-8"))
+    assert (report["asked"]["publisher"], report["result"]) == (OTHER_LAB, "incomplete")
