@@ -11,10 +11,11 @@ from dataclasses import dataclass, replace
 from enum import Enum
 from typing import TypeAlias
 
-from glasslog.claims.claim import Claim, digest_of
+from glasslog.claims.attribution import find_cited
+from glasslog.claims.claim import Claim
 from glasslog.claims.ledger import Claims
 from glasslog.claims.licences import Trait, read_traits
-from glasslog.claims.lineage import Lineage
+from glasslog.claims.lineage import Lineage, PartKind
 from glasslog.claims.rules.releasing import count_flop
 from glasslog.claims.runs import list_segments
 from glasslog.predicates.base import Predicate
@@ -22,7 +23,7 @@ from glasslog.predicates.evaluation import Evaluation
 from glasslog.predicates.model import Model
 from glasslog.predicates.release import ContentSummary, Release
 from glasslog.predicates.rights import Rights
-from glasslog.predicates.values import STATEMENT, TENSORS
+from glasslog.predicates.values import TENSORS
 
 SYSTEMIC_RISK = 10**25  # FLOP; presumed above this: Regulation (EU) 2024/1689 Article 51(2)
 
@@ -193,7 +194,8 @@ def _has_systemic_risk(claims: Claims, lineage: Lineage) -> bool | None:
     recorded, gaps = count_flop(claims, lineage)
     if max([recorded, *declared]) > SYSTEMIC_RISK:
         return True
-    return False if declared or not gaps else None
+    is_complete = not gaps and all(node.cited for node in lineage.nodes.values() if node.kind is PartKind.RUN)
+    return False if declared or is_complete else None
 
 
 def _if_systemic(judge: Judge) -> Judge:
@@ -212,10 +214,13 @@ def _if_systemic(judge: Judge) -> Judge:
 
 
 def _evaluations(claims: Claims, lineage: Lineage) -> Documented:
-    owners = {claim.author for claim in (*_models(claims, lineage), *_releases(claims, lineage))}
-    cited = {digest_of(named, STATEMENT) for claim in _releases(claims, lineage) for named in claim.said.evaluations}
-    results = claims.of(Evaluation, TENSORS, lineage.root)
-    found = [claim for claim in results if claim.author in owners or claim.id in cited]
+    cited = [
+        find_cited(claims, release, Evaluation, reference)
+        for release in _releases(claims, lineage)
+        for reference in release.said.evaluations
+    ]
+    found = claims.of(Evaluation, TENSORS, lineage.root)
+    found += [claim for claim in cited if claim is not None and lineage.root in claim.digests(TENSORS)]
     return _answer(found, "" if found else "no evaluation is stated")
 
 
