@@ -144,7 +144,7 @@ def attest_dataset(  # noqa: D417, PLR0913  one keyword for each option; related
             size=list_values(size), consent=consent, originGeography=list_values(origin),
             languages=list_values(language), derivedFrom=list_values(derived_from), rights=list_values(rights),
         )  # fmt: skip
-        description = (None, []) if croissant is None else read_croissant_facts(open_croissant(croissant))
+        description = (None, ()) if croissant is None else read_croissant_facts(open_croissant(croissant))
         if from_index is not None:
             has_reading = plain or (dataset, index) != (None, None) or options not in (None, ReadOptions())
             indexed = _open_index(Path(from_index), secret, croissant, has_reading=has_reading)

@@ -169,6 +169,23 @@ def test_ngrams_come_from_decoded_json(tmp_path: Path, name: str, data: str | by
     assert (old[:8], "earlier reading version" in old) == ("0 of 10 ", True)
 
 
+@pytest.mark.parametrize(("reading", "found"), [("3", 10), ("2", 0)])
+def test_questions_follow_the_reading_version_of_the_index(tmp_path: Path, reading: str, found: int) -> None:
+    (case := tmp_path / "case").mkdir()
+    lines = ("--format", "lines")
+    options = ("--plain", "--overlap", "--one-in", "1", "--reading", reading, *lines)
+    ours = attest(tmp_path / "ours", {"a.txt": ESCAPED}, "--plain", *lines)
+    theirs = attest(tmp_path / "theirs", {"a.txt": RUSSIAN.replace("\n", " ")}, *options)
+    for name, dataset in (("ours", ours), ("theirs", theirs)):
+        (case / f"{name}.json").write_text(json.dumps(dataset.statement))
+    questions, answers = tmp_path / "questions", tmp_path / "answers"
+    command("overlap", "ask", tmp_path / "ours/data", *lines, "--case", case, "--examiner", "E", "-o", questions)
+    command("overlap", "answer", questions, "--index", f"{theirs.index}.overlap", "--case", case, "-o", answers)
+    status, said = command("overlap", "verify", questions, answers, "--case", case)
+    assert status == 0, said
+    assert json.loads(said)["predicate"]["share"]["found"] == found
+
+
 def test_count_says_that_records_gave_no_text(tmp_path: Path) -> None:
     said = count(tmp_path, {"a.bin": b"\0" + RUSSIAN.encode(), "b.txt": "one two three four five six seven eight"})
     assert said.startswith("UNDECIDED: 1 of the 2 indexed records gave no text")

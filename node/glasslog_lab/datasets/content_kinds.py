@@ -65,7 +65,9 @@ def classify_lines(name: str, lines: Sequence[Meaning]) -> set[ContentKind]:
 def classify_later_lines(data: bytes) -> set[ContentKind]:
     """Return what a quick search finds in lines beyond the sample: JSON objects, or binary data."""
     kinds: set[ContentKind] = {"binary"} if b"\0" in data else set()
-    return kinds | {"structured"} if b"{" in data and (data.startswith(b'{"') or b'\n{"' in data) else kinds
+    if b"{" in data and (data.startswith(b'{"') or b'\n{"' in data):
+        kinds.add("structured")
+    return kinds
 
 
 def choose_field(value: Meaning, fields: Sequence[str]) -> Meaning:
@@ -85,7 +87,9 @@ def classify_values(values: Iterable[Meaning]) -> set[ContentKind]:
             kinds.add("tokens")
         elif isinstance(value, list | dict) and value:
             kinds.add("structured")
-    return kinds | {kind if 4 * count >= strings.total() else "text" for kind, count in strings.items()}
+    for kind, count in strings.items():
+        kinds.add(kind if 4 * count >= strings.total() else "text")
+    return kinds
 
 
 def _classify_text(text: str) -> ContentKind:

@@ -37,7 +37,7 @@ def _round(value: Any, width: str, in_strings: bool) -> Any:  # noqa: ANN401  an
     if isinstance(value, dict):
         return {name: _round(item, width, in_strings) for name, item in cast("dict[str, Any]", value).items()}
     if isinstance(value, list):
-        return [_round(item, width, in_strings) for item in cast("list[Any]", value)]
+        return [_round(item, width, in_strings) for item in cast("list[object]", value)]
     if not isinstance(value, float) and not (in_strings and isinstance(value, str) and _DECIMAL.fullmatch(value)):
         return value
     try:
