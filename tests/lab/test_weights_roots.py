@@ -129,6 +129,7 @@ FIRST, SECOND = torch_zip_of(MODEL), torch_zip_of(OTHER)
 WITHOUT_ROOT: list[tuple[str, Files]] = [
     ("ZeRO-3", {"zero_pp_rank_0_mp_rank_00_model_states.pt": checkpoint(lambda state, *_: {"module": state}, EMPTY)}),
     ("ZeRO-3", {"model.safetensors": make_safetensors({**EMPTY, "fc.bias": MODEL["fc.bias"]}), "config.json": b"{}"}),
+    ("ZeRO-3", {"model.pt": torch_zip_of(EMPTY), "rng.pt": checkpoint(lambda _, __, vector: {"seed": vector})}),
     ("mp_world_size is 2", {"renamed.pt": checkpoint(lambda state, *_: {"module": state, "mp_world_size": 2})}),
     ("one rank's part", {"consolidated.00.pth": FIRST, "consolidated.01.pth": SECOND}),
     ("one rank's part", {"mp_rank_00/model_optim_rng.pt": FIRST, "mp_rank_01/model_optim_rng.pt": SECOND}),
@@ -165,6 +166,7 @@ def test_incomplete_weights_have_no_root_and_the_reason_is_given(tmp_path: Path,
     attested = glasslog.attest_model(write(tmp_path, files))
     predicate = attested.statement["predicate"]
     assert not predicate.keys() & {"contentRoot", "tensors", "parameters"}
+    assert ("optimizerRoot" in predicate) == (reason == "only training state")
     assert {file["name"] for file in predicate["files"]} == {name for name in files if not name.startswith(".cache")}
     assert any(reason in note for note in attested.notes), attested.notes
     with pytest.raises(OperatingError, match=reason):
@@ -192,6 +194,7 @@ TIED = {**MODEL, "lm_head.weight": MODEL["fc.weight"], "h.0.attn.masked_bias": S
     "files",
     [
         {**HUB, "pytorch_model.bin": torch_zip_of(TIED), "onnx/decoder.onnx": onnx_of(OTHER), "rust_model.ot": SECOND},
+        {**HUB, "pytorch_model.bin": torch_zip_of({f"transformer.{name}": TIED[name] for name in TIED})},
         {**HUB, "64.tflite": bytes(99_000), "tf_model.h5": make_hdf5(OTHER), "saved_model/saved_model.pb": b"1"},
         {**HUB, "global_step5/zero_pp_rank_0_mp_rank_00_model_states.pt": torch_zip_of(EMPTY)},
         {**HUB, "original/consolidated.00.pth": FIRST, "original/consolidated.01.pth": SECOND},

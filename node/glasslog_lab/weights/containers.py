@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterable
 from dataclasses import replace
 from importlib import import_module
 from pathlib import PurePosixPath
-from typing import TYPE_CHECKING, TypeAlias, cast
+from typing import TYPE_CHECKING, TypeAlias
 
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.texts import on_one_line, quote
@@ -119,7 +119,7 @@ def read_container(name: str, window: Window, find_size: FindSize) -> Container 
                 return container
         except OperatingError as error:
             failure = OperatingError(error.code, f"{name}: {error.fact}", error.next_step)
-    container = None if found in (None, named) else _read_by_content(cast("_Reader", found), name, window, find_size)
+    container = None if found is None or found == named else _read_by_content(found, name, window, find_size)
     if failure is not None and (container is None or not container.format):
         raise failure
     return container

@@ -43,7 +43,7 @@ from glasslog_lab.weights.joining import (
 )
 from glasslog_lab.weights.known import FileCache, KnownFiles
 from glasslog_lab.weights.layout import DISTRIBUTED, ByteRun, Chunked, Container, Span, TensorBytes
-from glasslog_lab.weights.selecting import Selection, narrow
+from glasslog_lab.weights.selecting import ONLY_STATE, Selection, narrow
 from glasslog_lab.weights.small_files import BATCH_FILES, hash_small_files
 
 if TYPE_CHECKING:
@@ -181,7 +181,7 @@ def measure(  # noqa: PLR0913  each says another thing about one reading
         name=location.name,
         format=model.format,
         tensors=tuple(sort_tensors(model.tensors)),
-        optimizer=tuple(sort_tensors(name_optimizer(files))),
+        optimizer=tuple(sort_tensors(name_optimizer(files))) if model.reason in ("", ONLY_STATE) else (),
         files=files,
         metadata=model.metadata,
         reused=sum(file.reused for file in files),

@@ -22,6 +22,7 @@ from glasslog_lab.weights.joining import FoundModel, choose_model, find_main, li
 from glasslog_lab.weights.layout import AVERAGES, BOOKKEEPING, DISTRIBUTED, WEIGHTS, Hints, Owner
 from glasslog_lab.weights.pickles import is_dict, is_list
 
+ONLY_STATE = "the files hold only training state"
 _PIPELINE, _MODULES = "model_index.json", "modules.json"  # these list components: diffusers, sentence-transformers
 _PIPELINE_BYTES_MAX = 1 << 20
 _WITHOUT_WEIGHTS = re.compile(r"Scheduler|Tokenizer|Processor|FeatureExtractor|Guidance")
@@ -135,7 +136,7 @@ class Selection:
             return max(gaps.values(), key=lambda gap: gap.size).reason
         if any(file.format is not None for file in self.files):
             has_state = any(file.tensors for file in self.files)
-            return "the files hold only training state" if has_state else "the files hold no tensors"
+            return ONLY_STATE if has_state else "the files hold no tensors"
         return describe_unread(self._by_name)
 
     def _prefer(self, models: list[FoundModel], folder: str) -> list[FoundModel]:
@@ -237,12 +238,19 @@ class Selection:
 
 
 def _is_copy(model: FoundModel, other: FoundModel) -> bool:
-    """Whether two models differ only in names for tied tensors, which safetensors stores once, and in buffers."""
-    first, second = set(model.tensors), set(other.tensors)
-    shared = {(tensor.dtype, tensor.shape, tensor.content) for tensor in first & second}
-    rest = [tensor for tensor in first ^ second if not _BUFFER.search(tensor.name)]
-    is_tied = all((tensor.dtype, tensor.shape, tensor.content) in shared for tensor in rest)
-    return bool(shared) and is_tied and len({tensor.name for tensor in rest}) == len(rest)
+    """Whether ``other`` has no weights but those of ``model``.
+
+    It may add buffers, a base model's prefix such as ``transformer.``, and names for tied tensors.
+    """
+    known = {tensor.name: (tensor.dtype, tensor.shape, tensor.content) for tensor in model.tensors}
+    shared, rest = set[object](), set[object]()
+    for tensor in (tensor for tensor in other.tensors if not _BUFFER.search(tensor.name)):
+        value = (tensor.dtype, tensor.shape, tensor.content)
+        counterpart = known.get(tensor.name) or known.get(tensor.name.partition(".")[2])
+        if counterpart not in (None, value):
+            return False
+        (rest if counterpart is None else shared).add(value)
+    return bool(shared) and rest <= shared
 
 
 def _spell_main(model: FoundModel) -> str:

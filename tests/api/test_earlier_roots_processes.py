@@ -1,0 +1,62 @@
+"""Releases without a content root, and releases under reading version 1, still verify (specs/weights.md, K23)."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from functools import partial
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+import glasslog
+from glasslog_api import publishing
+from glasslog_lab.weights.measuring import measure
+from glasslog_trials.testnet import Testnet as Network
+from published_models import LAB, node_of, refusal
+from running_testnet import run_testnet
+from weights_files import make_given, make_state_dict, make_torch_zip, torch_zip_of
+
+
+@pytest.fixture(scope="module")
+def network(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Network]:
+    with run_testnet(tmp_path_factory.mktemp("earlier") / "net", labs=1) as running:
+        yield running
+
+
+@pytest.fixture
+def folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
+    monkeypatch.chdir(tmp_path)
+    (tmp_path / "model").mkdir()
+    return tmp_path / "model"
+
+
+def publish(network: Network, folder: Path, name: str, reading: int) -> dict[str, Any]:
+    """Publish as a release with this reading version did, and return the options that verify it by the log alone."""
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(publishing, "measure", partial(measure, reading=reading))
+        place: dict[str, Any] = {"node": node_of(network), "policy": network.policy_path}
+        glasslog.publish(folder, name=f"{name}@1", license="MIT", fingerprint=False, **place)
+    (folder / "glasslog.proof").unlink()
+    return {"log": node_of(network), "policy": network.policy_path}
+
+
+def test_checkpoint_with_a_loss_verifies_under_its_earlier_root(network: Network, folder: Path) -> None:
+    opcodes, storages = make_state_dict({"w": make_given("F32", (4, 4)), "loss": make_given("F32", ())})
+    saved = {"model_state_dict": {"w": opcodes["w"]}, "loss": opcodes["loss"]}
+    (folder / "last.pt").write_bytes(make_torch_zip(saved, storages))
+    options = publish(network, folder, "with-loss", 1)
+    glasslog.verify(folder, publisher=LAB, **options)
+    glasslog.verify(folder, publisher=LAB, weights_only=True, **options)
+
+
+@pytest.mark.parametrize("reading", [1, 2])
+def test_unread_weights_verify_by_their_files_only(network: Network, folder: Path, reading: int) -> None:
+    (folder / "normalizer.pt").write_bytes(torch_zip_of({"mean": make_given("F32", (2,))}))
+    (weights := folder / "ckpt.data-00000-of-00001").write_bytes(bytes([reading]) * 9_000)
+    options = publish(network, folder, f"unread-{reading}", reading)
+    glasslog.verify(folder, publisher=LAB, **options)
+    weights.write_bytes(bytes(9_000))
+    assert ("file-changed", weights.name) in refusal(folder, **options)
+    with pytest.raises(glasslog.VerificationError):
+        glasslog.verify(folder, publisher=LAB, weights_only=True, **options)
