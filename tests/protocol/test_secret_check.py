@@ -62,7 +62,8 @@ NAMED: list[Any] = [
     f"export WANDB_API_KEY=${{WANDB_API_KEY:-{COMMIT}}}", f"aws configure set aws_secret_access_key {AWS_SECRET}",
     f"https://{COMMIT}@git.example/a.git", f"Authorization: token {COMMIT}", f"PRIVATE-TOKEN: {make_word(20)}",
     "docker login nvcr.io -u lab -p hunter22", "curl -u lab:hunter22 https://a.example", "PGPASSWORD=letmein psql",
-    f"https://api.example/v1?key={COMMIT}&page=2", f"first line\\n{HF_TOKEN}",
+    f"https://api.example/v1?key={COMMIT}&page=2", "glpat-aB-cD_ef-Gh_ij-kLm-n",
+    {"account_key": f"/abc/{make_word(81)}=="}, "postgresql://lab:12#abc@db.example", f"first line\\n{HF_TOKEN}",
 ]  # fmt: skip
 ORDINARY: list[Any] = [
     "runs/hf_checkpoint100000", "hf_LlamaForCausalLMWithValueHead", f"hf_{COMMIT}", "hf_20260102030405060708",

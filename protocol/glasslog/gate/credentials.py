@@ -115,7 +115,8 @@ _TOKEN = re.compile(
     + "|".join(f"(?P<n{number}>{begins})(?:{rest})" for number, (_, begins, rest) in enumerate(_TOKENS))
     + "|(?P<aws>A(?:KIA|SIA|BIA|CCA))[A-Z0-9]{16}(?![A-Za-z0-9]))"
 )
-_PREFIX_SHOWN = 8
+_PREFIX_SHOWN, _PREFIX_DISTINCT = 8, 5
+_MIXED_CASE = re.compile("[a-z0-9][A-Z]|[A-Z]{2}[a-z]")
 _ARGUMENT = r"[\"']?(?P<password>[^\s\"']{4,200})"
 # The kind, a lowercase substring without which the pattern is not tried, and the pattern. A group named ``password``
 # must be no placeholder, and one named ``random`` must look generated.
@@ -137,7 +138,7 @@ _FORMATS = (
     (
         "a URL with a password",
         "@",
-        r"://[^\s/?#:@\"'\[]*:(?!\d*/|\d{2,5}[?#])(?P<password>[^\s@\"']{1,200}+)@(?!sha\d+:)",
+        r"://[^\s/?#:@\"'\[]*:(?!\d*/|\d{2,5}\?)(?P<password>[^\s@\"']{1,200}+)@(?!sha\d+:)",
     ),
     ("a URL with a token", "@", "://(?P<random>[A-Za-z0-9]{20,200}+):?@"),
     ("a signed URL", "sig", r"(?:^|[?&;=])(?:X-(?:Amz|Goog)-Signature|[Ss]ig|Signature)=(?P<random>[\w%/+=~-]{16,})"),
@@ -189,7 +190,10 @@ def _judge_token(match: re.Match[str]) -> Credential | None:
     prefix, rest = match[group], match.string[match.end(group) : match.end()]
     if group == "aws":
         return None if _FILLER.search(rest) else Credential("an AWS key id", prefix)
-    return Credential(_TOKENS[int(group[1:])][0], prefix[:_PREFIX_SHOWN]) if _is_generated(rest, 0.0) else None
+    # No ordinary name has one of the long prefixes, so mixed case is enough after them.
+    is_mixed = len(prefix) >= _PREFIX_DISTINCT and _MIXED_CASE.search(rest) and not _FILLER.search(rest)
+    kind = _TOKENS[int(group[1:])][0]
+    return Credential(kind, prefix[:_PREFIX_SHOWN]) if is_mixed or _is_generated(rest, 0.0) else None
 
 
 def _judge_format(kind: str, match: re.Match[str]) -> Credential | None:
@@ -241,7 +245,8 @@ _PLACEHOLDER = re.compile(
 # Says where a secret is kept: a URL, a path, a resource name, a digest.
 _REFERENCE = re.compile(
     r"[A-Za-z][A-Za-z0-9+.-]{0,20}://\S*|(?:arn|sha\d+|file|vault|ssm|ref):\S*|(?:~|\.\.?|\$\{?\w+\}?)/\S*|"
-    r"/(?:[a-z_.-]{3,}|Users)(?:/\S*)?|(?:projects|secrets?)/\S*|[A-Z]:\\.*|\S*\.(?:json|pem|key|txt|ya?ml|env|pub)"
+    r"/(?:[a-z_.-]{3,}|Users)(?:/[^\s+]*(?<!=))?|(?:projects|secrets?)/\S*|[A-Z]:\\.*|"
+    r"\S*\.(?:json|pem|key|txt|ya?ml|env|pub)"
 )
 _RUN = re.compile(r"[A-Za-z0-9+/_~.-]{8,}")
 _KEY = re.compile("[A-Za-z0-9]{24,40}")  # shorter than a public key or a SHA-256 digest, in any encoding

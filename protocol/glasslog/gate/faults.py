@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Collection, Iterable, Sequence
-from dataclasses import dataclass, field
+from dataclasses import asdict, dataclass, field
 from hashlib import sha256
 from typing import TypeAlias
 
@@ -97,8 +97,4 @@ class GateError(ProtocolError):
 
     def describe(self) -> list[dict[str, object]]:
         """Return the first findings as JSON values."""
-        return [
-            {"statement": fault.statement, "code": fault.code, "place": fault.place, "fact": fault.fact}
-            | {"waiver": fault.waiver or None}
-            for fault in self.faults[:LISTED_MAX]
-        ]
+        return [{**asdict(fault), "waiver": fault.waiver or None} for fault in self.faults[:LISTED_MAX]]
