@@ -267,3 +267,19 @@ def test_a_file_that_goes_away_gives_no_digest_and_no_root(tmp_path: Path) -> No
         path.write_bytes(make_safetensors({name: MODEL[name]}))
     (found,) = ask("files", [{"do": "measure", "paths": list(map(str, paths)), "gone": [str(paths[1]), 1]}])
     assert (name_notes(found), found["root"], len(found["files"])) == (["fault.unreadable"], None, 1)
+
+
+def test_placeholders_shards_and_unfinished_downloads_have_no_root(tmp_path: Path) -> None:
+    """K20."""
+    half = {"layers.0.attention.wq.weight": make_given("F32", (2, 4)), "norm.weight": make_given("F32", (4,))}
+    drops: list[Drop] = [
+        {"model.safetensors": make_safetensors({**MODEL, "fc.weight": Given("F32", (0,), b"")})},
+        {"model.safetensors": make_safetensors({"_flat_param": make_given("F32", (8,))})},
+        {"model.safetensors": make_safetensors(MODEL, {"DCP_SHARDING_INFO": "{}"})},
+        {"consolidated.00.safetensors": make_safetensors(half)},
+        {"model0-mp8.safetensors": WHOLE},
+        {"model.safetensors.crdownload": WHOLE},
+        {"model.safetensors": WHOLE, "model.safetensors.aria2": b"control"},
+    ]
+    for found in compare(tmp_path, drops):
+        assert (found["root"], name_notes(found)[0]) == (None, "fault.partial")

@@ -26,7 +26,9 @@ export async function join(given: readonly File[]): Promise<Joined> {
   const rest = without(files, indexed).filter(({ holds }) => holds);
   const counted = followNames(rest);
   const all = [...indexed, ...counted, ...without(rest, counted).map((one): Group => ({ files: [one] }))];
-  const faults = all.flatMap((group) => group.fault ?? findTwice(group.files));
+  const faults = all.flatMap(
+    (group) => group.fault ?? [...findTwice(group.files), ...findUnfinished(group.files, files)],
+  );
   const models = all.map((group) => group.files).filter((model) => model.some(({ holds }) => holds?.tensors.length));
   const bare = without(rest, counted).filter(({ holds }) => !holds?.tensors.length);
   const notes = [...files.flatMap(({ note }) => note ?? []), ...faults];
@@ -84,6 +86,12 @@ function followNames(files: readonly Dropped[]): Group[] {
     groups.push({ files: [...shards.values()], ...(fault && { fault }) });
   }
   return groups;
+}
+
+/** aria2 makes a file at its full length, and keeps a control file beside it until the download is done. */
+function findUnfinished(model: readonly Dropped[], all: readonly Dropped[]): Said[] {
+  const unfinished = model.filter(({ name }) => all.some((other) => other.name === `${name}.aria2`));
+  return unfinished.map(({ name }) => say("site.file.fault.partial", { name }));
 }
 
 function findTwice(files: readonly Dropped[]): Said[] {

@@ -6,6 +6,8 @@ export const TENSORS_MAX = 250_000;
 
 /** Each has a sentence `site.file.fault.…`. */
 type Fault =
+  /** It is sound, but holds only a part of a model's weights, or placeholders. */
+  | "partial"
   /** The browser cannot read it. */
   | "unreadable"
   /** It ends before what its header announces. */

@@ -27,6 +27,9 @@ const MESSAGE =
 const ARCHIVES = ["504b0304", "1f8b08", "28b52ffd", "fd377a585a00", "377abcaf271c", "425a68", "526172211a07"];
 /** These are zips too, and `glasslog find` reads them as they are. */
 const ZIPPED_WEIGHTS = /\.(?:pt|pth|bin|ckpt|jit|ptl|torchscript|npz|keras)$/i;
+const UNFINISHED = /(?:\.(?:incomplete|part|partial|crdownload|download|distcp)|-partial(?:-\d+)?)$/;
+const RANK = /(?:rank[_-]?|(?:^|\/)consolidated\.|(?:^|[/_.-])(?:shard|part|mp|tp|pp)[_-]?|(?:^|\/)model(?=\d+-mp))\d/i;
+const ONE_OF_RANKS = /(?:mp|tp|pp|ep)_rank_0*[1-9]|mp_rank_\d+_\d+\/|model\d+-mp(?!1\.)\d+\.|world_size_(?!1_)\d+_rank/;
 
 export interface Dropped {
   file: File;
@@ -54,9 +57,12 @@ export async function recognise(file: File): Promise<Dropped> {
 async function lookInto(file: File, name: string): Promise<Partial<Dropped>> {
   const head = await readBytes(file, 0, HEAD_BYTES);
   if (!head.length) return { note: say("site.file.empty", { name }), isVoid: true };
-  if (isGguf(head)) return { holds: { format: "gguf", ...(await readGguf(file)) } };
-  if (isSafetensors(head)) {
-    return { holds: { format: "safetensors", tensors: await readSafetensors(file, head), parts: "1" } };
+  if (isGguf(head) || isSafetensors(head)) {
+    const holds: Dropped["holds"] = isGguf(head)
+      ? { format: "gguf", ...(await readGguf(file)) }
+      : { format: "safetensors", tensors: await readSafetensors(file, head), parts: "1" };
+    demand(!isPartial(name, holds.tensors), "partial");
+    return { holds };
   }
   const encoding = { 255254: "utf-16le", 254255: "utf-16be" }[head.subarray(0, 2).join("")] ?? "utf-8";
   const text = new TextDecoder(encoding).decode(head);
@@ -66,6 +72,22 @@ async function lookInto(file: File, name: string): Promise<Partial<Dropped>> {
   }
   if (name.endsWith(".safetensors.index.json")) return { index: await readIndex(file, name) };
   return isArchive(head) && !ZIPPED_WEIGHTS.test(name) ? { note: say("site.file.archive", { name }) } : {};
+}
+
+/** Tell whether a file is an unfinished download, one rank's part of a model, or placeholders for weights (K20). */
+function isPartial(name: string, tensors: readonly Placed[]): boolean {
+  const empty = tensors.filter(({ shape }) => shape.length === 1 && shape[0] === 0n);
+  const isZero3 =
+    empty.some((tensor) => tensor.name.endsWith(".weight")) ||
+    (empty.length > 1 && empty.length === tensors.length) ||
+    (empty.length > 0 && name.includes("zero_pp"));
+  const [query = [], norm = []] = ["layers.0.attention.wq.weight", "norm.weight"].map(
+    (wanted) => tensors.find((tensor) => tensor.name === wanted)?.shape,
+  );
+  const isSplit =
+    RANK.test(name) && query.length === 2 && norm.length === 1 && 2n * (query[0] ?? 0n) <= (norm[0] ?? 0n);
+  const isFlat = tensors.some((tensor) => tensor.name.includes("flat_param"));
+  return isZero3 || isSplit || isFlat || UNFINISHED.test(name) || ONE_OF_RANKS.test(name);
 }
 
 function readPointer(name: string, text: string): Partial<Dropped> {

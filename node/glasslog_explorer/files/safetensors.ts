@@ -33,6 +33,7 @@ export async function readSafetensors(file: Blob, head: Uint8Array): Promise<Pla
   if (header.has("__metadata__")) {
     const metadata = header.get("__metadata__");
     demand(metadata instanceof Map && [...metadata.values()].every((one) => typeof one === "string"));
+    demand(!metadata.has("DCP_SHARDING_INFO"), "partial");
     header.delete("__metadata__");
   }
   const tensors = [...header].map(([name, entry]) => readTensor(name, entry, start));
