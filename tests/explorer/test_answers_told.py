@@ -18,6 +18,7 @@ from glasslog.claims.findings import list_examinations
 from glasslog.claims.lineage import trace
 from glasslog.predicates.model import Operation, RecordedState
 from glasslog.predicates.values import HEAD, RECORDS, TENSORS, Resource
+from glasslog.sentences import say
 from graded_findings import EXAMINER, make_case
 from published_story import COMMIT, PIN, REPOSITORY, correct, make_published
 from spoilers import SPOILERS, STRANGER, make_unspoilt
@@ -126,12 +127,13 @@ def test_answers_are_those_of_assess(told: dict[str, Both], name: str) -> None:
             assert not page["isCut"]
 
 
-@pytest.mark.parametrize("name", ["honest", "thin", "rich", "findings", "pinned", "corrected", "withdrawn"])
+@pytest.mark.parametrize("name", STORIES)
 def test_lineage_is_that_of_assess(told: dict[str, Both], name: str) -> None:
     for one, page in told[name].pages.items():
         if page is not None:
             lineage = trace(told[name].judgement.claims, root(one))
             edges = [(edge.source.hex(), edge.target.hex(), edge.relation, edge.index) for edge in lineage.edges]
+            edges += [("", by.target.hex(), say(f"lineage.relation.{by.key}"), by.index) for by in lineage.named]
             assert sorted(list_edges(page["up"])) == sorted(edges)
             missing = [(fact, [] if index < 0 else [index]) for fact, index in lineage.missing]
             assert [(each["said"], each["indices"]) for each in page["missing"]] == missing
@@ -141,7 +143,12 @@ def test_lineage_is_that_of_assess(told: dict[str, Both], name: str) -> None:
 def test_pinned_base_is_shown_as_cited_and_without_an_author(told: dict[str, Both]) -> None:
     base = told["pinned"].pages["tuned"]["up"]["branches"][0]["thing"]
     assert (base["name"], base["author"]) == (REPOSITORY, None)
-    assert base["pin"] == {"repository": REPOSITORY, "commit": COMMIT, "author": LAB}
+    assert base["pin"] == {
+        "repository": REPOSITORY,
+        "commit": COMMIT,
+        "author": LAB,
+        "index": told["pinned"].story.indices["tuned"],
+    }
 
 
 def test_only_uncorrected_errors_are_warnings(told: dict[str, Both]) -> None:
@@ -165,19 +172,17 @@ def test_findings_are_told_with_the_grades_of_assess(told: dict[str, Both]) -> N
     assert both.pages["tuned"]["warnings"] == [], "that others learned from it is nothing against it"
 
 
-def test_what_strangers_add_is_called_their_word_and_puts_nothing_on_top(told: dict[str, Both]) -> None:
+def test_what_strangers_add_stays_in_their_own_claims(told: dict[str, Both]) -> None:
     both = told["spoilt"]
     page, at = both.pages["tuned"], both.story.indices
     assert list_said(page["warnings"]) == [f"{LAB} withdrew “tuned” from 2027-03-01 on. Reason: superseded."]
     assert (page["thing"]["author"], page["releases"][0]["indices"]) == (LAB, [at["release"]])
     theirs = {index for name, index in at.items() if both.story.steps[name].author == STRANGER}
-    edges = [*list_edges(page["up"])]
-    assert (
-        {index for _, _, relation, index in edges if relation.endswith(f", says {STRANGER}")}
-        == {index for _, target, _, index in edges if index in theirs and target != root("false-run").hex()}
-        != set()
-    )
-    assert root("holdout").hex() not in [source for source, _, _, _ in edges], "nor is it followed"
+    assert theirs.isdisjoint(index for *_, index in list_edges(page["up"]))
+    own, strangers = page["competing"]["claims"]
+    assert list_said(own["origins"]) == ["produced by its own run “tune-run”", "fine-tuned from “base”"]
+    assert list_said(strangers["origins"]) == ["produced by its own run “false-run”", "made from “aside”"]
+    assert len(page["competing"]["contested"]) == 2
 
 
 def test_timeline_has_each_kind_of_moment_in_the_order_of_the_log(told: dict[str, Both]) -> None:

@@ -189,7 +189,7 @@ def test_one_file_of_several_is_never_the_whole_model(told: dict[str, Told]) -> 
 
 def test_what_only_names_a_digest_is_no_thing(told: dict[str, Told]) -> None:
     files = told["files"]
-    nothing = {"things": [], "warnings": [], "others": [], "hasMore": False, "isCut": False}
+    nothing = {"things": [], "competing": None, "warnings": [], "others": [], "hasMore": False, "isCut": False}
     assert files("identify", (root("nothing"),)) == nothing
     assert files.answers["identify", (root("nothing"),)]["lookups"] == 1
     assert files("identify", (root("halfway"),)) == {**nothing, "others": files.at("tune-1")}
@@ -205,7 +205,7 @@ def test_first_answer_warns_of_withdrawals_by_the_author_alone(told: dict[str, T
     assert warn("opaque.bin") == [], "a stranger withdrew it"
     assert warn("aside") == [], "a result was withdrawn, and not the model"
     assert warn("other.bin") == [
-        f"That this belongs to “shards” is the word of {STRANGER}. {LAB} stated “shards” first."
+        f"{STRANGER} states that this file belongs to “shards”. The same content was also entered by {LAB}."
     ]
 
 
@@ -217,7 +217,7 @@ def test_model_without_a_content_root_has_a_page(told: dict[str, Told]) -> None:
         assert (page["thing"]["index"], page["isCut"]) == (files.story.indices[name], False)
         assert page["same"]["more"][0].startswith("It is known by its files alone.")
     data, right, good, checked = files("model", files.story.id("opaque"))["answers"]
-    assert data["says"] == "No run and no base model is stated that “opaque” comes from."
+    assert data["says"] == f"{LAB} states no training run and no base model for “opaque”."
     assert right["says"] == f"“opaque” is under MIT, says {LAB}."
     assert good["indices"] == checked["indices"] == files.at("measured")
     assert files("model", files.story.id("tuned"))["thing"]["digest"] == root("tuned").hex()
@@ -291,12 +291,10 @@ def test_flood_hides_nothing_of_the_first_author_and_is_not_read(told: dict[str,
     flooded = told["flooded"]
     found, page = flooded("identify", (root("tuned"),)), flooded("model", root("tuned"))
     gone = f"{LAB} withdrew “tuned” from 2027-03-01 on. Reason: superseded."
-    assert (list_things(found)[0], list_said(found["warnings"]), found["hasMore"]) == (
-        ("tuned", LAB, False),
-        [gone],
-        True,
-    )
-    assert (page["same"]["says"], list_said(page["warnings"])) == (f"Yes. {LAB} stated them, as “tuned”.", [gone])
+    assert (list_things(found)[0], found["warnings"], found["hasMore"]) == (("tuned", LAB, False), [], True)
+    own, _ = found["competing"]["claims"]
+    assert (own["thing"]["author"], list_said(own["withdrawals"])) == (LAB, ["as of 2027-03-01, reason: superseded"])
+    assert (page["same"]["says"], list_said(page["warnings"])) == (f"Yes. {LAB} entered them, as “tuned”.", [gone])
     assert all(one["says"].startswith((LAB, "“tuned” is under Apache-2.0")) for one in page["answers"][:3])
     assert page["isCut"]
     assert flooded.answers["model", root("tuned")]["entries"] < FLOOD / 2

@@ -2,28 +2,33 @@
 
 import { type Said, say } from "../sentences.ts";
 import { toHex } from "../verifier/bytes.ts";
-import { type Claim, digestOf, distinct, firstThose, gather, inOrder, only, STATEMENT } from "./claim.ts";
+import { type Claim, digestOf, distinct, firstThose, gather, only, STATEMENT } from "./claim.ts";
 import { byWorth, type Examination } from "./findings.ts";
 import type { Claims } from "./ledger.ts";
-import { type Edge, isDescribedLater, type Lineage } from "./lineage.ts";
-import { authorOf, keyOfPart, toThing } from "./part.ts";
+import { type Edge, type Lineage, listNodes, type Reference } from "./lineage.ts";
+import { authorOf, keyOfPart, type Part, toThing } from "./part.ts";
 import { listRights, tellGrant, tellLicences, tellSource } from "./terms.ts";
 import type { Answer, Told } from "./types.ts";
-import { call, callPin, cut, keyOf, sinceAndWhy } from "./words.ts";
+import { call, callPin, cut, keyOf, sinceAndWhy, tellOrigin } from "./words.ts";
 
 export type Check = Claim<"evaluation:v1" | "finding:v1" | "audit-report:v1" | "replay:v1">;
 
 /** Things of one kind that an answer lists. The others are counted. */
 const LISTED = 4;
 
-/** All that was read of one model. `first` stated it first; `stated` is about it, in the order of the log. */
+/** All that was read of one model. `first` is the publisher's attestation; `stated` is anybody's about it, in log order. */
 export interface Case {
   lineage: Lineage;
   first: Claim;
   stated: Claim[];
-  /** The releases in `stated` that count (Q14). */
+  /** The publisher's releases that count (Q14). */
   releases: Claim<"release:v1">[];
+  /** The other authors who claim the weights. */
+  others: string[];
+  /** Of the publisher's model and release attestations. */
   withdrawals: Claim<"withdrawal:v1">[];
+  /** The first withdrawal of each attestation that the lineage cites. */
+  citedWithdrawn: { part: Part; withdrawal: Claim<"withdrawal:v1"> }[];
   replays: Claim<"replay:v1">[];
   /** What the evaluations in `stated` answer, by their log index. */
   bars: ReadonlyMap<number, Claim<"evaluation-bar:v1">>;
@@ -46,14 +51,24 @@ export function collect(question: Said, told: readonly Told[], isCut: boolean, m
   return { question, says, more, indices, isAnswered: true };
 }
 
-export function answerSame({ lineage, first, stated, withdrawals }: Case): Answer {
+export function answerSame({ lineage, first, others, withdrawals, citedWithdrawn }: Case): Answer {
   const { author } = first;
-  const others = [...new Set(only(stated, "model:v1").map((one) => one.author))].filter((one) => one !== author);
-  const takenBack = firstThose(inOrder(withdrawals), (one) => one.author === author).slice(0, LISTED);
+  const takenBack = [
+    ...withdrawals.map(({ index, said }) => ({
+      index,
+      said: say("model.same.withdrawn", { author, ...sinceAndWhy(said) }),
+    })),
+    ...citedWithdrawn
+      .filter(({ part }) => listNodes(lineage).includes(part))
+      .map(({ part, withdrawal: { author, index, said } }) => ({
+        index,
+        said: say("model.same.cited-withdrawn", { author, name: cut(toThing(part).name), ...sinceAndWhy(said) }),
+      })),
+  ].slice(0, LISTED);
   const more = [
     ...(lineage.root.isRootless ? [say("site.claims.by-files")] : []),
     ...(others.length ? [say("model.same.others", { names: { list: others.slice(0, LISTED) } })] : []),
-    ...takenBack.map((one) => say("model.same.withdrawn", { author: one.author, ...sinceAndWhy(one.said) })),
+    ...takenBack.map((one) => one.said),
   ];
   const says =
     first.kind === "model:v1"
@@ -78,14 +93,15 @@ export function answerAll(known: Case): Answer[] {
 }
 
 /** Tell licences, sources and grants of a model and of what went into it: by their own authors first. */
-export async function listTerms(claims: Claims, { parts, own }: Lineage): Promise<Told[]> {
-  const stated = parts.filter((part) => part.kind !== "run" && (authorOf(part) !== null || part.pin));
-  const terms = await gather(stated, async (part) => {
-    if (part.pin && authorOf(part) === null) {
-      const indices = own.filter((edge) => edge.pin === part.pin).map((edge) => edge.by.index);
-      return [{ said: say("model.right.pinned", { name: callPin(part.pin) }), indices, isOwn: true }];
+export async function listTerms(claims: Claims, lineage: Lineage): Promise<Told[]> {
+  const terms = await gather(listNodes(lineage), async (part) => {
+    if (part.pin && !part.stated?.length) {
+      const said = say("model.right.pinned", { name: callPin(part.pin) });
+      return [{ said, indices: [part.pin.index], isOwn: true }];
     }
-    const [licences, rights] = await Promise.all([tellLicences(claims, part), listRights(claims, part)]);
+    if (part.kind === "run" || !part.stated?.length) return [];
+    const others = lineage.parts.filter((other) => other !== part && keyOfPart(other) === keyOfPart(part));
+    const [licences, rights] = await Promise.all([tellLicences(claims, part, others), listRights(claims, part)]);
     return [...licences, ...tellSource(part), ...rights.map((one) => tellGrant(part, one))];
   });
   return firstThose(terms, (one) => one.isOwn);
@@ -109,7 +125,9 @@ function tellUngraded({ author, said }: Claim<"finding:v1">): Said {
 }
 
 function answerData({ lineage, isCut }: Case): Answer {
-  const operations = only(lineage.root.stated ?? [], "model:v1").flatMap(({ author, index, said }) =>
+  const isRoot = (part: Part) => keyOfPart(part) === keyOfPart(lineage.root);
+  const models = lineage.parts.filter(isRoot).flatMap(({ stated }) => only(stated ?? [], "model:v1"));
+  const operations = models.flatMap(({ author, index, said }) =>
     said.operations
       .filter(({ name }) => !["tied", "renamed", "part", "adapter"].includes(name)) // which change no number
       .map(({ name, repeated }) => ({
@@ -117,40 +135,67 @@ function answerData({ lineage, isCut }: Case): Answer {
         indices: [index],
       })),
   );
-  const told = [...lineage.own.flatMap(tellEdge), ...operations, ...lineage.added.flatMap(tellEdge)];
+  const references = [...lineage.edges, ...lineage.named].filter(({ target }) => target.kind !== "dataset");
+  const tell = (areOfRoot: boolean) =>
+    references
+      .filter((reference) => isRoot(findModel(lineage, reference)) === areOfRoot)
+      .flatMap((reference) =>
+        "source" in reference ? tellEdge(lineage, reference as Edge) : tellNamed(lineage, reference),
+      );
+  const told = [...tell(true), ...operations, ...tell(false)];
   const answer = collect(say("model.data"), told, isCut);
   const [first, ...more] = lineage.untrained
     .slice(0, LISTED)
-    .map((one) => say("model.data.unknown", { name: cut(toThing(one).name) }));
+    .map(toThing)
+    .map(({ author, name }) => say("model.data.unstated", { author: author ?? "", name: cut(name) }));
   if (first === undefined) return answer;
   return answer.isAnswered ? { ...answer, more: [...answer.more, first, ...more] } : { ...answer, says: first, more };
 }
 
-function tellEdge(edge: Edge): Told[] {
-  const { source, target, by } = edge;
-  const [first] = source.stated ?? [];
-  const isLater = isDescribedLater(edge);
-  const name = call(isLater || source.stated === null ? edge.called : first?.said.name, source.digest);
-  const [values, indices] = [{ author: by.author, name }, [by.index]];
-  if (edge.pin && target.kind !== "dataset") {
-    return [{ said: say("model.data.pinned", { author: by.author, name: callPin(edge.pin) }), indices }];
-  }
-  if (source.kind === "model" && target.kind !== "dataset") return [{ said: say("model.data.base", values), indices }];
-  if (source.kind !== "dataset" || target.kind !== "run") return [];
-  if (source.stated?.length === 0) return [{ said: say("model.data.undescribed", values), indices }];
-  const count = first?.kind === "dataset:v1" && !isLater ? first.said.records : undefined;
-  return [
-    {
-      said: count === undefined ? say("model.data.named", values) : say("model.data.counted", { ...values, count }),
-      indices,
-    },
-  ];
+/** Tell an edge in its author's own words, and how the reference was resolved unless it cites an attestation. */
+function tellEdge(lineage: Lineage, edge: Edge): Told[] {
+  const { source, target, by, basis, authors } = edge;
+  if (source.kind === "run") return [];
+  const model = findModel(lineage, edge);
+  const isRepeated = (other: Edge) => other.target === model && keyOfPart(other.source) === keyOfPart(source);
+  if (model !== target && lineage.edges.some(isRepeated)) return []; // the model names the base that its run started from
+  const [{ work }, pin] = [source, edge.pin ?? (basis === "pin" ? source.pin : undefined)];
+  const name = pin ? callPin(pin) : call(edge.called, source.digest);
+  const count = work?.kind === "dataset:v1" && basis !== "digest" ? work.said.records : undefined;
+  const origin =
+    count !== undefined
+      ? say("model.origin.counted", { name, count })
+      : tellOrigin(source.kind === "dataset" && !work ? "undescribed" : edge.relation, name);
+  const told = tellReference(lineage, edge, origin);
+  let said = told;
+  if (pin) said = say("model.data.pin", { told });
+  else if (basis === "ambiguous")
+    said = say("model.data.ambiguous", { told, names: { list: authors.slice(0, LISTED) } });
+  else if (basis === "digest" && work)
+    said = say("model.data.matched", { told, name: cut(work.said.name), author: work.author });
+  return [{ said, indices: [by.index] }];
+}
+
+function tellNamed(lineage: Lineage, reference: Reference): Told[] {
+  const { relation, called, by } = reference;
+  const origin = tellOrigin(relation, called ? cut(called) : say("lineage.unnamed"), true);
+  return [{ said: tellReference(lineage, reference, origin), indices: [by.index] }];
+}
+
+function tellReference(lineage: Lineage, reference: Reference, origin: Said): Said {
+  const name = cut(findModel(lineage, reference).stated?.[0]?.said.name ?? "");
+  return say("model.data.stated", { author: reference.by.author, name, origin });
+}
+
+/** Return the model that a reference's run gave, if the same author attests that model; else the reference's target. */
+function findModel({ edges }: Lineage, { target, by }: Reference): Part {
+  const gave = target.kind === "run" ? edges.filter(({ source }) => keyOfPart(source) === keyOfPart(target)) : [];
+  return gave.find((edge) => edge.target.stated?.[0]?.author === by.author)?.target ?? target;
 }
 
 /** Tell what was measured: first what its author released it on, then its other results. */
 function listResults(known: Case): Told[] {
-  const { first, stated, retracted } = known;
-  const releases = known.releases.filter((one) => one.author === first.author);
+  const { first, stated, releases, retracted } = known;
   const ids = releases.flatMap((one) => one.said.evaluations.flatMap((each) => digestOf(each, STATEMENT) ?? []));
   const released = new Set(ids.map(toHex));
   const results = firstThose(only(stated, "evaluation:v1"), (one) => one.author === first.author);
@@ -161,30 +206,38 @@ function listResults(known: Case): Told[] {
   }));
 }
 
-/** Tell what others did to check the model, evidence first. What its owners repeated is called theirs. */
+/** Tell what others did to check the model, evidence first. Checks by those who entered it are marked as theirs. */
 function answerChecked(known: Case): Answer {
-  const { lineage, stated, replays, examinations, isCut } = known;
+  const { lineage, first, stated, replays, examinations, isCut } = known;
   const owners = new Set([
     ...only(stated, "model:v1", "release:v1").map((one) => one.author),
-    ...lineage.runs.map(authorOf),
+    ...lineage.parts.filter((part) => part.kind === "run").map(authorOf),
   ]);
   const parts = new Set(lineage.parts.map(keyOfPart));
   const checks = only(stated, "evaluation:v1", "finding:v1", "audit-report:v1");
+  const ofOwners = examinations.filter(
+    ({ claim, suspect }) => owners.has(claim.author) && keyOfPart(suspect) === keyOfPart(lineage.root),
+  );
   const told = [
     ...tellTests(examinations.filter((one) => parts.has(keyOfPart(one.suspect)) && !owners.has(one.claim.author))),
     ...[...replays, ...checks]
       .filter((one) => !owners.has(one.author))
       .map((one) => ({ said: tellCheck(one, known), indices: [one.index] })),
+    ...tellTests(ofOwners.filter(({ claim }) => claim.author !== first.author)),
   ];
   const answer = collect(say("model.checked"), told, isCut);
   if (answer.isAnswered) return answer;
-  const own = replays.slice(0, 1);
-  const more = own.map((one) => say("model.checked.own", { sentence: tellCheck(one, known) }));
+  const own = [
+    ...replays
+      .slice(0, 1)
+      .map((one) => ({ said: say("model.checked.own", { sentence: tellCheck(one, known) }), indices: [one.index] })),
+    ...tellTests(ofOwners).slice(0, 1),
+  ];
   return {
     ...answer,
     says: isCut ? answer.says : say("model.checked.nobody"),
-    more,
-    indices: own.map((one) => one.index),
+    more: own.map((one) => one.said),
+    indices: own.flatMap((one) => one.indices),
   };
 }
 

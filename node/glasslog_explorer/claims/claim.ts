@@ -54,11 +54,11 @@ export function digestOf(what: Digested, algorithm: string): Uint8Array | null {
 }
 
 /** Return what a reference pins (Q13). It needs a content root, and the same commit in its URI and digests. */
-export function readPin(what: Resource, author: string): Pin | undefined {
+export function readPin(what: Resource, { author, index }: Claim): Pin | undefined {
   const [, repository, commit] = PINNED.exec(what.uri ?? "") ?? [];
   const digest = digestOf(what, "gitCommit");
   const isPinned = repository && digest && toHex(digest) === commit && digestOf(what, TENSORS);
-  return isPinned ? { repository, commit, author } : undefined;
+  return isPinned ? { repository, commit, author, index } : undefined;
 }
 
 /** Return the first of a statement's subjects' digests of one algorithm. */

@@ -4,17 +4,19 @@ import type { Finder } from "../search/types.ts";
 import { type Said, say } from "../sentences.ts";
 import type { Log } from "../verifier/log.ts";
 import { collect } from "./answers.ts";
-import { type Claim, firstThose, only } from "./claim.ts";
+import { findAsked } from "./attribution.ts";
+import { type Claim, only } from "./claim.ts";
+import { listTold, tellClaims } from "./competing.ts";
 import { growDown, growUp, listIndices } from "./family.ts";
 import { listExaminations } from "./findings.ts";
 import { Claims } from "./ledger.ts";
 import { trace } from "./lineage.ts";
-import { warnOfLinks, warnOfParts } from "./model.ts";
-import { asLogged, findAsked, type Part, toThing } from "./part.ts";
+import { warnOfLinks } from "./model.ts";
+import { asLogged, asShown, authorOf, type Part, toThing } from "./part.ts";
 import { listNames, sayClaim } from "./saying.ts";
 import { listRights, tellGrant, tellLicences, tellSource } from "./terms.ts";
-import type { Answer, DatasetStory, Told } from "./types.ts";
-import { warnOfKeys } from "./warnings.ts";
+import type { Answer, DatasetStory, Told, Unclaimed } from "./types.ts";
+import { warnOfKeys, warnWithdrawn } from "./warnings.ts";
 import { callResource, inRow, when } from "./words.ts";
 
 type Stated = Claim<"dataset:v1">;
@@ -22,11 +24,20 @@ type Stated = Claim<"dataset:v1">;
 /** Sentences of one answer. The others are counted. */
 const LISTED = 12;
 
-/** Return null where no statement says what this data set is. `log` tells which key signed an entry, and when. */
-export async function tellDataset(finder: Finder, digest: Uint8Array, log: Log): Promise<DatasetStory | null> {
+/** As `tellModel`, for a dataset. */
+export async function tellDataset(
+  finder: Finder,
+  digest: Uint8Array,
+  log: Log,
+  publisher?: string,
+): Promise<DatasetStory | Unclaimed | null> {
   const claims = new Claims(finder);
-  const [found] = await Promise.all([findAsked(claims, "dataset", digest), claims.cover()]);
-  const part = found.stated?.length ? found : asLogged(found); // withdrawn, it keeps its page under a warning
+  const [found] = await Promise.all([findAsked(claims, "dataset", digest, publisher), claims.cover()]);
+  const part = asShown(found);
+  const competing = await tellClaims(claims, part, authorOf(part) ?? undefined);
+  if (publisher !== undefined && authorOf(part) !== publisher) {
+    return competing.claims.length ? { publisher, competing, isCut: claims.isCut } : tellDataset(finder, digest, log);
+  }
   const [first] = only(part.stated ?? [], "dataset:v1");
   if (first === undefined) return null;
   const [answers, lineage, below, examinations, withdrawn, notices] = await Promise.all([
@@ -34,7 +45,7 @@ export async function tellDataset(finder: Finder, digest: Uint8Array, log: Log):
     trace(claims, found),
     growDown(claims, part),
     listExaminations(claims, [part]),
-    warnOfParts(claims, [found]),
+    warnWithdrawn(claims, part, asLogged(found).stated ?? []),
     warnOfKeys(claims, log, [first]),
   ]);
   const warnings = [...withdrawn, ...notices, ...warnOfLinks([part], examinations)];
@@ -42,13 +53,14 @@ export async function tellDataset(finder: Finder, digest: Uint8Array, log: Log):
   const down = { ...below, branches: below.branches.filter((one) => one.thing.kind !== "run") };
   const up = growUp(lineage);
   const all = new Set([
-    ...[...answers, ...warnings].flatMap((one) => one.indices),
+    ...[...answers, ...warnings, ...listTold(competing)].flatMap((one) => one.indices),
     ...listIndices(up),
     ...listIndices(below),
   ]);
   const indices = [...all].sort((one, other) => one - other);
   return {
     thing: toThing(part),
+    competing,
     warnings,
     answers,
     trainedBy,
@@ -59,7 +71,7 @@ export async function tellDataset(finder: Finder, digest: Uint8Array, log: Log):
   };
 }
 
-/** The log does not know who owns data. So the word of who stated it first stands apart from that of all others. */
+/** The log does not know who owns data. So the terms of the claim's author stand apart from those of all others. */
 async function answer(claims: Claims, part: Part, first: Stated): Promise<Answer[]> {
   const [licences, rights] = await Promise.all([tellLicences(claims, part), listRights(claims, part)]);
   const grants = rights.map((one) => {
@@ -67,7 +79,7 @@ async function answer(claims: Claims, part: Part, first: Stated): Promise<Answer
     return { ...grant, said: inRow(grant.said, sayClaim(one)) };
   });
   const { author } = first;
-  const stated = firstThose(only(part.stated ?? [], "dataset:v1"), (one) => one.author === author);
+  const stated = only(part.stated ?? [], "dataset:v1");
   const each = (tell: (one: Stated) => Said | undefined): Told[] =>
     stated.flatMap((one) => [tell(one) ?? []].flat().map((said) => ({ said, indices: [one.index] })));
   const ask = (question: Said, told: Told[]) => collect(question, told, claims.isCut, LISTED);

@@ -29,7 +29,7 @@ export interface Derivation { sources: Commitment[]; recipe?: Commitment; newPar
     droppedParameters: number | bigint; checked: "exact" | "rounding" | "recorder" | "no"; }
 export interface Dataset { name: string; version?: string; identifier?: string; issuer?: Organisation;
     description?: string; metadata?: Resource; recordsRoot?: Commitment; orderRoot?: Commitment;
-    normalForms?: NormalForms; overlap?: OverlapIndex; blinded?: boolean; recordForm?: string;
+    normalForms?: NormalForms; overlap?: OverlapIndex; blinded?: boolean; recordForm?: string; recordContents: string[];
     reading?: number | bigint; records?: number | bigint; bytes?: number | bigint; files: File[]; manifest?: Resource;
     size: SizeBand[];
     sourceCategory: ("public-dataset" | "licensed-private" | "other-private" | "crawled" | "user-data" | "synthetic" | "other")[];
@@ -237,8 +237,8 @@ export const FORMS: Record<string, Record<string, string>> = {
     checked: "!=exact|rounding|recorder|no", },
   Dataset: { name: "!$0", version: "?$0", identifier: "?$6", issuer: "?Organisation", description: "?$8",
     metadata: "?Resource", recordsRoot: "?Commitment", orderRoot: "?Commitment", normalForms: "?NormalForms",
-    overlap: "?OverlapIndex", blinded: "?flag", recordForm: "?$0", reading: "?#0", records: "?#0", bytes: "?#0",
-    files: "?*File", manifest: "?Resource", size: "?*SizeBand",
+    overlap: "?OverlapIndex", blinded: "?flag", recordForm: "?$0", recordContents: "?*$0", reading: "?#0",
+    records: "?#0", bytes: "?#0", files: "?*File", manifest: "?Resource", size: "?*SizeBand",
     sourceCategory: "!*=public-dataset|licensed-private|other-private|crawled|user-data|synthetic|other",
     sources: "?*Resource", collected: "?Period", issued: "?$10", previouslyIssued: "?$10", generationMethod: "?$8",
     generatedBy: "?*Resource", derivedFrom: "?*Resource", languages: "?*$11", originGeography: "?*$2",

@@ -2,7 +2,8 @@
 
 import { type Said, say } from "../sentences.ts";
 import type { Entry, Statement } from "../verifier/types.ts";
-import { ALGORITHMS, type Claim, type Digested, digestOf, distinct, readClaim } from "./claim.ts";
+import { ALGORITHMS, type Claim, digestOf, distinct, readClaim } from "./claim.ts";
+import type { Resource } from "./declarations.ts";
 import { keyOfPart, partOf, readWork, toThing } from "./part.ts";
 import { kindOf, TYPE_PREFIX } from "./reading.ts";
 import { sayClaim, sayKind } from "./saying.ts";
@@ -54,7 +55,7 @@ function listThings(claim: Claim): Thing[] {
   return distinct([...(work ? [toThing(partOf(work))] : []), ...named], keyOfPart).slice(0, THINGS_MAX);
 }
 
-function listNamed({ kind, said }: Claim): ((Digested & { name?: string }) | undefined)[] {
+export function listNamed({ kind, said }: Claim): (Resource | undefined)[] {
   if (kind === "model:v1") return said.baseModel;
   if (kind === "dataset:v1") return [...said.derivedFrom, ...said.generatedBy];
   if (kind === "training-run:v1") return [said.parent, ...said.datasets];

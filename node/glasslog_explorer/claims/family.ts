@@ -1,12 +1,15 @@
 /** Family trees: what went into a model or data set, and what others say that they made with it (Q5, Q6). */
 
 import { type Said, say } from "../sentences.ts";
-import { type Claim, distinct, HEAD, has, RECORDS, subjectOf, TENSORS } from "./claim.ts";
+import { findPart } from "./attribution.ts";
+import { type Claim, distinct, HEAD, has, RECORDS, STATEMENT, subjectOf, TENSORS } from "./claim.ts";
+import type { Resource } from "./declarations.ts";
 import type { Claims } from "./ledger.ts";
-import { isDescribedLater, isOwn, type Lineage } from "./lineage.ts";
-import { authorOf, findPart, keyOfPart, type Part, partOf, toThing } from "./part.ts";
+import type { Edge, Lineage, Reference } from "./lineage.ts";
+import { asLogged, authorOf, keyOfPart, type Part, partOf, toThing } from "./part.ts";
 import { listLastSegments, type Run } from "./runs.ts";
 import type { Branch } from "./types.ts";
+import { call, cut } from "./words.ts";
 
 /** Things of a tree whose descendants are looked for, and the descendants of one that are shown. */
 const FOLLOWED_MAX = 12;
@@ -16,24 +19,42 @@ interface Child {
   part: Part;
   relation: Said;
   by: Claim;
+  /** Its reference to the parent, unless that is a run. */
+  what?: Resource;
 }
 
-export function growUp({ root, own, added }: Lineage): Branch {
+/** Each branch has the name that the citing author gives it, and links to the claim that the reference resolved to. */
+export function growUp({ root, edges, named }: Lineage): Branch {
   const top = toBranch(root);
-  const grown = new Map([[root, top]]);
-  const targets = new Set([...own, ...added].map((edge) => edge.target));
-  for (const edge of [...own, ...added]) {
-    const { source, target, by } = edge;
-    const word = say(`lineage.relation.${edge.relation}`);
-    const relation = isOwn(edge) ? word : say("site.claims.says", { what: word, author: by.author });
-    const shown = isDescribedLater(edge) ? { ...source, stated: null, called: edge.called } : source;
-    const siblings = grown.get(target)?.branches ?? [];
-    const isRepeated = grown.has(source) && targets.has(source);
-    const branch = { ...toBranch(shown), relation, index: by.index, isRepeated };
-    siblings.push(branch);
-    if (!grown.has(source)) grown.set(source, branch);
+  const keyOf = (part: Part) => `${keyOfPart(part)} ${authorOf(part)}`;
+  const grown = new Map([[keyOf(root), top]]);
+  const targets = new Set([...edges, ...named].map(({ target }) => keyOf(target)));
+  const hang = ({ target, relation, by }: Reference, branch: Branch) => {
+    Object.assign(branch, { relation: say(`lineage.relation.${relation}`), index: by.index });
+    (grown.get(keyOf(target)) ?? top).branches.push(branch);
+  };
+  for (const edge of edges) {
+    const { source, called, pin } = edge;
+    const thing = toThing({ ...source, pin: pin ?? source.pin });
+    const name = pin?.repository ?? (source.kind === "run" ? thing.name : call(called, source.digest));
+    const isRepeated = grown.has(keyOf(source)) && targets.has(keyOf(source));
+    const branch = { ...toBranch(source), thing: { ...thing, name }, note: tellBasis(edge), isRepeated };
+    hang(edge, branch);
+    if (!grown.has(keyOf(source))) grown.set(keyOf(source), branch);
+  }
+  for (const reference of named) {
+    const { kind, called } = reference;
+    const branch = toBranch({ kind, digest: new Uint8Array(), stated: [], called });
+    hang(reference, { ...branch, note: say("site.tree.by-name", { kind: say(`site.thing.${kind}`) }) });
   }
   return top;
+}
+
+function tellBasis({ basis, source, authors }: Edge): Said | null {
+  const kind = say(`site.thing.${source.kind}`);
+  if (basis === "ambiguous") return say("site.tree.ambiguous", { kind, names: { list: authors } });
+  const values = { kind, author: authors[0] ?? "", name: cut(toThing(source).name) };
+  return basis === "digest" ? say("site.tree.matched", values) : null;
 }
 
 /** Each branch is named, and its author given, by the statement that says that it descends. */
@@ -48,12 +69,13 @@ export async function growDown(claims: Claims, root: Part): Promise<Branch> {
     const found = await Promise.all(followed.map(({ part }) => findChildren(claims, part)));
     for (const [place, { part: parent, branch: above }] of followed.entries()) {
       const children = distinct(found[place] ?? [], ({ part, by }) => `${keyOfPart(part)} ${by.author}`);
-      for (const { part, relation, by } of claims.bound(
+      for (const { part, relation, by, what } of claims.bound(
         children,
         CHILDREN_MAX,
         (one) => one.by.author === authorOf(parent),
       )) {
-        const branch = { ...toBranch(part), relation, index: by.index, isRepeated: seen.has(keyOfPart(part)) };
+        const note = what ? tellUncited(parent, { part, relation, by }, what) : null;
+        const branch = { ...toBranch(part), relation, index: by.index, note, isRepeated: seen.has(keyOfPart(part)) };
         above.branches.push(branch);
         if (!branch.isRepeated && !part.isRootless) level.push({ part, branch });
         seen.add(keyOfPart(part));
@@ -63,13 +85,22 @@ export async function growDown(claims: Claims, root: Part): Promise<Branch> {
   return top;
 }
 
+/** Tell that a descendant has the parent's digest as a source, but does not cite the claim that is shown. */
+function tellUncited(parent: Part, { part, by }: Child, what: Resource): Said | null {
+  const owner = authorOf(parent);
+  const isCited = asLogged(parent).stated?.some(({ id }) => has(what, STATEMENT, id));
+  if (owner === null || isCited || owner === by.author) return null;
+  const kind = say(`site.thing.${part.kind}`);
+  return say("site.tree.uncited", { kind, author: by.author, name: call(what.name || what.uri, parent.digest), owner });
+}
+
 /** Return the log indices that a tree rests on. */
 export function listIndices({ thing, index, branches }: Branch): number[] {
   return [thing.index, index, ...branches.flatMap(listIndices)].filter((one) => one !== null);
 }
 
 function toBranch(part: Part): Branch {
-  return { thing: toThing(part), relation: null, index: null, branches: [], isRepeated: false };
+  return { thing: toThing(part), relation: null, index: null, note: null, branches: [], isRepeated: false };
 }
 
 async function findChildren(claims: Claims, part: Part): Promise<Child[]> {
@@ -83,7 +114,8 @@ async function findChildren(claims: Claims, part: Part): Promise<Child[]> {
   ]);
   return (await claims.effective([...models, ...runs, ...datasets])).flatMap((by) => {
     const [named, relation] = readNamed(by, kind);
-    return named.some((one) => has(one, algorithm, digest)) ? [{ part: partOf(by), relation, by }] : [];
+    const what = named.find((one) => has(one, algorithm, digest));
+    return what ? [{ part: partOf(by), relation, by, what }] : [];
   });
 }
 
@@ -119,10 +151,9 @@ async function findOutputs(claims: Claims, run: Run): Promise<Child[]> {
     const [digest, relation] = [subjectOf(by, TENSORS), say("site.claims.down.gave")];
     if (by.kind === "model:v1") return [{ part: partOf(by), relation, by }];
     if (digest === null) return [];
-    const { stated } = await findPart(claims, "model", digest);
+    const { stated } = await findPart(claims, "model", digest, by.author);
     const called = by.subjects.find((one) => has(one, TENSORS, digest))?.name;
-    const own = stated?.filter((one) => one.author === by.author) ?? [];
-    return [{ part: { kind: "model", digest, stated: own, called }, relation, by }];
+    return [{ part: { kind: "model", digest, stated, called }, relation, by }];
   });
   return (await Promise.all(found)).flat();
 }

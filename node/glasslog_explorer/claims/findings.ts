@@ -6,10 +6,10 @@ import { ALGORITHMS, type Claim, digestOf, distinct, gather, has, STATEMENT, sub
 import type { Resource } from "./declarations.ts";
 import { type Grade, WORTH, workOut } from "./grading.ts";
 import type { Claims } from "./ledger.ts";
-import { about, asLogged, findPart, keyOfPart, type Part, toThing } from "./part.ts";
+import { about, keyOfPart, type Part, toThing, type Work } from "./part.ts";
 import { tellFinding, tellWorth } from "./testing.ts";
-import type { Thing, Told } from "./types.ts";
-import { callResource, cut, inRow, sinceAndWhy } from "./words.ts";
+import type { Told } from "./types.ts";
+import { call, callResource, cut, inRow, sinceAndWhy } from "./words.ts";
 
 type Graded = Claim<"finding:v2">;
 
@@ -17,13 +17,22 @@ type Graded = Claim<"finding:v2">;
 const FINDINGS_MAX = 24;
 const SECRETS_MAX = 8;
 const SUSPECTS = ["model", "dataset"] as const;
+/** Other names for one side of a finding. */
+const ENTERED_MAX = 4;
+
+/** One side of a finding: the examiner's name for it, and each author's first attestation of it. */
+interface Side {
+  digest: Uint8Array;
+  name: string;
+  entered: Work[];
+}
 
 /** `grade` is what its own numbers bear, and nothing where it is withdrawn. `facts` say what that rests on. */
 export interface Examination {
   claim: Graded;
   grade: Grade;
-  suspect: Thing;
-  reference: Thing;
+  suspect: Side;
+  reference: Side;
   brief: Said;
   facts: Said[];
   isTestedLater: boolean;
@@ -61,19 +70,20 @@ export function tellWhole({ brief, facts, claim }: Examination): Told {
 export async function examine(claims: Claims, claim: Graded, test?: number): Promise<Examination> {
   const { said, author } = claim;
   const [suspect, reference, named, [withdrawal]] = await Promise.all([
-    findMeant(claims, { ...said.suspect, name: said.suspect.name ?? claim.subjects[0]?.name }),
-    findMeant(claims, said.reference),
+    findSide(claims, author, { ...said.suspect, name: said.suspect.name ?? claim.subjects[0]?.name }),
+    findSide(claims, author, said.reference),
     claims.byId(digestOf(said.reference, STATEMENT)),
     claims.withdrawing(claim),
   ]);
   const borne = workOut(said);
-  const measured = { author, test: say(`finding.test.${said.test}`), suspect: cut(suspect.name) };
+  const measured = { author, test: say(`finding.test.${said.test}`), suspect: suspect.name };
+  const isOwn = (entry: Claim | null) => entry?.author === author;
   const told = inRow(
     test === undefined
-      ? tellFinding(said, author, borne, suspect.name, cut(reference.name))
+      ? tellFinding(said, author, borne, suspect.name, reference.name)
       : say("finding.measured", { ...measured, index: String(test) }),
-    (author === reference.author || author === named?.author) && say("finding.interest.reference", { author }),
-    author === suspect.author && say("finding.interest.suspect", { author }),
+    [named, ...reference.entered].some(isOwn) && say("finding.interest.reference", { author }),
+    suspect.entered.some(isOwn) && say("finding.interest.suspect", { author }),
   );
   return {
     claim,
@@ -81,29 +91,41 @@ export async function examine(claims: Claims, claim: Graded, test?: number): Pro
     suspect,
     reference,
     brief: withdrawal ? say("finding.withdrawn", { author, told, ...sinceAndWhy(withdrawal.said) }) : told,
-    facts: tellWorth(said, borne),
+    facts: [...tellWorth(said, borne), ...tellEntered(suspect), ...tellEntered(reference)],
     isTestedLater: test !== undefined,
     withdrawnAt: withdrawal?.index,
   };
 }
 
-/** Return the model or data set that is meant; of coins, the model whose answers they fell in. Else it has no digest. */
-async function findMeant(claims: Claims, what: Resource): Promise<Thing> {
-  for (const kind of SUSPECTS) {
-    const digest = digestOf(what, ALGORITHMS[kind]);
-    if (digest !== null) return toThing({ ...asLogged(await findPart(claims, kind, digest)), called: what.name });
-  }
+/** Return the model or dataset that is meant; for a watermark key, the model whose outputs carry it. */
+async function findSide(claims: Claims, examiner: string, what: Resource): Promise<Side> {
   let named = await claims.byId(digestOf(what, STATEMENT));
   if (named?.kind === "coins:v1") {
     const plan = await claims.byId(digestOf(named.said.plan, STATEMENT));
     named = plan?.kind === "coins-plan:v1" ? plan : null;
   }
-  for (const algorithm of SUSPECTS.map((kind) => ALGORITHMS[kind])) {
-    const digest = named && subjectOf(named, algorithm);
-    if (digest)
-      return findMeant(claims, { name: what.name || named?.subjects[0]?.name, digest: { [algorithm]: digest } });
+  const digests = [
+    ...SUSPECTS.map((kind) => [kind, digestOf(what, ALGORITHMS[kind])] as const),
+    ...SUSPECTS.map((kind) => [kind, named && subjectOf(named, ALGORITHMS[kind])] as const),
+  ];
+  for (const [kind, digest] of digests) {
+    if (!digest) continue;
+    const author = named?.author ?? examiner;
+    const entered = distinct(await claims.of(`${kind}:v1`, ALGORITHMS[kind], digest, author), (work) => work.author);
+    const own = digestOf(what, ALGORITHMS[kind]) && what.name; // else it is the name of a key or a plan
+    const name =
+      own || entered.find((work) => work.author === author)?.said.name || named?.subjects[0]?.name || what.name;
+    return { digest, name: call(name, digest), entered };
   }
-  return { kind: "model", digest: new Uint8Array(), name: callResource(what), author: null, index: null };
+  return { digest: new Uint8Array(), name: callResource(what), entered: [] };
+}
+
+/** Tell who entered one side under another name than the examiner's. */
+function tellEntered({ name: called, entered }: Side): Said[] {
+  return entered
+    .slice(0, ENTERED_MAX)
+    .filter(({ said }) => cut(said.name) !== called)
+    .map(({ author, said }) => say("finding.entered", { called, author, name: cut(said.name) }));
 }
 
 /** Return the findings of tests that looked for something in others: for itself, or for coins in a model's answers. */

@@ -4,10 +4,11 @@ import type { Finder, Found, Query } from "../search/types.ts";
 import { say } from "../sentences.ts";
 import { equal, toHex } from "../verifier/bytes.ts";
 import { ALGORITHMS, distinct, firstThose, gather, has, inOrder } from "./claim.ts";
+import { tellClaims } from "./competing.ts";
 import { Claims } from "./ledger.ts";
-import { findPart, keyOfPart, type Part, partOf, readWork, toThing, type Work, weigh } from "./part.ts";
+import { keyOfPart, type Part, partOf, readWork, toThing, type Work, weigh } from "./part.ts";
 import { TYPE_PREFIX } from "./reading.ts";
-import type { Identified, Told } from "./types.ts";
+import type { Competing, Identified, Told } from "./types.ts";
 import { warnWithdrawn } from "./warnings.ts";
 import { cut, keyOf } from "./words.ts";
 
@@ -35,13 +36,19 @@ export async function identify(finder: Finder, digests: Uint8Array[]): Promise<I
     THINGS_MAX,
     (one) => !one.isPart,
   );
-  const warnings = await gather(
-    distinct(matches, ({ part }) => keyOfPart(part)),
-    (one) => warn(claims, one),
-  );
+  const [first] = matches;
+  const competing = first ? await tellClaims(claims, first.part, first.work.author) : null;
+  // Beside another author's claim, a withdrawal is shown within its own author's claim, and does not head the answer.
+  const isAlone = ({ part, work }: Match) =>
+    !first ||
+    !equal(part.digest, first.part.digest) ||
+    competing?.claims.every(({ thing }) => thing.author === work.author);
+  const withdrawn = await gather(matches.filter(isAlone), ({ part, work }) => warnWithdrawn(claims, part, [work]));
+  const warnings = [...(first && competing ? warnOfListing(first, matches, competing) : []), ...withdrawn];
   const told = new Set(matches.map(({ work }) => work.index));
   return {
     things: matches.map(({ part, by, isPart }) => ({ ...toThing(part), by, isPart })),
+    competing,
     warnings: distinct(warnings, (one) => keyOf(one.said)),
     others: entries.filter((entry) => !told.has(entry.index)),
     hasMore: sought.some((one) => one.hasMore),
@@ -74,15 +81,13 @@ function match(work: Work | null, digests: readonly Uint8Array[]): Match[] {
   return by ? [{ work, part: { ...stated, digest: root ?? stated.digest }, by, isPart: by !== whole }] : [];
 }
 
-/** Anybody can list a file beside another's weights: then the file is not that author's word. */
-async function warn(claims: Claims, { work, part, by }: Match): Promise<Told[]> {
-  const isByRoot = part.isRootless || equal(by, part.digest);
-  const [withdrawn, known] = await Promise.all([
-    warnWithdrawn(claims, part, [work]),
-    isByRoot ? part : findPart(claims, work.kind === "model:v1" ? "model" : "dataset", part.digest),
-  ]);
-  const { author, name, index } = toThing(known);
-  if (author === null || index === null || author === work.author) return withdrawn;
-  const said = say("site.claims.others-word", { author: work.author, first: author, name: cut(name) });
-  return [{ said, indices: [work.index, index] }, ...withdrawn];
+/** Anybody can list a file beside any weights. Tell if other authors of these weights were not found to list it. */
+function warnOfListing({ work, part, by }: Match, matches: readonly Match[], { claims }: Competing): Told[] {
+  const listing = matches
+    .filter((match) => keyOfPart(match.part) === keyOfPart(part))
+    .map((match) => match.work.author);
+  const others = claims.flatMap(({ thing }) => thing.author ?? []).filter((author) => !listing.includes(author));
+  if (equal(by, part.digest) || equal(by, work.id) || !others.length) return [];
+  const values = { author: work.author, name: cut(work.said.name), names: { list: others } };
+  return [{ said: say("site.claims.others-word", values), indices: [work.index] }];
 }

@@ -110,9 +110,15 @@ export class Claims {
 
   /** Return the first entry of a statement of ours, by its id. */
   async byId(id: Uint8Array | null): Promise<Claim | null> {
-    if (id === null) return null;
-    const found = await this.find({ by: "digest", digest: id, as: ["id"] }, { most: 1 });
-    return readAll(found).find((one) => equal(one.id, id)) ?? null;
+    return (await this.apart().entriesOf(id, 1))[0] ?? null;
+  }
+
+  /** Return the entries of a statement, by its id: any author can enter a statement again. */
+  async entriesOf(id: Uint8Array | null, most = FEW): Promise<Claim[]> {
+    if (id === null) return [];
+    const found = await this.find({ by: "digest", digest: id, as: ["id"] }, { most });
+    if (found.hasMore) this.cut();
+    return readAll(found).filter((one) => equal(one.id, id));
   }
 
   /** Return the withdrawals that apply to an attestation (Q14), in the order of the log. */
@@ -130,12 +136,13 @@ export class Claims {
     return found.filter((each) => each.author === author && (each.said.reason !== "error" || index < each.index));
   }
 
-  /** Return the attestations that count: those that their authors have not withdrawn as errors (Q14). */
-  effective<T extends Claim>(claims: readonly T[]): Promise<T[]> {
+  /** Return the attestations that count in the log before an index: those not withdrawn as errors (Q14). */
+  effective<T extends Claim>(claims: readonly T[], before = Infinity): Promise<T[]> {
     return gather(claims, async (claim) => {
+      if (claim.index >= before) return [];
       const isAgreement = claim.kind === "rights:v1" && claim.said.kind === "agreement";
       const withdrawals = isAgreement ? [] : await this.withdrawing(claim);
-      return withdrawals.some(({ said }) => said.reason === "error") ? [] : [claim];
+      return withdrawals.some(({ said, index }) => said.reason === "error" && index < before) ? [] : [claim];
     });
   }
 

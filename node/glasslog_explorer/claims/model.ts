@@ -4,16 +4,25 @@ import type { Finder } from "../search/types.ts";
 import { say } from "../sentences.ts";
 import type { Log } from "../verifier/log.ts";
 import { answerAll, answerSame, type Case, listTerms, tellCheck, tellReplay } from "./answers.ts";
-import { type Claim, digestOf, firstThose, gather, HEAD, inOrder, only, STATEMENT, TENSORS } from "./claim.ts";
+import { findAsked } from "./attribution.ts";
+import { type Claim, digestOf, gather, HEAD, inOrder, only, STATEMENT, TENSORS } from "./claim.ts";
+import { listTold, tellClaims } from "./competing.ts";
 import { growDown, growUp, listIndices } from "./family.ts";
 import { byWorth, type Examination, listExaminations, tellWhole } from "./findings.ts";
 import { Claims } from "./ledger.ts";
 import { type Lineage, trace } from "./lineage.ts";
-import { about, asLogged, authorOf, findAsked, keyOfPart, type Part, toThing } from "./part.ts";
+import { about, asLogged, asShown, authorOf, keyOfPart, type Part, toThing } from "./part.ts";
 import { tellSteps } from "./runs.ts";
 import { sayClaim, sayKind } from "./saying.ts";
-import type { ModelStory, Moment, Told } from "./types.ts";
-import { listWithdrawals, warnOfKeys, warnWithdrawn } from "./warnings.ts";
+import type { ModelStory, Moment, Told, Unclaimed } from "./types.ts";
+import {
+  listCitedWithdrawn,
+  listWithdrawals,
+  tellWithdrawn,
+  warnOfErrors,
+  warnOfKeys,
+  warnWithdrawn,
+} from "./warnings.ts";
 import { cut, inRow } from "./words.ts";
 
 /** What else than `model` a story reads of the statements about the weights. */
@@ -30,24 +39,39 @@ const CHECKS_MAX = 24;
 const RUNS_MAX = 3;
 const WARNINGS_MAX = 4;
 
-/** Return null where no statement is about these weights. `log` tells which key signed an entry, and when. */
-export async function tellModel(finder: Finder, digest: Uint8Array, log: Log): Promise<ModelStory | null> {
+/**
+ * Tell the claim of `publisher`, by default of the first author to enter the weights; null if nothing is about them.
+ * `log` tells which key signed an entry, and when.
+ */
+export async function tellModel(
+  finder: Finder,
+  digest: Uint8Array,
+  log: Log,
+  publisher?: string,
+): Promise<ModelStory | Unclaimed | null> {
   const claims = new Claims(finder);
-  const [root] = await Promise.all([findAsked(claims, "model", digest), claims.cover()]);
+  const [root] = await Promise.all([findAsked(claims, "model", digest, publisher), claims.cover()]);
+  const competing = await tellClaims(claims, root, authorOf(root) ?? undefined);
+  if (publisher !== undefined && authorOf(root) !== publisher) {
+    const isEntered = competing.claims.length > 0 || (await findAsked(claims, "model", digest)).entry;
+    return isEntered ? { publisher, competing, isCut: claims.isCut } : tellModel(finder, digest, log);
+  }
   const first =
     root.stated?.[0] ??
     root.withdrawn?.[0] ??
+    root.entry ??
     (await claims.earliest(TENSORS, root.digest))[0] ??
     (await listStated(claims, root))[0];
   if (first === undefined) return null;
-  const [known, down] = await Promise.all([gatherCase(claims.within(), root, first), growDown(claims, root)]);
+  const others = competing.claims.flatMap(({ thing }) => thing.author ?? []).filter((name) => name !== first.author);
+  const [known, down] = await Promise.all([gatherCase(claims.within(), root, first, others), growDown(claims, root)]);
   const [warnings, timeline] = await Promise.all([listWarnings(claims, log, known), listMoments(claims, known)]);
   const [same, answers, up] = [answerSame(known), answerAll(known), growUp(known.lineage)];
-  const releases = firstThose(known.releases, (one) => one.author === first.author).map((one) => ({
+  const releases = known.releases.map((one) => ({
     said: say("site.claims.quoting", { author: one.author, text: sayClaim(one) }),
     indices: [one.index],
   }));
-  const told = [same, ...answers, ...warnings, ...releases, ...timeline, ...known.rights];
+  const told = [same, ...answers, ...warnings, ...releases, ...timeline, ...known.rights, ...listTold(competing)];
   const withdrawn = [
     ...known.examinations.flatMap((one) => one.withdrawnAt ?? []),
     ...[...known.retracted.values()].map((one) => one.index),
@@ -61,10 +85,11 @@ export async function tellModel(finder: Finder, digest: Uint8Array, log: Log): P
   const called = first.subjects.find((one) => digestOf(one, TENSORS))?.name;
   return {
     thing: {
-      ...toThing({ ...(authorOf(root) ? root : asLogged(root)), called }),
+      ...toThing({ ...asShown(root), called }),
       author: first.author,
       index: first.index,
     },
+    competing,
     releases,
     warnings,
     same,
@@ -85,40 +110,40 @@ export function warnOfLinks(parts: readonly Part[], examinations: readonly Exami
   return byWorth(links).slice(0, WARNINGS_MAX).map(tellWhole);
 }
 
-/** Return the withdrawals of models and data sets by who stated them first. */
-export function warnOfParts(claims: Claims, parts: readonly Part[]): Promise<Told[]> {
-  const stated = parts.map(asLogged).filter((part) => part.kind !== "run" && authorOf(part) !== null);
-  const relied = stated.filter((part) => !part.pin || part.stated?.length !== part.withdrawn?.length);
-  return gather(relied, (part) => warnWithdrawn(claims, part, listOwn(part.stated ?? [], authorOf(part))));
-}
-
-async function gatherCase(claims: Claims, root: Part, first: Claim): Promise<Case> {
-  const [lineage, found] = await Promise.all([trace(claims, root), listStated(claims, root, first.author)]);
-  const stated = inOrder([first, ...(asLogged(root).stated ?? []), ...found]);
-  const makers = new Set(only(stated, "model:v1", "release:v1", "training-segment:v1").map((one) => one.author));
-  const [withdrawals, replays, bars, examinations, rights, releases] = await Promise.all([
-    listWithdrawals(claims, root, listOwn(stated, first.author)),
-    gather(lineage.runs, (run) => claims.of("replay:v1", HEAD, run.digest)),
+async function gatherCase(claims: Claims, root: Part, first: Claim, others: string[]): Promise<Case> {
+  const [lineage, models, found] = await Promise.all([
+    trace(claims, root),
+    root.isRootless ? [] : about(claims, root, "model:v1"),
+    listStated(claims, root, first.author),
+  ]);
+  const stated = inOrder([first, ...(asLogged(root).stated ?? []), ...models, ...found]);
+  const own = listOwn(stated, first.author);
+  const runs = lineage.parts.filter((part) => part.kind === "run");
+  const [withdrawals, citedWithdrawn, replays, bars, examinations, rights, releases] = await Promise.all([
+    listWithdrawals(claims, own),
+    listCitedWithdrawn(claims, lineage),
+    gather(runs, (run) => claims.of("replay:v1", HEAD, run.digest)),
     findBars(claims, stated, first.author),
     listExaminations(claims, lineage.parts),
     listTerms(claims, lineage),
-    claims.effective(only(stated, "release:v1")),
+    claims.effective(only(own, "release:v1")),
   ]);
   const checks = [...only(stated, "evaluation:v1", "finding:v1", "audit-report:v1"), ...replays];
   const gone = await gather(
     claims.bound(checks, CHECKS_MAX, (one) => one.author === first.author),
     async (check) => (await claims.withdrawing(check)).slice(0, 1).map((one) => [check.index, one] as const),
   );
-  const [own, retracted] = [withdrawals.filter((one) => makers.has(one.author)), new Map(gone)];
   return {
     lineage,
     first,
     stated,
     releases,
-    withdrawals: own,
+    others,
+    withdrawals,
+    citedWithdrawn,
     replays,
     bars,
-    retracted,
+    retracted: new Map(gone),
     examinations,
     rights,
     isCut: claims.isCut,
@@ -149,17 +174,14 @@ async function listWarnings(claims: Claims, log: Log, known: Case): Promise<Told
   const own = stated.filter((one) => one.author === first.author);
   const relied = [
     ...own,
-    ...lineage.parts.flatMap((part) => part.stated?.slice(0, 1) ?? []),
-    ...lineage.own.map((edge) => edge.by),
+    ...[...lineage.cited].flatMap((part) => part.work ?? part.stated?.slice(0, 1) ?? []),
+    ...lineage.edges.filter(({ target }) => lineage.cited.has(target)).map((edge) => edge.by),
   ];
   const releasedOrStated = listOwn(stated, first.author);
   const found = await Promise.all([
-    warnWithdrawn(
-      claims,
-      authorOf(lineage.root) ? lineage.root : asLogged(lineage.root),
-      releasedOrStated.length ? releasedOrStated : [first],
-    ),
-    warnOfParts(claims, lineage.parts.slice(1)),
+    warnWithdrawn(claims, asShown(lineage.root), releasedOrStated.length ? releasedOrStated : [first]),
+    known.citedWithdrawn.map(({ part, withdrawal }) => tellWithdrawn(part, withdrawal)),
+    warnOfErrors(claims, lineage),
     warnOfKeys(claims, log, relied),
   ]);
   const diverged = replays
@@ -185,7 +207,7 @@ async function listMoments(claims: Claims, known: Case): Promise<(Moment & Told)
   const isOwn = (one: Claim) => one.author === first.author;
   const moments = [
     ...lineage.parts.flatMap((part) => part.stated?.slice(0, 1) ?? []).map((one) => at(one, tellStated(one))),
-    ...[...bars.values(), ...only(stated, "release:v1"), ...withdrawals.filter(isOwn)].map((one) => at(one)),
+    ...[...bars.values(), ...only(stated, "release:v1").filter(isOwn), ...withdrawals].map((one) => at(one)),
     ...checks.map((one) => at(one, tellCheck(one, known))),
     ...examinations.map(({ claim, brief, facts }) => at(claim, inRow(brief, ...facts))),
     ...(await listSteps(claims, lineage)),

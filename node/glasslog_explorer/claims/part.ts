@@ -15,8 +15,14 @@ export type Work = Claim<"model:v1" | "dataset:v1">;
 export interface Part {
   kind: Thing["kind"];
   digest: Uint8Array;
-  /** The first is the word of who stated it first. Null where they were not looked for. */
+  /** One author's attestations of it that count. Null where they were not looked for. */
   stated: (Work | Claim<"training-run:v1">)[] | null;
+  /** The one of `stated` that a reference resolved to; the first if there is no reference. */
+  work?: Work | undefined;
+  /** The attestation by which its author entered it, for an author who has only a release or a segment. */
+  entry?: Claim | undefined;
+  /** Its author is seen as it stood before this log index: that of the reference to it. */
+  before?: number | undefined;
   /** The attestations that were withdrawn as errors, and are not in `stated` (Q14). */
   withdrawn?: Work[] | undefined;
   pin?: Pin | undefined;
@@ -31,12 +37,13 @@ export function keyOfPart({ digest }: { digest: Uint8Array }): string {
 }
 
 export function authorOf(part: Part): string | null {
-  return part.stated?.[0]?.author ?? null;
+  return (part.stated?.[0] ?? part.entry)?.author ?? null;
 }
 
-export function toThing({ kind, digest, stated, called, pin }: Part): Thing {
-  const first = stated?.[0];
-  const name = first?.said.name || pin?.repository || called || call("", digest);
+export function toThing({ kind, digest, stated, work, entry, called, pin }: Part): Thing {
+  const named = work ?? stated?.[0];
+  const first = named ?? entry;
+  const name = named?.said.name || entry?.subjects[0]?.name || pin?.repository || called || call("", digest);
   return { kind, digest, name, author: first?.author ?? null, index: first?.index ?? null, ...(pin && { pin }) };
 }
 
@@ -45,23 +52,9 @@ export function asLogged(part: Part): Part {
   return part.withdrawn?.length ? { ...part, stated: inOrder([...(part.stated ?? []), ...part.withdrawn]) } : part;
 }
 
-/** Return a model or a data set by its root, with all who stated it. */
-export async function findPart(claims: Claims, kind: "model" | "dataset", digest: Uint8Array): Promise<Part> {
-  const [first] = await claims.of(`${kind}:v1`, ALGORITHMS[kind], digest);
-  const logged = await claims.of(`${kind}:v1`, ALGORITHMS[kind], digest, first?.author);
-  const stated = await claims.effective(logged);
-  return { kind, digest, stated, withdrawn: logged.filter((work) => !stated.includes(work)) };
-}
-
-/** As `findPart`, for what a reader asks by: that may be the id of a statement too. */
-export async function findAsked(claims: Claims, kind: "model" | "dataset", digest: Uint8Array): Promise<Part> {
-  const part = await findPart(claims, kind, digest);
-  if (asLogged(part).stated?.length) return part;
-  const [entry] = (await claims.find({ by: "digest", digest, as: ["id"] }, { most: 1 })).entries;
-  const work = entry && readWork(entry);
-  if (work?.kind !== `${kind}:v1`) return part;
-  const named = partOf(work);
-  return named.isRootless ? named : findPart(claims, kind, named.digest);
+/** Return a part as its page shows it: one whose attestations were all withdrawn as errors keeps its name. */
+export function asShown(part: Part): Part {
+  return part.stated?.length ? part : asLogged(part);
 }
 
 /** Return what one statement says that there is. */

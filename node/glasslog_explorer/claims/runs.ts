@@ -18,12 +18,21 @@ const RUNS_MAX = 8;
 const SEGMENTS_MAX = 24;
 const LAST_SEGMENTS = 4;
 
-/** Return the runs that gave a model, each with what says so: a segment, a release, or the model's own statement. */
+/**
+ * Return the runs that a model's author says gave it, each with what says so: a segment, a release, or the model's own
+ * attestation. Only a release can name another author's run, and only if one author had entered that run before.
+ */
 export async function findMakers(claims: Claims, model: Part): Promise<{ run: Run; by: Claim }[]> {
-  const [segments, releases] = await Promise.all([
-    about(claims, model, "training-segment:v1").then((found) => claims.effective(found)),
-    about(claims, model, "release:v1").then((found) => claims.effective(found)),
-  ]);
+  const author = authorOf(model);
+  const found = await gather(
+    ["training-segment:v1", "release:v1"] as const,
+    (kind): Promise<Claim[]> => about(claims, model, kind),
+  );
+  const own = await claims.effective(
+    found.filter((claim) => claim.author === author),
+    model.before,
+  );
+  const [segments, releases] = [only(own, "training-segment:v1"), only(own, "release:v1")];
   const named: { by: Claim; head: Uint8Array | null; state?: RecordedState }[] = [
     ...segments.map((by) => ({ by, head: digestOf(by.said.run, HEAD) })),
     ...releases.flatMap((by) => by.said.runs.map((one) => ({ by, head: digestOf(one, HEAD) }))),
@@ -31,16 +40,16 @@ export async function findMakers(claims: Claims, model: Part): Promise<{ run: Ru
       by.said.recorded.map((state) => ({ by, head: digestOf(state.run, HEAD), state })),
     ),
   ];
-  const sought = claims.bound(
-    distinct(named, ({ by, head, state }) => state ?? `${by.author} ${by.kind} ${head && toHex(head)}`),
-    RUNS_MAX,
-    ({ by }) => by.author === authorOf(model) || by.index < (model.stated?.[0]?.index ?? 0),
-  );
-  const pairs = await gather(sought, async ({ by, head, state }) => {
-    const runs = await (state ? claims.of("training-run:v1", HEAD, head) : findRuns(claims, head));
-    return (await claims.effective(runs))
-      .filter((run) => by.kind === "release:v1" || run.author === by.author)
-      .map((run) => ({ run, by, state }));
+  const sought = distinct(named, ({ by, head, state }) => state ?? `${by.kind} ${head && toHex(head)}`);
+  const pairs = await gather(claims.bound(sought, RUNS_MAX), async ({ by, head, state }) => {
+    const runs = await (state ? claims.of("training-run:v1", HEAD, head, author) : findRuns(claims, head));
+    const [ownRun] = await claims.effective(
+      runs.filter((run) => run.author === author),
+      model.before,
+    );
+    const others = ownRun || by.kind !== "release:v1" ? [] : await claims.effective(runs, by.index);
+    const run = ownRun ?? (others.every((other) => other.author === others[0]?.author) ? others[0] : undefined);
+    return run ? [{ run, by, state }] : [];
   });
   const known = new Set(pairs.filter(({ state }) => !state).map(({ run }) => run.index));
   const borne = await gather(pairs, async ({ run, by, state }) =>

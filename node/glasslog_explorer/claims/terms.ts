@@ -1,32 +1,44 @@
 /** By what right: the sources, licences and grants of a model or data set, each with who says so (Q6, Q12). */
 
 import { say } from "../sentences.ts";
-import { ALGORITHMS, type Claim, distinct, firstThose, has, inOrder, only } from "./claim.ts";
+import { ALGORITHMS, type Claim, distinct, firstThose, gather, has, inOrder, only } from "./claim.ts";
 import type { Organisation } from "./declarations.ts";
 import type { Claims } from "./ledger.ts";
-import { about, authorOf, findPart, type Part, toThing } from "./part.ts";
+import { about, authorOf, type Part, toThing } from "./part.ts";
 import type { Told } from "./types.ts";
-import { cut } from "./words.ts";
+import { call, cut } from "./words.ts";
 
-/** `isOwn`: it is the word of who stated the thing first. */
+/** `isOwn`: it is stated by the author whose claim is followed. */
 export type Term = Told & { isOwn: boolean };
 
-/** Tell each licence once, with who was first to state it. That none is named is told only where all were read. */
-export async function tellLicences(whole: Claims, part: Part): Promise<Term[]> {
+/**
+ * Tell each licence that a part's author states, once, then those of the `others` through whom the same digest was
+ * followed. That none is stated is told only if everything was read.
+ */
+export async function tellLicences(whole: Claims, part: Part, others: readonly Part[] = []): Promise<Term[]> {
   const claims = whole.within();
+  const parts = [part, ...others];
+  const releases = await gather(parts, async (each) => {
+    const found = each.kind === "model" ? await about(claims, each, "release:v1") : [];
+    return claims.effective(
+      found.filter(({ author }) => author === authorOf(each)),
+      each.before,
+    );
+  });
+  const works = [...parts.flatMap(({ stated }) => only(stated ?? [], "model:v1", "dataset:v1")), ...releases];
   const { name, author, index } = toThing(part);
-  const releases = part.kind === "model" ? await claims.effective(await about(claims, part, "release:v1")) : [];
-  const { stated } = part.isRootless || part.kind === "run" ? part : await findPart(claims, part.kind, part.digest);
-  const works = [...only(stated ?? [], "model:v1", "dataset:v1"), ...releases];
-  const named = firstThose(works, (one) => one.author === author).filter((one) => one.said.license !== undefined);
+  const named = firstThose(works, (work) => work.author === author).filter(({ said }) => said.license !== undefined);
   if (!named.length && !claims.isCut && index !== null) {
-    return [{ said: say("model.right.no-licence", { name: cut(name) }), indices: [index], isOwn: true }];
+    return [
+      { said: say("model.right.unstated", { name: cut(name), author: author ?? "" }), indices: [index], isOwn: true },
+    ];
   }
-  return distinct(named, (one) => one.said.license).map((one) => ({
-    said: say("model.right.licence", { name: cut(name), licence: one.said.license ?? "", author: one.author }),
-    indices: [one.index],
-    isOwn: one.author === author,
-  }));
+  return distinct(named, ({ said }) => said.license).map((work) => {
+    const own = only(works, "model:v1", "dataset:v1").find((other) => other.author === work.author);
+    const values = { name: call(own?.said.name ?? work.subjects[0]?.name, part.digest), author: work.author };
+    const said = say("model.right.licence", { ...values, licence: work.said.license ?? "" });
+    return { said, indices: [work.index], isOwn: work.author === author };
+  });
 }
 
 export function tellSource(part: Part): Term[] {
@@ -48,12 +60,13 @@ export async function listRights(claims: Claims, part: Part): Promise<Claim<"rig
   return claims.effective(inOrder([...of, ...named]));
 }
 
-export function tellGrant(part: Part, { author, index, said }: Claim<"rights:v1">): Term {
+export function tellGrant(part: Part, { author, index, said, subjects }: Claim<"rights:v1">): Term {
   const assigner = cut(said.assigner.name === author ? author : callParty(said.assigner));
   const by = assigner === author ? assigner : say("model.right.as-stated", { by: assigner, author });
   const to = said.assignee ? cut(callParty(said.assignee)) : say("model.right.everybody");
-  const name = cut(toThing(part).name);
-  return { said: say("model.right.grant", { name, by, to }), indices: [index], isOwn: author === authorOf(part) };
+  const isOwn = author === authorOf(part);
+  const called = isOwn ? toThing(part).name : subjects.find((subject) => has(subject, null, part.digest))?.name;
+  return { said: say("model.right.grant", { name: call(called, part.digest), by, to }), indices: [index], isOwn };
 }
 
 function callParty({ domain, name }: Organisation): string {

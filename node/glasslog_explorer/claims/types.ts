@@ -22,12 +22,14 @@ export interface Pin {
   repository: string;
   commit: string;
   author: string;
+  /** The entry that has the pin. */
+  index: number;
 }
 
 /** A model, a run or a data set. `author` and `index` are null where no entry states it. */
 export interface Thing {
   kind: "model" | "run" | "dataset";
-  /** What `tellModel` or `tellDataset` finds it by. A run has no page: link to its entry. */
+  /** What `tellModel` or `tellDataset` finds it by; empty if only a name is given. A run has no page. */
   digest: Uint8Array;
   /** Its author's text, or the first digits of its digest. */
   name: string;
@@ -36,11 +38,30 @@ export interface Thing {
   pin?: Pin;
 }
 
+/** One author's claim on a model or dataset, in its own words. `thing.index` is its first entry. */
+export interface AuthorClaim {
+  thing: Thing;
+  licences: string[];
+  /** It says that a run of its own produced the weights. */
+  hasRun: boolean;
+  origins: Told[];
+  withdrawals: Told[];
+}
+
+/** The claims on one digest in log order, and why they are contested, if they are. */
+export interface Competing {
+  kind: Thing["kind"];
+  claims: AuthorClaim[];
+  contested: Said[];
+}
+
 /** A family tree. `relation` and `index` say how, and by which entry, it hangs on the branch above. */
 export interface Branch {
   thing: Thing;
   relation: Said | null;
   index: number | null;
+  /** How the reference was resolved, where it cites no attestation of the author in question. */
+  note: Said | null;
   branches: Branch[];
   /** Its branches stand at an earlier place of the tree. */
   isRepeated: boolean;
@@ -48,8 +69,10 @@ export interface Branch {
 
 /** The first answer for a file or a digest. */
 export interface Identified {
-  /** First stater first. `by` is the digest that was found; `isPart`: it is one file of several, not the whole. */
+  /** In log order. `by` is the digest that was found; `isPart`: it is one file of several, not the whole. */
   things: (Thing & { by: Uint8Array; isPart: boolean })[];
+  /** The claims on the first thing. */
+  competing: Competing | null;
   warnings: Told[];
   /** The other entries that have one of the digests. */
   others: Entry[];
@@ -65,8 +88,17 @@ export interface Moment {
   index: number;
 }
 
+/** The answer to a request for a publisher who has not entered the digest. */
+export interface Unclaimed {
+  publisher: string;
+  competing: Competing;
+  isCut: boolean;
+}
+
+/** Everything but `competing` is about the claim of `thing.author`. */
 export interface ModelStory {
   thing: Thing;
+  competing: Competing;
   releases: Told[];
   /** What stands on top: withdrawals, notices about keys, findings. */
   warnings: Told[];
@@ -84,6 +116,7 @@ export interface ModelStory {
 
 export interface DatasetStory {
   thing: Thing;
+  competing: Competing;
   warnings: Told[];
   answers: Answer[];
   /** The runs that name it, each with its models. */

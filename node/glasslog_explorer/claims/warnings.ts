@@ -1,12 +1,13 @@
 /** What stands on top of a page: withdrawals and notices about keys. A stranger's word alone puts none there (Q6). */
 
 import { type Said, say } from "../sentences.ts";
-import { sha256, toHex } from "../verifier/bytes.ts";
+import { equal, sha256, toHex } from "../verifier/bytes.ts";
 import { readLeafOf } from "../verifier/leaves.ts";
 import type { Log } from "../verifier/log.ts";
 import { type Claim, digestOf, distinct, gather, has, inOrder, only, STATEMENT } from "./claim.ts";
 import type { Claims } from "./ledger.ts";
-import { about, type Part, toThing } from "./part.ts";
+import type { Lineage } from "./lineage.ts";
+import { about, asLogged, keyOfPart, type Part, toThing } from "./part.ts";
 import type { Told } from "./types.ts";
 import { cut, inRow, sinceAndWhy, when } from "./words.ts";
 
@@ -17,32 +18,55 @@ type Withdrawal = Claim<"withdrawal:v1">;
 const STATEMENTS_MAX = 8;
 const WARNINGS_MAX = 4;
 
-/** Return the withdrawals that are about a part, by anybody, and those by which `own` statements were taken back. */
-export async function listWithdrawals(claims: Claims, part: Part, own: readonly Claim[]): Promise<Withdrawal[]> {
-  const found = await Promise.all([
-    about(claims, part, "withdrawal:v1", own[0]?.author),
-    gather(claims.bound(own, STATEMENTS_MAX), (one) => claims.withdrawing(one)),
-  ]);
-  return inOrder(found.flat());
+/** Return the withdrawals that apply to these attestations (Q14), in log order. */
+export async function listWithdrawals(claims: Claims, own: readonly Claim[]): Promise<Withdrawal[]> {
+  return inOrder(await gather(claims.bound(own, STATEMENTS_MAX), (one) => claims.withdrawing(one)));
 }
 
 /** Tell where the author of `own` withdrew a part or its release. A withdrawn result or a corrected error is no warning. */
 export async function warnWithdrawn(claims: Claims, part: Part, own: readonly Claim[]): Promise<Told[]> {
-  const name = cut(toThing(part).name);
-  const found = (await listWithdrawals(claims, part, own)).filter((one) => one.author === own[0]?.author);
-  const told = await gather(claims.bound(found, STATEMENTS_MAX), async ({ author, index, said }) => {
+  const found = await Promise.all([about(claims, part, "withdrawal:v1", own[0]?.author), listWithdrawals(claims, own)]);
+  const ofAuthor = inOrder(found.flat()).filter((one) => one.author === own[0]?.author);
+  const told = await gather(claims.bound(ofAuthor, STATEMENTS_MAX), async (withdrawal) => {
+    const { said } = withdrawal;
     const id = digestOf(said.target, STATEMENT);
     const target = own.find((one) => id && has(said.target, STATEMENT, one.id)) ?? (await claims.byId(id));
     if (target && !only([target], "model:v1", "dataset:v1", "release:v1").length) return [];
+    if (target && !own.some(({ id }) => equal(id, target.id)) && target.author !== withdrawal.author) return [];
     const peers = said.reason === "error" ? own.filter(({ kind }) => kind === (target ?? own[0])?.kind) : [];
     if ((await claims.effective(claims.bound(peers, STATEMENTS_MAX))).length) return [];
-    const values = { author, name, ...sinceAndWhy(said) };
-    const isRelease = target?.kind === "release:v1";
-    return [
-      { said: say(isRelease ? "site.claims.withdrawn.release" : "site.claims.withdrawn", values), indices: [index] },
-    ];
+    return [tellWithdrawn(part, withdrawal, target?.kind === "release:v1")];
   });
   return told.slice(0, WARNINGS_MAX);
+}
+
+export function tellWithdrawn(part: Part, { author, index, said }: Withdrawal, isRelease = false): Told {
+  const values = { author, name: cut(toThing(part).name), ...sinceAndWhy(said) };
+  return { said: say(isRelease ? "site.claims.withdrawn.release" : "site.claims.withdrawn", values), indices: [index] };
+}
+
+/** Return the first withdrawal of each attestation that a lineage cites. A match by digest has none (Q6). */
+export function listCitedWithdrawn(claims: Claims, { root, parts, cited }: Lineage) {
+  return gather(
+    parts.filter((part) => part !== root && cited.has(part)),
+    async (part) => {
+      const work = part.work ?? part.stated?.[0];
+      const [withdrawal] = work ? await claims.withdrawing(work) : [];
+      return withdrawal ? [{ part, withdrawal }] : [];
+    },
+  );
+}
+
+/** Tell which sources of a lineage were withdrawn as errors and not corrected, where a reference meant just those. */
+export function warnOfErrors(claims: Claims, { edges, cited }: Lineage): Promise<Told[]> {
+  const sources = edges.filter(({ target, source }) => cited.has(target) && source.withdrawn?.length);
+  return gather(
+    distinct(sources, ({ source }) => keyOfPart(source)),
+    async ({ source }) => {
+      const [withdrawal] = await listWithdrawals(claims, source.withdrawn ?? []);
+      return withdrawal ? [tellWithdrawn(asLogged(source), withdrawal)] : [];
+    },
+  );
 }
 
 /** Tell the notices that reach any of these entries: of the key's owner, or of f + 1 members. */

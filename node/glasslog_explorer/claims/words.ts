@@ -48,3 +48,10 @@ export function keyOf(said: Said): string {
 export function callPin({ repository, commit }: Pin): string {
   return `${repository}@${commit.slice(0, 12)}`;
 }
+
+/** Return how something came from a source, as a phrase such as "fine-tuned from X, by name only". */
+export function tellOrigin(relation: string, name: Filling, isByName = false): Said {
+  const key = { "continued-from": "base", "trained-on": "data" }[relation] ?? relation;
+  const origin = say(`model.origin.${key}`, { name });
+  return isByName ? say("model.origin.by-name", { origin }) : origin;
+}

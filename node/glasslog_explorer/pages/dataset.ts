@@ -3,8 +3,9 @@
 import { tellDataset } from "../claims/index.ts";
 import { say } from "../sentences.ts";
 import { toHex } from "../verifier/bytes.ts";
+import { leadWithClaims, readClaimPlace, showUnclaimed, titleOf } from "./claims.ts";
 import { element } from "./dom.ts";
-import { readDigest, showSearch } from "./look-up.ts";
+import { showSearch } from "./look-up.ts";
 import { tellByline } from "./model.ts";
 import { answer, aside, code, limits, paragraph, section, tree, warnings } from "./parts.ts";
 import { href } from "./places.ts";
@@ -15,14 +16,19 @@ import { visit } from "./visit.ts";
 export const showDataset: Page = async (screen, argument) => {
   screen.begin(say("site.dataset.title"));
   const opened = await visit();
-  const digest = readDigest(argument);
-  const story = digest && (await tellDataset(opened.finder, digest, opened.log));
-  if (!story) return screen.isLive ? showSearch(screen, argument) : undefined;
-  const { thing, isCut } = story;
+  const { digest, publisher } = readClaimPlace(argument);
+  const story = digest && (await tellDataset(opened.finder, digest, opened.log, publisher));
+  if (!story) return screen.isLive ? showSearch(screen, digest ? toHex(digest) : argument) : undefined;
+  if ("publisher" in story) return showUnclaimed(screen, opened, story);
+  const { thing, competing, isCut } = story;
   const nobody = !isCut && paragraph(say("site.dataset.untrained"));
   await screen.show(opened, {
-    title: thing.name,
-    lead: [await tellByline(opened.log, thing), warnings(story.warnings)],
+    title: titleOf(competing, thing.name, publisher),
+    lead: [
+      await leadWithClaims(opened.log, competing, thing.author),
+      await tellByline(opened.log, thing),
+      warnings(story.warnings),
+    ],
     body: [
       isCut && paragraph(element("b", {}, say("site.cut"))),
       story.answers.map(answer),

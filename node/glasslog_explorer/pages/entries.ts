@@ -1,9 +1,10 @@
 /** Lists of entries, a few at a time. */
 
-import { tellEntry } from "../claims/index.ts";
+import { tellCompeting, tellEntry } from "../claims/index.ts";
 import type { Finder, Found, Query } from "../search/types.ts";
 import { say } from "../sentences.ts";
 import type { Entry } from "../verifier/types.ts";
+import { noteClaims } from "./claims.ts";
 import { type Child, element, fill, joined } from "./dom.ts";
 import { button, sources } from "./parts.ts";
 import { href, hrefOf } from "./places.ts";
@@ -18,19 +19,25 @@ export function typeOf(predicate: "model" | "dataset" | "release"): string {
 
 const OPENS_THING = (["model", "dataset", "release"] as const).map(typeOf);
 
-export function entryRow(entry: Entry): Child {
+export async function entryRow(entry: Entry, finder: Finder): Promise<Child> {
   const { kind, title, said, things } = tellEntry(entry);
   const thing = OPENS_THING.includes(entry.statement?.type ?? "") ? things[0] : undefined;
-  const link = element("a", { href: (thing && hrefOf(thing)) ?? href("entry", entry.index) }, title || kind);
+  const place = thing && hrefOf({ ...thing, author: entry.author.name });
+  const link = element("a", { href: place ?? href("entry", entry.index) }, title || kind);
+  const competing = await tellCompeting(finder, entry);
   const by = say("site.entry.by", { kind, author: entry.author.name });
-  return [element("p", {}, link), element("p", { class: "soft" }, joined([by, said, sources([entry.index])]))];
+  return [
+    element("p", {}, link),
+    element("p", { class: "soft" }, joined([by, said, sources([entry.index])])),
+    competing && noteClaims(competing, entry.author.name),
+  ];
 }
 
 export interface Listing {
   query: Query;
   newestFirst?: boolean;
   most?: number;
-  row?: (entry: Entry) => Child;
+  row?: (entry: Entry, finder: Finder) => Child | Promise<Child>;
 }
 
 /** Return the first entries that fit, with a button for the next ones. Null where there are none. */
@@ -39,13 +46,13 @@ export async function listEntries(screen: Screen, finder: Finder, listing: Listi
   const rows = element("ul", { class: "entries" });
   const next = element("p");
   const outcome = element("div", { "aria-live": "polite" });
-  const add = ({ entries, hasMore }: Found) => {
-    const added = entries.map((entry) => element("li", {}, row(entry)));
+  const add = async ({ entries, hasMore }: Found) => {
+    const added = await Promise.all(entries.map(async (entry) => element("li", {}, await row(entry, finder))));
     const goOn = () => {
       fill(next);
       screen.attempt(outcome, async () => {
         const found = await finder.find(query, { most: PAGE, newestFirst, after: entries.at(-1)?.index });
-        add(found)[0]?.querySelector<HTMLElement>("a, input")?.focus();
+        (await add(found))[0]?.querySelector<HTMLElement>("a, input")?.focus();
         return null;
       });
     };
@@ -54,6 +61,6 @@ export async function listEntries(screen: Screen, finder: Finder, listing: Listi
     return added;
   };
   const first = await finder.find(query, { most, newestFirst });
-  add(first);
+  await add(first);
   return first.entries.length || first.hasMore ? element("div", {}, rows, next, outcome) : null;
 }

@@ -1,9 +1,10 @@
 /** An entry's page: its sentence, its statement as JSON, its proof, and the command that checks that offline. */
 
-import { tellEntry } from "../claims/index.ts";
+import { listAbout, tellCompeting, tellEntry } from "../claims/index.ts";
 import { say } from "../sentences.ts";
 import { toHex } from "../verifier/bytes.ts";
 import type { Value } from "../verifier/types.ts";
+import { showClaims } from "./claims.ts";
 import { element, joined } from "./dom.ts";
 import { aside, code, labLink, limits, list, paragraph, preformatted, section, thingLink } from "./parts.ts";
 import { offerProof } from "./proofs.ts";
@@ -28,17 +29,21 @@ export const showEntry: Page = async (screen, argument) => {
   const index = /^\d{1,15}$/.test(argument) ? Number(argument) : null;
   screen.begin(say("site.entry.title", { index: argument.slice(0, 20) }));
   const opened = await visit();
-  const { log } = opened;
+  const { log, finder } = opened;
   if (index === null || index >= log.size) {
     return screen.show(opened, { body: paragraph(say("site.entry.beyond", { last: String(log.size - 1) })) });
   }
   const entry = await log.entry(index);
   if (!entry) return screen.show(opened, { body: paragraph(say("site.entry.own")) });
   const { time, isBounded } = await log.date(index);
-  const { kind, title, said, things, isUnreadable } = tellEntry(entry);
+  const { kind, title, said, isUnreadable } = tellEntry(entry);
   const { author, statement } = entry;
+  const [things, competing] = await Promise.all([listAbout(finder, entry), tellCompeting(finder, entry)]);
   await screen.show(opened, {
-    lead: aside(joined([kind, labLink(author.name), { place: author.jurisdiction }], " · ")),
+    lead: [
+      aside(joined([kind, labLink(author.name), { place: author.jurisdiction }], " · ")),
+      await showClaims(log, competing, author.name),
+    ],
     body: [
       title && element("h2", {}, title),
       said && element("p", { class: "says" }, say("site.entry.says", { author: author.name, said })),

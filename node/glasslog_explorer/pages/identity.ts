@@ -3,6 +3,7 @@
 import { type Identified, identify } from "../claims/index.ts";
 import { type Said, say } from "../sentences.ts";
 import { equal } from "../verifier/bytes.ts";
+import { showClaims } from "./claims.ts";
 import { type Child, element } from "./dom.ts";
 import { entryRow } from "./entries.ts";
 import { aside, list, paragraph, sources, thingLink, warnings } from "./parts.ts";
@@ -18,14 +19,14 @@ export interface Sought {
 
 type Known = Identified["things"][number];
 
-export async function tellIdentity({ finder }: Visit, sought: Sought): Promise<Child> {
-  const [{ things, warnings: warned, others, hasMore, isCut }, coverage] = await Promise.all([
+export async function tellIdentity({ log, finder }: Visit, sought: Sought): Promise<Child> {
+  const [{ things, competing, warnings: warned, others, hasMore, isCut }, coverage] = await Promise.all([
     identify(finder, sought.digests),
     finder.coverage(),
   ]);
   const [first, ...further] = things;
-  const mentions = list(others.map(entryRow), "entries");
   if (!first) {
+    const mentions = list(await Promise.all(others.map((entry) => entryRow(entry, finder))), "entries");
     const isSearched = coverage.read === coverage.indexed;
     const what = others.length ? "mentioned" : !isSearched ? "unsure" : sought.measured?.root ? "weights" : "digest";
     return [
@@ -41,18 +42,37 @@ export async function tellIdentity({ finder }: Visit, sought: Sought): Promise<C
     paragraph(say("site.known.also", { author: one.author ?? "" }), sources(indicesOf(one))),
   ];
   const [says, how] = tellMatch(first, sought);
+  const claims = await showClaims(log, competing);
+  const isSame = (other: Known) => equal(other.by, first.by) && other.author !== first.author;
+  const hasRivals = further.some(isSame);
+  // The claims name the authors of the weights; of a file, only those who list it can be named.
+  const isOfAll = claims && !first.isPart && equal(first.by, first.digest);
+  const rest = isOfAll ? further.filter((other) => !equal(other.digest, first.digest)) : hasRivals ? things : further;
   return [
-    element("h2", {}, says),
-    paragraph(how, sources(indicesOf(first))),
+    element("h2", {}, isOfAll || hasRivals ? tellShared(first, sought) : says),
+    paragraph(
+      how,
+      !isOfAll && !hasRivals && sources(indicesOf(first)),
+      hasRivals && !claims && say("site.competing.order"),
+    ),
+    claims,
     warnings(warned),
-    place && paragraph(element("a", { class: "go", href: place }, say(`site.known.go.${first.kind}`))),
-    list(further.map(also), "entries"),
+    isOfAll || hasRivals
+      ? paragraph(say("site.competing.choose"))
+      : place && paragraph(element("a", { class: "go", href: place }, say(`site.known.go.${first.kind}`))),
+    list(rest.map(also), "entries"),
     isCut && paragraph(say("site.cut")),
   ];
 }
 
 function indicesOf({ index }: Known): number[] {
   return index === null ? [] : [index];
+}
+
+/** Say that several authors entered what was sought, without taking the name that one of them gives it. */
+function tellShared({ by }: Known, { measured }: Sought): Said {
+  const file = measured?.files.find(({ sha256 }) => equal(sha256, by));
+  return file ? say("site.known.shared-file", { file: file.name }) : say("site.known.shared");
 }
 
 /** Say what it is, and by what it was recognised. Of several files, one that is known does not speak for the others. */

@@ -4,8 +4,9 @@ import { type ModelStory, type Thing, tellModel } from "../claims/index.ts";
 import { say } from "../sentences.ts";
 import { toHex } from "../verifier/bytes.ts";
 import type { Log } from "../verifier/log.ts";
+import { leadWithClaims, readClaimPlace, showUnclaimed, titleOf } from "./claims.ts";
 import { type Child, element, joined, plain, words } from "./dom.ts";
-import { readDigest, showSearch } from "./look-up.ts";
+import { showSearch } from "./look-up.ts";
 import {
   answer,
   aside,
@@ -30,13 +31,19 @@ export const showModel: Page = async (screen, argument) => {
   screen.begin(say("site.model.title"));
   const opened = await visit();
   const { log, finder } = opened;
-  const digest = readDigest(argument);
-  const story = digest && (await tellModel(finder, digest, log));
-  if (!story) return screen.isLive ? showSearch(screen, argument) : undefined;
-  const [byline, timeline] = await Promise.all([tellByline(log, story.thing), tellTimeline(log, story)]);
+  const { digest, publisher } = readClaimPlace(argument);
+  const story = digest && (await tellModel(finder, digest, log, publisher));
+  if (!story) return screen.isLive ? showSearch(screen, digest ? toHex(digest) : argument) : undefined;
+  if ("publisher" in story) return showUnclaimed(screen, opened, story);
+  const { thing, competing } = story;
+  const [claims, byline, timeline] = await Promise.all([
+    leadWithClaims(log, competing, thing.author),
+    tellByline(log, thing),
+    tellTimeline(log, story),
+  ]);
   await screen.show(opened, {
-    title: story.thing.name,
-    lead: [byline, story.releases.slice(0, 1).map((one) => aside(told(one))), warnings(story.warnings)],
+    title: titleOf(competing, thing.name, publisher),
+    lead: [claims, byline, story.releases.slice(0, 1).map((one) => aside(told(one))), warnings(story.warnings)],
     body: [
       story.isCut && paragraph(element("b", {}, say("site.cut"))),
       story.answers.map(answer),
@@ -50,7 +57,7 @@ export const showModel: Page = async (screen, argument) => {
   });
 };
 
-/** Say who stated a thing first, where that member is at home, and when. */
+/** Say who entered a thing, where that member is at home, and when. */
 export async function tellByline(log: Log, { index }: Thing): Promise<Child> {
   const entry = index === null ? null : await log.entry(index);
   if (!entry) return null;
@@ -70,13 +77,15 @@ async function tellTimeline(log: Log, { timeline }: ModelStory): Promise<Child> 
   return moments.length > 0 && element("ol", { class: "timeline" }, await Promise.all(moments));
 }
 
-function offerMore(screen: Screen, log: Log, { thing, same, indices }: ModelStory): Child {
+function offerMore(screen: Screen, log: Log, { thing, competing, same, indices }: ModelStory): Child {
   const [copy, root] = [log.source.name, toHex(thing.digest)];
   const order = ["--policy", POLICY_FILE, "--policy-source", copy, "--question", words(say("site.model.question"))];
+  const isClaim = competing.claims.length > 1 && competing.claims.some((claim) => claim.thing.author === thing.author);
+  const publisher = isClaim && thing.author ? ["--publisher", thing.author] : [];
   const court = [
     paragraph(say("site.model.court.about")),
     offerPolicy(screen, log),
-    command("report", copy, "--model", root, ...order, "-o", "report.pdf"),
+    command("report", copy, "--model", root, ...publisher, ...order, "-o", "report.pdf"),
   ];
   const folded = (label: Child, content: Child) => element("details", {}, element("summary", {}, label), content);
   return [

@@ -106,13 +106,13 @@ export function thingLink(thing: Thing): Child {
 /** What hangs on a branch, as nested lists. */
 export function tree({ branches }: Branch): HTMLElement | null {
   const row = (branch: Branch): Child => {
-    const { thing, relation, index, isRepeated } = branch;
+    const { thing, relation, index, note, isRepeated } = branch;
     const kind = say(`site.thing.${thing.kind}`);
     const about = thing.author
       ? say("site.tree.stated", { kind, author: thing.author })
       : !thing.pin && say("site.tree.unstated", { kind });
     const pinned = thing.pin && say("site.tree.pinned", { ...thing.pin });
-    const line = [relation && say("site.tree.relation", { relation }), thingLink(thing), about, pinned];
+    const line = [relation && say("site.tree.relation", { relation }), thingLink(thing), note ?? about, pinned];
     return [
       joined([...line, isRepeated && say("site.tree.repeated"), sources(index === null ? [] : [index])]),
       tree(branch),

@@ -7,10 +7,11 @@ export function href(page: string, argument: string | number = ""): string {
   return `#/${page}${argument === "" ? "" : `/${encodeURIComponent(String(argument).toWellFormed())}`}`;
 }
 
-/** Return where a thing is told of, null where nothing is. */
+/** Return the page of a thing, with its author's claim selected; null if it has none. */
 export function hrefOf(thing: Thing): string | null {
   if (thing.kind === "run") return thing.index === null ? null : href("entry", thing.index);
-  return thing.digest.length ? href(thing.kind, toHex(thing.digest)) : null;
+  if (!thing.digest.length) return null;
+  return href(thing.kind, toHex(thing.digest)) + (thing.author ? `/${encodeURIComponent(thing.author)}` : "");
 }
 
 export function readPlace(): { page: string; argument: string } {

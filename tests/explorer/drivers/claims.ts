@@ -1,9 +1,12 @@
 /** Tells what the pages would of mirrors, with each sentence as English text. Also reads and grades predicates. */
 
 import { readFileSync } from "node:fs";
+import { findPart } from "../../../node/glasslog_explorer/claims/attribution.ts";
 import type { GradedFinding } from "../../../node/glasslog_explorer/claims/declarations.ts";
 import { workOut } from "../../../node/glasslog_explorer/claims/grading.ts";
 import * as claims from "../../../node/glasslog_explorer/claims/index.ts";
+import { Claims } from "../../../node/glasslog_explorer/claims/ledger.ts";
+import { trace } from "../../../node/glasslog_explorer/claims/lineage.ts";
 import { type Kind, readPredicate } from "../../../node/glasslog_explorer/claims/reading.ts";
 import { tellFinding, tellWorth } from "../../../node/glasslog_explorer/claims/testing.ts";
 import { openFinder } from "../../../node/glasslog_explorer/search/index.ts";
@@ -16,7 +19,8 @@ import type { ValueMap } from "../../../node/glasslog_explorer/verifier/types.ts
 import { folderSource } from "./folder.ts";
 
 type Question =
-  | [what: "model" | "dataset" | "lab", of: string]
+  /** A model or dataset is asked for as `DIGEST` or `DIGEST/PUBLISHER`. */
+  | [what: "model" | "dataset" | "attribution" | "lab", of: string]
   | [what: "identify", digests: string[]]
   | [what: "entry" | "alerts", number: number];
 
@@ -56,12 +60,31 @@ function show(value: unknown): unknown {
   return Object.fromEntries(Object.entries(value).map(([name, one]) => [name, show(one)]));
 }
 
+/** Return what tests/explorer/attribution_vectors.json expects of a model, and the page that is made of it. */
+async function attribute(log: Log, finder: Finder, of: string) {
+  const [digest = "", publisher] = of.split("/");
+  const page = await claims.tellModel(finder, fromHex(digest), log, publisher);
+  if (page === null || "publisher" in page) return { page };
+  const ledger = new Claims(finder);
+  const { edges, named } = await trace(ledger, await findPart(ledger, "model", fromHex(digest), publisher));
+  const references = edges
+    .filter(({ kind }) => kind !== "run")
+    .map(({ by, basis, source, authors, called }) => {
+      const candidates = basis === "ambiguous" ? authors : [];
+      return [by.index, basis, source.work?.index ?? null, called ?? "", candidates];
+    });
+  return { page, references, named: named.map(({ by, called }) => [by.index, called]) };
+}
+
 async function tell(log: Log, finder: Finder, [what, of]: Question): Promise<unknown> {
   switch (what) {
     case "model":
-      return claims.tellModel(finder, fromHex(of), log);
-    case "dataset":
-      return claims.tellDataset(finder, fromHex(of), log);
+    case "dataset": {
+      const [digest = "", publisher] = of.split("/");
+      return (what === "model" ? claims.tellModel : claims.tellDataset)(finder, fromHex(digest), log, publisher);
+    }
+    case "attribution":
+      return attribute(log, finder, of);
     case "lab":
       return claims.tellLab(finder, of);
     case "identify":

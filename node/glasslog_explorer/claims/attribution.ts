@@ -1,0 +1,187 @@
+/**
+ * Whose claim a model or dataset is, and which attestation a reference points to (specs/claims.md, Q5 and Q6).
+ * It mirrors `glasslog.claims.attribution`; tests/explorer/attribution_vectors.json holds the two together.
+ */
+
+import {
+  ALGORITHMS,
+  type Claim,
+  digestOf,
+  distinct,
+  gather,
+  has,
+  inOrder,
+  only,
+  readPin,
+  STATEMENT,
+  subjectOf,
+  TENSORS,
+} from "./claim.ts";
+import type { Resource } from "./declarations.ts";
+import type { Claims } from "./ledger.ts";
+import { type Part, partOf, readWork, type Work } from "./part.ts";
+import type { Pin } from "./types.ts";
+
+type WorkKind = "model" | "dataset";
+
+/** One author's claim: its attestations of a digest that count, in log order. */
+export interface Claimant {
+  author: string;
+  attested: [Attestation, ...Attestation[]];
+}
+
+type Attestation = Work | Claim<"release:v1">;
+
+/** How a reference was resolved, in the order in which the ways are tried. Only `id` and `own` are citations. */
+export type Basis = "id" | "own" | "pin" | "digest" | "ambiguous" | "none";
+
+export interface Resolved {
+  basis: Basis;
+  /** The digest, with no author's attestations. */
+  bare: Part;
+  /** The attestations of each author who could be meant, in log order. */
+  candidates: Part[];
+  pin?: Pin | undefined;
+}
+
+/** Return every attestation that enters a digest, withdrawn or not. Those of `author` are not hidden by a flood. */
+async function listEntered(claims: Claims, kind: WorkKind, digest: Uint8Array, author?: string) {
+  const kinds = kind === "model" ? (["model:v1", "release:v1"] as const) : (["dataset:v1"] as const);
+  const read = (wanted?: string) =>
+    gather(kinds, (type): Promise<Attestation[]> => claims.of(type, ALGORITHMS[kind], digest, wanted));
+  return inOrder(await read(author ?? inOrder(await read())[0]?.author));
+}
+
+/** Return each author's claim on a digest, in the order in which they entered it. */
+export async function listClaimants(claims: Claims, kind: WorkKind, digest: Uint8Array, author?: string) {
+  const counted = await claims.effective(await listEntered(claims, kind, digest, author));
+  const releasers = only(counted, "release:v1").map((release) => release.author);
+  const entered = await gather(counted, async (claim) =>
+    !releasers.includes(claim.author) && (await isFirstState(claims, claim, digest)) ? [] : [claim],
+  );
+  return distinct(entered, (claim) => claim.author).map(
+    (first): Claimant => ({
+      author: first.author,
+      attested: [first, ...entered.filter((claim) => claim.author === first.author && claim !== first)],
+    }),
+  );
+}
+
+/** Tell whether an attestation only links a run of its author to the run's parent, and publishes no model (Q15). */
+async function isFirstState(claims: Claims, claim: Attestation, root: Uint8Array): Promise<boolean> {
+  if (claim.kind !== "model:v1" || !claim.said.derivation || claim.said.recorded.some(({ step }) => step)) return false;
+  return (await claims.mentioning("training-run:v1", root, claim.author)).some(
+    ({ author, said }) =>
+      author === claim.author && has(said.initialWeights, TENSORS, root) && !has(said.parent, TENSORS, root),
+  );
+}
+
+/** Return one author's attestations of a digest: those of `publisher`, else of the first claimant, else of whoever has any. */
+export async function findPart(claims: Claims, kind: WorkKind, digest: Uint8Array, publisher?: string): Promise<Part> {
+  const [attested, segments] = await Promise.all([
+    listEntered(claims, kind, digest, publisher),
+    kind === "model" ? claims.of("training-segment:v1", TENSORS, digest, publisher) : [],
+  ]);
+  const entered = inOrder<Claim>([...attested, ...segments]);
+  const author = publisher ?? ((await listClaimants(claims, kind, digest))[0] ?? entered[0])?.author;
+  const own = entered.filter((claim) => claim.author === author);
+  const logged = only(own, "model:v1", "dataset:v1");
+  const stated = await claims.effective(logged);
+  return {
+    kind,
+    digest,
+    stated,
+    withdrawn: logged.filter((work) => !stated.includes(work)),
+    entry: own.find((claim) => claim.kind === "release:v1") ?? own[0],
+  };
+}
+
+/** As `findPart`, for what a reader asks by: that may also be the id of an attestation, which selects its author. */
+export async function findAsked(claims: Claims, kind: WorkKind, digest: Uint8Array, publisher?: string) {
+  const part = await findPart(claims, kind, digest, publisher);
+  if (part.entry) return part;
+  const [entry] = (await claims.find({ by: "digest", digest, as: ["id"] }, { most: 1 })).entries;
+  const work = entry && readWork(entry);
+  if (work?.kind !== `${kind}:v1`) return part;
+  const named = partOf(work);
+  return named.isRootless ? named : findPart(claims, kind, named.digest, publisher ?? work.author);
+}
+
+/**
+ * Resolve a reference that the attestation `by` makes, in the log before `horizon`; null if it leads to no digest.
+ * Another author is seen as it stood when `by` was logged, so nothing that it logs later changes the result.
+ */
+export async function resolve(
+  whole: Claims,
+  by: Claim,
+  kind: WorkKind,
+  what: Resource,
+  horizon = Infinity,
+): Promise<Resolved | null> {
+  const claims = whole.within();
+  const pin = kind === "model" ? readPin(what, by) : undefined;
+  const cited = await findCited(claims, by, kind, what, horizon);
+  const digest = cited?.digest ?? digestOf(what, ALGORITHMS[kind]);
+  if (digest === null) return null;
+  const logged = await claims.of(`${kind}:v1`, ALGORITHMS[kind], digest, by.author);
+  const bare: Part = { kind, digest, stated: [], called: what.name || what.uri };
+  const found = (basis: Basis, works: readonly Work[], withdrawn?: Work[]): Resolved => {
+    const candidates = distinct(works, (work) => work.author).map((work) => {
+      const before = work.author === by.author ? horizon : by.index;
+      const stated = basis === "id" ? (cited?.counted ?? []) : works;
+      return { ...bare, stated: stated.filter(({ author }) => author === work.author), work, before };
+    });
+    return { basis, bare: { ...bare, withdrawn }, candidates, pin };
+  };
+  if (cited?.works.length) return found("id", cited.works);
+  const ownLogged = logged.filter((work) => work.author === by.author && work.index !== by.index);
+  const own = await claims.effective(ownLogged, horizon);
+  if (own.length) return found("own", own);
+  const pinned = pin ?? (kind === "model" ? await findPin(claims, by.author, digest, horizon) : undefined);
+  if (pinned) return { basis: "pin", bare: { ...bare, pin: pinned }, candidates: [], pin };
+  const works = await claims.effective(
+    logged.filter((work) => work.author !== by.author),
+    by.index,
+  );
+  const count = new Set(works.map((work) => work.author)).size;
+  // "The only author" can be said only if the search got past the reference.
+  const isSure = !claims.isCut || logged.some((work) => work.author !== by.author && work.index > by.index);
+  if (count > 1) return found("ambiguous", works);
+  return count && isSure ? found("digest", works) : found("none", [], cited?.entries ?? ownLogged);
+}
+
+/** Return the attestations whose id a reference carries, or their corrections if they were withdrawn as errors. */
+async function findCited(claims: Claims, by: Claim, kind: WorkKind, what: Resource, horizon: number) {
+  const named = only(await claims.entriesOf(digestOf(what, STATEMENT)), `${kind}:v1`);
+  const entries = named.filter(({ author, index }) => index < (author === by.author ? horizon : by.index));
+  const digest = digestOf(what, ALGORITHMS[kind]) ?? (entries[0] && subjectOf(entries[0], ALGORITHMS[kind]));
+  if (!digest || !entries[0]?.subjects.some((subject) => has(subject, ALGORITHMS[kind], digest))) return null;
+  const logged = inOrder([...entries, ...(await claims.of(`${kind}:v1`, ALGORITHMS[kind], digest, entries[0].author))]);
+  for (const isOwn of [true, false]) {
+    const seen = entries.filter(({ author }) => (author === by.author) === isOwn);
+    const theirs = logged.filter((work) => seen.some(({ author }) => author === work.author));
+    const counted = await claims.effective(theirs, isOwn ? horizon : by.index);
+    const named = counted.filter((work) => seen.includes(work));
+    const works = counted.filter((work) => named.includes(work) || !named.some(({ author }) => author === work.author));
+    if (works.length) return { digest, entries, works, counted };
+  }
+  return { digest, entries, works: [], counted: [] };
+}
+
+/** Return the first pin of a content root in any model or run of an author (Q13). */
+async function findPin(claims: Claims, author: string, root: Uint8Array, horizon: number): Promise<Pin | undefined> {
+  const naming = await gather(["model:v1", "training-run:v1"] as const, (type) =>
+    claims.apart().mentioning(type, root, author),
+  );
+  const pins = await gather(inOrder(naming.filter((claim) => claim.author === author)), async (claim) => {
+    const bases = claim.kind === "model:v1" ? claim.said.baseModel : claim.said.parent ? [claim.said.parent] : [];
+    const found = bases.flatMap((base) => (has(base, TENSORS, root) && readPin(base, claim)) || []);
+    return found.length && (await claims.effective([claim], horizon)).length ? found : [];
+  });
+  return pins[0];
+}
+
+/** Return the one author's part that a reference means, or the bare digest. */
+export function meant({ bare, candidates }: Resolved): Part {
+  return (candidates.length === 1 && candidates[0]) || bare;
+}
