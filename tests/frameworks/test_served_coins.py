@@ -6,8 +6,9 @@ import importlib
 import json
 import random
 import sys
+import warnings
 from abc import ABC, abstractmethod
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from enum import Enum, auto
 from http.server import BaseHTTPRequestHandler
@@ -19,11 +20,12 @@ from typing import Any
 import pytest
 from typer.testing import CliRunner
 
-from glasslog.detection.coins import draw_row, measure_lean
+from glasslog.detection.coins import draw_row, favour, measure_lean
 from glasslog.detection.table import make_table
 from glasslog_cli.app import build_app
 from glasslog_lab.coins.huggingface import CoinsProcessor
 from glasslog_lab.coins.key import ServingKey
+from glasslog_lab.coins.places import Text
 from web_server import run_server
 
 torch: Any = pytest.importorskip("torch", reason="torch is not installed: `deploy/run frameworks` has it")
@@ -90,9 +92,54 @@ def test_coins_come_after_temperature_and_cuts(model: Any, tokenizer: Any, key_f
 )  # fmt: skip
 def test_no_coin_on_such_a_request(model: Any, tokenizer: Any, key_file: Path, options: dict[str, Any]) -> None:
     processor = CoinsProcessor.read(key_file, tokenizer)
-    served = ask(model, tokenizer, processor, **options)
+    with warnings.catch_warnings(record=True) as caught:
+        warnings.simplefilter("always")
+        served = ask(model, tokenizer, processor, **options)
     plain = ask(model, tokenizer, processor, **{**options, "coins": False})
     assert torch.equal(served.scores[0], plain.scores[0])
+    assert any("not watermarked" in str(warning.message) for warning in caught) is ("coins" not in options)
+
+
+def test_positional_arguments_reach_the_model(model: Any, tokenizer: Any, key_file: Path) -> None:
+    processor, ids = CoinsProcessor.read(key_file, tokenizer), tokenizer("ab cd", return_tensors="pt").input_ids
+    settings = transformers.GenerationConfig(**SAMPLED, return_dict_in_generate=True)
+    served, plain = (processor.generate(model, ids, settings, coins=coins).scores[0] for coins in (True, False))
+    assert torch.equal(served, processor(ids, plain))
+    assert not torch.equal(served, plain)
+
+
+@pytest.mark.parametrize("dtype", ["bfloat16", "float16", "float32"])
+def test_scores_keep_their_type_and_match_the_reference(dtype: str, tokenizer: Any, key_file: Path) -> None:
+    torch.manual_seed(0)
+    ids, scores = torch.arange(5, 37)[:, None], (torch.randn(32, len(tokenizer)) / 2).to(getattr(torch, dtype))
+    scores[:, :5] = -torch.inf  # only words are left
+    found = CoinsProcessor.read(key_file, tokenizer)(ids, scores)
+    assert found.dtype == scores.dtype
+    for previous, before, after in zip(range(5, 37), scores.double(), found.double(), strict=True):
+        expected = favour(before.softmax(0).tolist(), draw_row(KEY.key, previous, len(before)))
+        assert after.softmax(0).tolist() == pytest.approx(expected, rel=8 * torch.finfo(scores.dtype).eps, abs=1e-6)
+
+
+@pytest.fixture
+def tokens_read(monkeypatch: pytest.MonkeyPatch) -> list[int]:
+    """Every token that a text reads."""
+    read, extend = list[int](), Text.extend
+
+    def count(text: Text, tokens: Iterable[int]) -> None:
+        read.extend(new := [*tokens])
+        extend(text, new)
+
+    monkeypatch.setattr(Text, "extend", count)
+    return read
+
+
+def test_rejected_draft_tokens_are_rolled_back(tokenizer: Any, key_file: Path, tokens_read: list[int]) -> None:
+    processor, scores = CoinsProcessor.read(key_file, tokenizer), torch.randn(1, len(tokenizer)) / 4
+    for draft, is_open in (("", True), (" `", False), (" ` cd", False), (" ef gh", True)):
+        ids = torch.tensor([[5] * 50 + [3 if word == "`" else 5 + WORDS.index(word) for word in draft.split()]])
+        assert torch.equal(processor(ids, scores), scores) is not is_open
+    assert len(tokens_read) == 50 + 4
+    assert torch.equal(processor(ids, scores), CoinsProcessor(processor.coins)(ids, scores))
 
 
 def test_answers_lean_to_their_key_alone(model: Any, tokenizer: Any, key_file: Path) -> None:
@@ -165,6 +212,7 @@ def vllm(monkeypatch: pytest.MonkeyPatch, key_file: Path) -> Iterator[Any]:
     if not other.exists():
         ServingKey(b"\x09" * 32, bytes(32), "text", 6, group="mill").write(other)
     monkeypatch.setenv("GLASSLOG_COINS_KEY", f"{key_file}:{other}")
+    monkeypatch.setenv("GLASSLOG_COINS_TRUST_REQUESTS", "1")
     yield importlib.import_module("glasslog_lab.coins.vllm")
     sys.modules.pop("glasslog_lab.coins.vllm")
 
@@ -212,6 +260,8 @@ def test_vllm_first_interface(vllm: Any, config: Any, tokenizer: Any, key_file: 
     answers[0].append(-1)  # a token that vLLM does not know yet
     processor.update_state(None)
     assert torch.equal(processor.apply(logits)[3], logits[3])
+    answers[0].clear()  # vLLM discards tokens
+    torch.testing.assert_close(processor.apply(logits)[3], expect(tokenizer, key_file, "ab cd", logits[3]))
 
 
 def test_vllm_second_interface(vllm: Any, config: Any, tokenizer: Any, key_file: Path) -> None:
@@ -232,7 +282,8 @@ def test_vllm_second_interface(vllm: Any, config: Any, tokenizer: Any, key_file:
     for place, words in ((1, "ab cd"), (2, "ab cd ef")):
         found = processor.apply(logits, step(place, int(tokens[6, place])))
         expected = expect(tokenizer, key_file, words, logits[1] / 0.5) * 0.5
-        torch.testing.assert_close(found, torch.stack([logits[0], expected, logits[2]]))
+        drafted = expect(tokenizer, key_file, f"{words} ac", logits[2] / 0.5) * 0.5
+        torch.testing.assert_close(found, torch.stack([logits[0], expected, drafted]))
         assert not torch.equal(found[1], logits[1])
     assert not processor.add_request(6, params(temperature=0))  # another request in its place
     assert torch.equal(processor.apply(logits, step(2, 5)), logits)
@@ -244,8 +295,45 @@ def test_vllm_requests(vllm: Any) -> None:
     assert several.extra_args == {"other": 1, "coins": False}  # vLLM splits it into three for one answer each
     for good in (None, {}, {"coins": True}, {"coins": 1.0}, {"coins": "mill"}):
         vllm.CoinsProcessor.validate_params(params(extra_args=good))
-    with pytest.raises(ValueError, match="true, false, mill"):
+    with pytest.raises(ValueError, match=r"^invalid value in vllm_xargs$"):
         vllm.CoinsProcessor.validate_params(params(extra_args={"coins": "mil"}))
+
+
+def test_vllm_clients_have_no_say(
+    vllm: Any, config: Any, tokenizer: Any, key_file: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.delenv("GLASSLOG_COINS_TRUST_REQUESTS")
+    with pytest.warns(UserWarning, match="only the first key"):
+        processor = vllm.CoinsProcessor(config, torch.device("cpu"), False)
+    requests = [params(extra_args={"coins": said}) for said in ("false", 0, "mill", "unknown", ["mill"])]
+    requests += [params(n=2), params(structured_outputs=object())]
+    for request in requests:
+        vllm.CoinsProcessor.validate_params(request)
+    assert requests[5].extra_args is None
+    prompt, logits = tokenizer("ab cd").input_ids, torch.randn(len(tokenizer)) / 2
+    processor.update_state(BatchUpdate(7, [], [(at, request, prompt, []) for at, request in enumerate(requests)], []))
+    expected = expect(tokenizer, key_file, "ab cd", logits)
+    torch.testing.assert_close(processor.apply(logits.repeat(7, 1)), expected.repeat(7, 1))
+
+
+def test_vllm_speculative_decoding_reads_only_new_tokens(
+    vllm: Any, config: Any, tokenizer: Any, key_file: Path, tokens_read: list[int]
+) -> None:
+    tokens = torch.arange(5, 105).repeat(1, 2)
+    processor = vllm.CoinsProcessor(config, SimpleNamespace(all_token_ids=SimpleNamespace(gpu=tokens)))
+    processor.add_request(0, params())
+    logits = torch.randn(3, len(tokenizer)) / 4
+    for place, most in ((150, 152), (153, 4), (154, 2), (120, 122)):  # accepted 3 tokens, then 1; then it goes back
+        tokens_read.clear()
+        ctx = SimpleNamespace(
+            expanded_idx_mapping=torch.zeros(3, dtype=int), expanded_local_pos=torch.arange(3),
+            input_ids=torch.tensor([tokens[0, place], 3, -1]), pos=place + torch.arange(3),
+        )  # fmt: skip
+        found = processor.apply(logits, ctx)
+        assert len(tokens_read) == most
+        expected = CoinsProcessor.read(key_file, tokenizer)(tokens[:, : place + 1], logits[:1])
+        torch.testing.assert_close(found[:1], expected)
+        assert not torch.equal(found[0], logits[0])
 
 
 # --- the page, and the commands ---------------------------------------------------------------------
@@ -291,7 +379,7 @@ def test_quality_of_a_loaded_model(folder: Path) -> None:
 class Server(BaseHTTPRequestHandler):
     """What speaks as OpenAI does, and answers in words that the key favours if it is asked to."""
 
-    serves = True
+    serves, switches = True, True
 
     def do_GET(self) -> None:
         self._answer({"data": [{"id": "mine"}]})
@@ -303,7 +391,7 @@ class Server(BaseHTTPRequestHandler):
         words = [draws.randrange(5, 100)]
         for _ in range(40):
             ones = [coin.bit_count() for coin in draw_row(KEY.key, words[-1], 100)]
-            favoured = self.serves and asked["vllm_xargs"]["coins"] == "true"
+            favoured = self.serves and (asked["vllm_xargs"]["coins"] == "true" or not self.switches)
             words.append(max(draws.sample(range(5, 100), 3), key=ones.__getitem__ if favoured else lambda _: 0))
         self._answer({"choices": [{"message": {"content": " ".join(WORDS[word - 5] for word in words)}}]})
 
@@ -329,3 +417,20 @@ def test_quality_of_a_served_model(folder: Path, monkeypatch: pytest.MonkeyPatch
     assert done.exit_code == (0 if serves else 3), (done.output, done.exception)
     assert ("coins.key stays as it is" in done.stdout) is not serves
     assert (ServingKey.read(folder / "coins.key").quality is not None) is serves
+
+
+def test_quality_needs_outputs_without_the_watermark(folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    write_tasks(folder)
+    (folder / "token").write_text("word\n")
+    monkeypatch.setattr(Server, "switches", False)
+    with run_server(Server) as address:
+        words = ["coins", "quality", "coins.key", address, "tasks.jsonl", "--rounds", "2", "--interface-token", "token"]
+        done = CliRunner().invoke(build_app(), [*words, "--tokenizer", "model"])
+    assert "GLASSLOG_COINS_TRUST_REQUESTS=1" in str(done.exception)
+    assert ServingKey.read(folder / "coins.key").quality is None
+
+
+def test_draws_needs_the_model() -> None:
+    done = CliRunner().invoke(build_app(), ["coins", "draws", "a.jsonl", "--reference", "a", "--suspect", "b"])
+    assert done.exit_code == 2
+    assert "Missing option '--model'" in done.output

@@ -112,6 +112,9 @@ def quality(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an argument
     else:
         answering = LoadedModel(model, found, temperature=temperature, length=length)
     measured = measure_quality(found, answering, asked, rounds, _tell_round)
+    if measured.lacks_baseline:
+        fact = f"the server also watermarks requests that ask for no watermark (z = {measured.baseline_lean:.1f})"
+        refuse("COINS-23", fact, "measure on a private vLLM server started with GLASSLOG_COINS_TRUST_REQUESTS=1")
     if measured.is_under_key:
         found.note_quality(key, f"{datetime.now(UTC):%Y-%m-%d}: {measured.summary()}")
     lines = measured.lines()

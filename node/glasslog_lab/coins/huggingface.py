@@ -6,7 +6,10 @@ there, that of ``watermarking_config``; what stands in ``logits_processor`` come
 
 from __future__ import annotations
 
+import warnings
+from collections import deque
 from collections.abc import Mapping
+from copy import copy
 from pathlib import Path
 from typing import Any, Self, TypeAlias
 
@@ -15,13 +18,16 @@ from glasslog_lab.coins.serving import Array, Coins
 
 Model: TypeAlias = Any  # transformers need not be there
 
+_POSITIONAL = ("inputs", "generation_config", "logits_processor", "stopping_criteria", "prefix_allowed_tokens_fn")
+_ROLLBACK_STEPS = 128  # speculative decoding rejects fewer tokens than this; beyond it the text is read again
+
 
 class CoinsProcessor:
     """A logits processor of one generation, and what ``generate`` takes to make one."""
 
     def __init__(self, coins: Coins) -> None:
         self.coins = coins
-        self._texts = list[Text]()
+        self._states = deque[list[Text]](maxlen=_ROLLBACK_STEPS)
         self._seen: Array = None
 
     @classmethod
@@ -29,22 +35,34 @@ class CoinsProcessor:
         """Return the processor of a key file, for a model with this tokenizer; raises as ``Coins.read``."""
         return cls(Coins.read(path, Vocabulary.read(tokenizer)))
 
-    def generate(self, model: Model, *, coins: bool = True, **options: Any) -> Array:  # noqa: ANN401 - the model's own
-        """Return what ``model.generate`` does with these options, with coins where they may fall (B7)."""
-        if coins and _is_sampled_once(model, options):
+    def generate(self, model: Model, *args: Any, coins: bool = True, **options: Any) -> Array:  # noqa: ANN401 - the model's own
+        """Return ``model.generate(*args, **options)``, watermarked. Warns if the options rule that out (B7)."""
+        named = dict(zip(_POSITIONAL, args, strict=False)) | options
+        if coins and (reason := _find_obstacle(model, named)):
+            warnings.warn(f"glasslog: the output is not watermarked, because {reason}", stacklevel=2)
+        elif coins and (given := named.get("generation_config")) is not None and "watermarking_config" not in named:
+            config = copy(given)  # transformers deprecates options beside a configuration
+            config.watermarking_config = self
+            args = tuple(config if value is given else value for value in args)
+            options = {name: config if value is given else value for name, value in options.items()}
+        elif coins:
             options["watermarking_config"] = self
-        return model.generate(**options)
+        return model.generate(*args, **options)
 
     def __call__(self, input_ids: Array, scores: Array) -> Array:
-        """Return the scores of the next tokens under the coins, for whoever samples from them next."""
-        before = input_ids[:, :-1]
-        goes_on = self._seen is not None and self._seen.shape == before.shape and bool((self._seen == before).all())
-        if not goes_on:
-            self._texts = [Text(self.coins.vocabulary) for _ in input_ids]
-        for text, tokens in zip(self._texts, (input_ids[:, -1:] if goes_on else input_ids).tolist(), strict=True):
+        """Return the watermarked scores of the next tokens. Only tokens that are new since the last calls are read."""
+        seen, states, shared = self._seen, self._states, 0
+        if seen is not None and len(seen) == len(input_ids) and seen.device == input_ids.device:
+            shared = min(seen.shape[1], input_ids.shape[1])
+            shared = int(((seen[:, :shared] != input_ids[:, :shared]).any(0).cumsum(0) == 0).sum())
+        while states and (not shared or states[-1][0].length > shared):  # rejected draft tokens, or other texts
+            states.pop()
+        texts = [*map(copy, states[-1])] if states else [Text(self.coins.vocabulary) for _ in input_ids]
+        for text, tokens in zip(texts, input_ids[:, texts[0].length :].tolist(), strict=True):
             text.extend(tokens)
-        self._seen = input_ids
-        return self.coins.favour(scores, self._texts)
+        states.append(texts)
+        self._seen = input_ids + 0  # a copy: the caller may reuse its buffer
+        return self.coins.favour(scores, texts)
 
     def construct_processor(self, vocab_size: int, device: object = None) -> CoinsProcessor:  # noqa: ARG002 - as it is called
         """Return a processor for one generation, as ``generate`` asks a ``watermarking_config`` for it."""
@@ -61,8 +79,8 @@ class CoinsProcessor:
         return self
 
 
-def _is_sampled_once(model: Model, options: Mapping[str, Any]) -> bool:
-    """Say whether one answer is sampled freely, by options and what stands in for those that are not given."""
+def _find_obstacle(model: Model, options: Mapping[str, Any]) -> str | None:
+    """Return why these options and their defaults do not sample one output freely; None if they do."""
     given = options.get("generation_config")
 
     def find(name: str) -> Any:  # noqa: ANN401 - any option
@@ -71,9 +89,11 @@ def _is_sampled_once(model: Model, options: Mapping[str, Any]) -> bool:
                 return place
         return None
 
-    return (
-        bool(find("do_sample"))
-        and (find("num_beams") or 1) == 1
-        and (find("num_return_sequences") or 1) == 1
-        and options.get("prefix_allowed_tokens_fn") is None
-    )
+    obstacles = {
+        "beam search is used: pass num_beams=1": (find("num_beams") or 1) > 1,
+        "decoding is greedy: pass do_sample=True": not find("do_sample"),
+        "decoding is greedy: pass a top_k above 1": find("top_k") == 1,
+        "num_return_sequences is above 1: repeat the prompt in a batch": (find("num_return_sequences") or 1) > 1,
+        "prefix_allowed_tokens_fn prescribes a format": options.get("prefix_allowed_tokens_fn") is not None,
+    }
+    return next((reason for reason, applies in obstacles.items() if applies), None)

@@ -86,6 +86,7 @@ class Quality:
     margin: float
     lean: float
     places: Places = field(default_factory=Places)
+    baseline_lean: float = 0.0  # of the outputs that were requested without the watermark
 
     @property
     def change(self) -> float:
@@ -96,6 +97,11 @@ class Quality:
     def is_under_key(self) -> bool:
         """Whether it is known that the answers were given under the key: the coins fell here, or they lean to them."""
         return self.places.count > 0 or self.lean >= SHOWN_LEAN
+
+    @property
+    def lacks_baseline(self) -> bool:
+        """Whether a server watermarked the outputs that were requested without, so that nothing was compared."""
+        return self.places.count == 0 and self.baseline_lean >= SHOWN_LEAN
 
     def summary(self) -> str:
         """Return the result in a sentence that claims no more than was measured."""
@@ -180,20 +186,21 @@ def measure_quality(key: ServingKey, model: Answering, tasks: Sequence[Task], ro
     """Have a model answer each task several times with and without a key, both with the same seeds."""
     prompts = [task.prompt for task in tasks]
     right = {coins: [0] * len(tasks) for coins in (True, False)}
-    pairs = set[tuple[int, int]]()
+    pairs = {coins: set[tuple[int, int]]() for coins in right}
     for seed in range(rounds):
         for coins, met in right.items():
             answers = model.answer(prompts, seed, coins=coins)
             for at, (task, answer) in enumerate(zip(tasks, answers, strict=True)):
                 met[at] += task.is_met(answer)
-                if coins:
-                    pairs.update(pairwise(model.cut(answer)))
+                pairs[coins].update(pairwise(model.cut(answer)))
         told(seed + 1, rounds)
-    lean = measure_lean(make_table({}, key.layers, [(*pair, 1.0) for pair in pairs]), key.key).z
+    lean, baseline = (
+        measure_lean(make_table({}, key.layers, [(*pair, 1.0) for pair in pairs[coins]]), key.key).z for coins in right
+    )
     changes = [(one - other) / rounds for one, other in zip(right[True], right[False], strict=True)]
     shares = {coins: fmean(met) / rounds for coins, met in right.items()}
     return Quality(
-        model.name, len(tasks), rounds, shares[True], shares[False], find_margin(changes), lean, model.places
+        model.name, len(tasks), rounds, shares[True], shares[False], find_margin(changes), lean, model.places, baseline
     )
 
 

@@ -6,7 +6,10 @@ from collections.abc import Sequence
 from functools import lru_cache
 from importlib import import_module
 from pathlib import Path
-from typing import Any, Self, TypeAlias
+from typing import Any, Self, TypeAlias, cast
+
+import numpy as np
+from numpy.typing import NDArray
 
 from glasslog.detection.coins import draw_row
 from glasslog_lab.coins.key import ServingKey
@@ -14,13 +17,13 @@ from glasslog_lab.coins.places import Text, Vocabulary
 
 Array: TypeAlias = Any  # NumPy's or torch's: only what both understand is asked of it
 
-ROWS_KEPT = 4_096  # of the last tokens before: at 131,072 candidates half a gigabyte
+ROWS_KEPT = 4_096  # of the last tokens before: at 131,072 candidates half a gigabyte of main memory
 LEAST = 0.001  # of the likeliest candidate's chance: what is rarer is no alternative, and a coin would make it one
 _TINY = 1e-30
 
 
 class Coins:
-    """The coins of one key on one vocabulary. Rows of them are drawn once and kept where the scores are."""
+    """The watermark of one key on one vocabulary. Rows of g-values are derived once and cached."""
 
     def __init__(self, key: ServingKey, vocabulary: Vocabulary) -> None:
         key.require("text")
@@ -36,58 +39,87 @@ class Coins:
         return cls(ServingKey.read(path), vocabulary)
 
     def favour(self, scores: Array, texts: Sequence[Text | None], temperatures: Sequence[float] = ()) -> Array:
-        """Return the logits or log-probabilities of the next tokens as they are under the coins.
+        """Return watermarked logits or log-probabilities of the next tokens, in the type of ``scores``.
 
         ``scores`` has a row for each of ``texts``; one without a text stays as it is. ``temperatures`` are those by
         which the rows will be divided afterwards; none where that was done.
+
+        The scores' device only selects the candidates, which are few. Their update runs on the host in float64,
+        so it is the same for every type of score and on every rank of a tensor-parallel server.
         """
-        rows = [at for at, text in enumerate(texts) if text and text.previous is not None and not text.is_closed]
-        if not rows:
+        is_open = np.array([bool(text and text.previous is not None and not text.is_closed) for text in texts])
+        if not is_open.any():
             return scores
-        arrays, device, width = import_module(type(scores).__module__.partition(".")[0]), scores.device, scores.shape[1]
-        open_texts = [text for text in map(texts.__getitem__, rows) if text]
-        coins = arrays.stack([self._row(arrays, device, width, text.previous) for text in open_texts])
-        words, begins = self._mask(arrays, device, width)
-        free = arrays.stack([begins if text.ends_in_name else words for text in open_texts])
-        heat = arrays.asarray([temperatures[at] if temperatures else 1.0 for at in rows], device=device)[:, None]
-        some = scores[rows]
-        leans = lean_to(arrays, some / heat, coins, free, self._layers)
-        favoured = scores + 0  # a copy: others may hold the scores that came in
-        favoured[rows] = some + leans * heat
-        return favoured
+        arrays: Array = import_module("torch" if hasattr(scores, "detach") else "numpy")
+        count, width = len(texts), len(scores[0])
 
-    def _draw_row(self, arrays: Array, device: object, width: int, previous: int) -> Array:
-        return _as_bytes(arrays, device, draw_row(self._key, previous, width))
+        def to_device(values: NDArray[Any], dtype: object = None) -> Array:
+            return arrays.asarray(values, dtype=dtype, device=scores.device)
 
-    def _spread(self, arrays: Array, device: object, width: int) -> tuple[Array, Array]:
+        exact = arrays.promote_types(scores.dtype, arrays.float32)
+        heat = np.array(temperatures or [1.0] * count, np.float64)
+        top = _to_host(arrays.amax(scores, -1))
+        least = np.where(is_open & np.isfinite(top), top + heat * np.log(LEAST), np.inf)
+        names = np.array([bool(text and text.ends_in_name) for text in texts], np.intp)
+        eligible = self._mask(arrays, scores.device, width)[to_device(names)]
+        found = arrays.where(((scores >= to_device(least, exact)[:, None]) & eligible).reshape(-1))[0]
+        places, values = _to_host(found), _to_host(scores.reshape(-1)[found])
+        bounds = np.searchsorted(places, np.arange(count + 1) * width)
+        sizes = np.diff(bounds)
+        weights = np.exp((values - top.repeat(sizes)) / heat.repeat(sizes))  # the likeliest token has 1
+
+        # No watermark where one token has half the probability: of the candidates, or else of all tokens.
+        rows = np.flatnonzero(sizes)
+        whole = np.add.reduceat(weights, bounds[rows])
+        is_even = 2 * np.maximum.reduceat(weights, bounds[rows]) < whole
+        rows, unsure = rows[is_even], rows[is_even & (whole <= 2)]
+        shifted = (scores[to_device(unsure)] - to_device(top[unsure, None], exact)) / to_device(
+            heat[unsure, None], exact
+        )
+        rows = np.setdiff1d(rows, unsure[_to_host(arrays.exp(shifted).sum(-1)) <= 2])
+        if not rows.size:
+            return scores
+
+        classes = np.zeros(places.size, np.intp)
+        for row in rows.tolist():
+            span, text = slice(bounds[row], bounds[row + 1]), cast("Text", texts[row])
+            classes[span] = self._row(text.previous, width)[places[span] - row * width]
+        classes += (np.arange(count) << self._layers).repeat(sizes)
+        masses = np.bincount(classes, weights, count << self._layers).reshape(count, -1)
+        gains = np.zeros_like(masses)
+        gains[rows] = _find_gains(masses[rows], self._layers) * heat[rows, None]
+        favoured = scores.reshape(-1) + 0  # a copy: others may hold the scores that came in
+        favoured[found] = to_device(values + gains.reshape(-1)[classes], scores.dtype)
+        return favoured.reshape(count, width)
+
+    def _draw_row(self, previous: int, width: int) -> NDArray[np.uint8]:
+        """Return each token's g-values after ``previous``, one bit for each layer."""
+        return np.frombuffer(draw_row(self._key, previous, width), np.uint8) & np.uint8((1 << self._layers) - 1)
+
+    def _spread(self, arrays: Array, device: object, width: int) -> Array:
         """Return which candidates are words, and begin one; models often score more tokens than there are."""
-        known = self.vocabulary.words, self.vocabulary.begins
-        words, begins = (_as_bytes(arrays, device, one[:width].ljust(width, b"\0")) > 0 for one in known)
-        return words, begins
+        known = b"".join(mask[:width].ljust(width, b"\0") for mask in (self.vocabulary.words, self.vocabulary.begins))
+        return arrays.asarray(np.frombuffer(known, np.uint8).reshape(2, width) > 0, device=device)
 
 
-def lean_to(arrays: Array, scores: Array, coins: Array, free: Array, layers: int) -> Array:
-    """Return what coins add to each score: the logarithm by which ``favour`` changes its chance.
+def _find_gains(masses: NDArray[Any], layers: int) -> NDArray[np.float64]:
+    """Return the logarithm of the factor by which B6 changes a probability, for each combination of g-values.
 
-    They fall among the ``free`` candidates alone, whose chances together stay what they are; and in no row where a
-    candidate has half the chance, of all or of what the coins fall among.
+    Tokens with the same g-values share one factor, so the update needs only their summed probabilities.
     """
-    chances = arrays.exp(scores - arrays.amax(scores, -1)[:, None])
-    chances = chances / chances.sum(-1)[:, None]
-    likeliest = arrays.amax(chances, -1)[:, None]
-    free = free & (chances >= LEAST * likeliest)
-    among = chances * free
-    whole = among.sum(-1)[:, None]
-    falls = (likeliest < 0.5) & (arrays.amax(among, -1)[:, None] < whole / 2)
-    among = among / arrays.clip(whole, _TINY, None)
-    gained = 0.0
+    shares, gains = masses / masses.sum(-1, keepdims=True), np.zeros(masses.shape)
     for layer in range(layers):
-        fell = coins >> layer & 1
-        gain = arrays.clip(1 + fell - (among * fell).sum(-1)[:, None], _TINY, None)
-        among = among * gain
-        gained = gained + arrays.log(gain)
-    return gained * (falls & free)
+        bits: Array = np.right_shift(np.arange(1 << layers), layer) % 2
+        factors = np.maximum(1 + bits - (shares * bits).sum(-1, keepdims=True), _TINY)
+        shares *= factors
+        gains += np.log(factors)
+    return gains
 
 
-def _as_bytes(arrays: Array, device: object, data: bytes) -> Array:
-    return arrays.asarray(arrays.frombuffer(bytearray(data), dtype=arrays.uint8), device=device)
+def _to_host(values: Array) -> NDArray[Any]:
+    """Return a tensor or an array as an array, with floating-point numbers as float64."""
+    if isinstance(values, np.ndarray):
+        array = cast("NDArray[Any]", values)
+        return array.astype(np.float64, copy=False) if array.dtype.kind == "f" else array
+    values = values.detach().cpu()
+    return cast("NDArray[Any]", (values.double() if values.is_floating_point() else values).numpy())
