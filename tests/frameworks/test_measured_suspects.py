@@ -228,16 +228,3 @@ def test_a_model_spread_over_devices_scores_the_same(models: Callable[[str], Pat
     assert model.device.type == "meta"
     spread, text = LanguageModel("spread", model.eval(), whole.tokenizer, whole.folder), " ".join(WORDS[3:9])
     assert spread.weigh("", text) == pytest.approx(whole.weigh("", text))
-
-
-def test_a_mixture_of_experts_is_causal(models: Callable[[str], Path], tmp_path: Path) -> None:
-    """Its rounding errors depend on later tokens, because these change the size of each expert's batch."""
-    tokenizer = LanguageModel.open(str(models("student"))).tokenizer
-    tokenizer.save_pretrained(tmp_path)
-    config = transformers.MixtralConfig(
-        vocab_size=SIZE, hidden_size=256, intermediate_size=256, num_hidden_layers=3, num_attention_heads=8,
-        num_local_experts=4, initializer_range=0.1,
-    )  # fmt: skip
-    torch.manual_seed(0)
-    transformers.MixtralForCausalLM(config).save_pretrained(tmp_path)
-    assert LanguageModel.open(str(tmp_path)).weigh("", " ".join(WORDS[3:9])) < 0

@@ -240,6 +240,12 @@ def test_values_outside_strict_json_do_not_spoil_the_file(tmp_path: Path) -> Non
         assert math.isnan(run(interface, tmp_path).told[0][0].chances["a"])
 
 
+def test_a_huge_response_does_not_spoil_the_file(tmp_path: Path) -> None:
+    huge = reply(with_logprobs(chat(), ["x" * (9 << 20)]))
+    with serve(lambda body: huge if body["prompt"] == PROMPTS[3] else reply(chat())) as (interface, _):
+        assert run(interface, tmp_path).answers == [(prompt, TEXT) for prompt in PROMPTS]
+
+
 def test_generated_text_that_repeats_its_prompt_is_no_echo() -> None:
     tokens = ["On", " day", " one"]
     completion = with_logprobs({"choices": [{"text": "On day one"}]}, tokens)

@@ -16,7 +16,7 @@ from glasslog.detection.announced import Announced
 from glasslog.detection.tries import KEYS
 from glasslog.policy import Policy
 from glasslog.predicates.values import STATEMENT
-from glasslog_cli.lab.emit import AsJson, Destination, NodeAddress, TokenFile, check_destination
+from glasslog_cli.lab.emit import AsJson, Destination, NodeAddress, TokenFile, Waivers, check_destination
 from glasslog_cli.lab.own_log import list_beacons, open_own_log
 from glasslog_cli.location_parameters import location_option
 from glasslog_cli.node.connection import find_policy
@@ -73,6 +73,7 @@ def new(  # noqa: PLR0913 - a command's options
     policy: Annotated[
         Path | None, typer.Option(help=f"{POLICY_HELP} Left out: the one beside your node's genesis.")
     ] = None,
+    waive: Waivers = None,
     as_json: AsJson = False,
 ) -> None:
     """Prepare to find your answers in others' models: fix a plan and a secret, then make the key to serve with.
@@ -95,7 +96,7 @@ def new(  # noqa: PLR0913 - a command's options
             refuse("FILE-10", f"{output} is there already", "name another file for the key with -o")
         for gap in () if prepared.announced else found.list_gaps(wanted.use):
             typer.echo(f"warning: {gap}", err=True)
-        made = _make(prepared, client, node, trusted)
+        made = _make(prepared, client, node, trusted, waive)
     is_new = not output.exists()
     made = replace(made, key=_write(made.key, output))
     prepared.finish()
@@ -157,9 +158,9 @@ class _Made:
         return f"Next: {step}{', where FIRST and SECOND are the two versions' if versions else ''}"
 
 
-def _make(prepared: Preparation, client: Client, node: str, policy: Policy) -> _Made:
+def _make(prepared: Preparation, client: Client, node: str, policy: Policy, waive: list[str] | None) -> _Made:
     """Announce the secret, wait for the institute's random bytes, and make the key."""
-    announced = prepared.announce(client, policy)
+    announced = prepared.announce(client, policy, waive)
     if not prepared.finished:
         typer.echo(f"the secret is sealed, and announced at log index {announced.verified.index}", err=True)
     institute, drawn = announced.coins.institute, None

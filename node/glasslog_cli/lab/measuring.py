@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
-from glasslog_cli.lab.emit import Destination, check_destination, emit, with_destination
+from glasslog_cli.lab.emit import Destination, check_destination, check_items, emit, with_destination
 from glasslog_cli.location_parameters import location_argument, location_option
 from glasslog_cli.output import print_json
 from glasslog_host.commands import spell_command
@@ -186,12 +186,11 @@ def _log(statement: Statement, table: Path, to: Destination, shown: dict[str, An
 
 def _seal(statement: Statement, table: Path, vault: Path, to: Destination, shown: dict[str, Any]) -> None:
     """Seal the statement, to be submitted from beside the table: nobody learns who is suspected before the test."""
-    from glasslog.gate.holding import GATE
     from glasslog.statement import encode_statement
     from glasslog_cli.lab.sealing import seal_into
     from glasslog_lab.sealing.vault import Vault
 
-    GATE.hold([encode_statement(statement)])
+    check_items([encode_statement(statement)], to)
     sealed = table.with_name(f"{table.name}.finding.sealed")
     name, step = seal_into(Vault.open(vault), statement, sealed, replace=True)
     if to.as_json:

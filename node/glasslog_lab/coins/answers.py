@@ -12,7 +12,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from itertools import accumulate
 from pathlib import Path
-from typing import Any, Literal, NamedTuple, NoReturn, TypeAlias
+from typing import Any, Literal, NamedTuple, NoReturn, TypeAlias, get_args
 
 from glasslog_host.errors import refuse
 from glasslog_host.texts import quote
@@ -93,7 +93,7 @@ class Gathered:
         return [(prompt, problems[prompt]) for prompt in missing.elements() if prompt in problems]
 
 
-def count_problems(problems: Iterable[Problem]) -> str:
+def count_problems(problems: Iterable[str]) -> str:
     """Return a count for people, such as ``2 refused, 1 empty``."""
     return ", ".join(f"{count:,} {problem}" for problem, count in Counter(problems).most_common())
 
@@ -106,7 +106,9 @@ def read_answers(path: Path, length: int = 0, *, as_text: bool = False) -> Gathe
     """
     rows, outputs = read_outputs(path, length)
     usable = [output for output in outputs if output.problem is None]
-    unusable = [(output.prompt, output.problem) for output in outputs if output.problem is not None]
+    unusable: list[tuple[str, Problem]] = [
+        (output.prompt, output.problem) for output in outputs if output.problem is not None
+    ]
     counts = count_problems(problem for _, problem in unusable)
     if not usable:
         step = "request the outputs again: name the API's address as the suspect"
@@ -150,9 +152,9 @@ def _read_row(path: Path, number: int, row: Row, length: int) -> Output:
     if not isinstance(prompt := row.get(find_member(row, "prompt") or ""), str) or len(named) != 1:
         object_to(f"has not one prompt and one answer, but {', '.join(map(quote, [*row][:5])) or 'nothing'}")
     answer, is_ours = row[named[0]], "asked" in row  # `gather` writes "asked", "request" and the problem's name
-    problems: Sequence[Problem] = ("refused", "empty", "truncated", "failed")
-    if is_ours and (problem := next((name for name in problems if name in row), None)):
-        return Output(prompt, problem=problem)
+    for problem in get_args(Problem):
+        if is_ours and problem in row:
+            return Output(prompt, problem=problem)
     request = row.get("request")
     try:
         return read_output(prompt, answer, length, request if is_ours and isinstance(request, dict) else None)
@@ -195,8 +197,11 @@ def _read_completion(
     raw: str = choice["text"] or ""
     numbered: list[dict[str, Any] | None] = choice.get("prompt_logprobs") or []  # vLLM's
     if numbered:
-        chances = [{int(name): _read_chance(said["logprob"]) for name, said in (at or {}).items()} for at in numbered]
-        return Output(prompt, raw, raw.removeprefix(prompt), [Told("", None, at) for at in chances], is_echo=True)
+        places = [
+            Told("", None, {int(name): _read_chance(said["logprob"]) for name, said in (place or {}).items()})
+            for place in numbered
+        ]
+        return Output(prompt, raw, raw.removeprefix(prompt), places, is_echo=True)
     told = _read_told(choice, 0, raw)
     is_generated = 0 < len(told) <= (read_number(usage.get("completion_tokens")) or 0)
     if raw.startswith(prompt) and not is_generated and (request is None or request.get("echo")):

@@ -28,6 +28,7 @@ from glasslog_host.files import cannot_read, cannot_write, read_small
 from glasslog_host.texts import in_utf8, quote
 from glasslog_lab.coins.answers import Output, Problem, count_problems, read_output, read_outputs
 from glasslog_lab.coins.settings import Settings
+from glasslog_lab.datasets.record import RECORD_BYTES_MAX
 from glasslog_lab.locations import mask_credentials
 from glasslog_lab.progress import Steps, tell_nobody
 
@@ -428,6 +429,11 @@ class _Run:
                 self._keep(sample)
             raise
         self._has_answered = True
+        if _is_too_large(row | {"answer": response}):  # the file would become unreadable
+            self._note("a response is too large for the outputs file, so its log-probabilities are dropped")
+            response["choices"][0].update(logprobs=None, prompt_logprobs=None)
+            if _is_too_large(row | {"answer": response}):
+                return _Sample(row | {"failed": "the response is too large"}, Output(prompt, problem="failed"))
         output = read_output(prompt, response, self._settings.length, request)
         if ("echo" in request or "prompt_logprobs" in request) and not output.is_echo:
             return _Sample(row | {"empty": "no log-probabilities of the text"}, replace(output, problem="empty"))
@@ -443,11 +449,19 @@ class _Run:
         with self._lock:
             try:
                 with self._path.open("ab") as file:
-                    file.write(json.dumps(sample.row, ensure_ascii=False).encode() + b"\n")
+                    file.write(_encode(sample.row))
             except OSError as error:
                 raise cannot_write(self._path, error) from error
             self.outputs.append(replace(sample.output, told=sample.output.told[:1]))  # the rest only takes memory
         return sample
+
+
+def _encode(row: Mapping[str, Any]) -> bytes:
+    return json.dumps(row, ensure_ascii=False).encode() + b"\n"
+
+
+def _is_too_large(row: Mapping[str, Any]) -> bool:
+    return len(_encode(row)) > RECORD_BYTES_MAX
 
 
 def _adapt(request: Request, rejection: str) -> Request | None:

@@ -14,6 +14,7 @@ from importlib.util import find_spec
 from pathlib import Path
 from tempfile import mkdtemp
 from typing import Any, NoReturn, Self, TypeAlias
+from weakref import WeakSet
 
 import numpy as np
 
@@ -40,6 +41,7 @@ _PLACES_AT_ONCE = 256
 _PROMPTS_AT_ONCE = 16
 _WEIGHTS = (*STANDARD_WEIGHTS, "pytorch_model.bin", "pytorch_model.bin.index.json")
 _NO_MEMORY = re.compile(r"out of memory|allocate memory|offload.* to (the )?disk|offload_folder", re.IGNORECASE)
+_LOADED: WeakSet[LanguageModel] = WeakSet()
 _SERVE = (
     "use a larger machine; or serve a suspect with vLLM or llama.cpp, and measure it at its address: "
     "glasslog coins measure http://HOST:PORT/v1 --model NAME, with the other options as before"
@@ -98,6 +100,7 @@ class LanguageModel:
         found = cls(name, model.eval(), _load_tokenizer(name, source), Path(str(path)).parent)
         if found._sees_what_follows():
             _refuse(name, "it sees the words that come later, as models do that fill gaps")
+        _LOADED.add(found)
         return found
 
     def _sees_what_follows(self) -> bool:
@@ -195,16 +198,23 @@ class _Scored:
 def _require_memory(name: str, source: str) -> None:
     """Refuse a model that exceeds main memory before loading it: the kernel would kill the process without a word."""
     torch, transformers = _import("torch", name), _import("transformers", name)
-    config = transformers.AutoConfig.from_pretrained(source, trust_remote_code=False)
-    with torch.device("meta"):
-        needed = 4 * transformers.AutoModelForCausalLM.from_config(config, trust_remote_code=False).num_parameters()
+    try:
+        config = transformers.AutoConfig.from_pretrained(source, trust_remote_code=False)
+        with torch.device("meta"):
+            outline = transformers.AutoModelForCausalLM.from_config(config, trust_remote_code=False)
+    except (OSError, ValueError, ImportError, RuntimeError, KeyError, AttributeError):
+        return  # loading it gives the cause, if there is one
+    if getattr(config, "quantization_config", None):
+        return  # its size in memory depends on the quantizer
+    needed = 4 * outline.num_parameters() + sum(other.model.get_memory_footprint() for other in _LOADED)
     limits = list[int]()
     with suppress(OSError, ValueError, AttributeError):  # Windows has no sysconf
         limits.append(os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE"))
         limits.append(int(Path("/sys/fs/cgroup/memory.max").read_text(encoding="ascii")))  # a container's, or "max"
     if limits and needed > min(limits):
-        fact = f"{quote(name)} needs {needed / 1e9:,.1f} GB as float32, and there are {min(limits) / 1e9:,.1f} GB"
-        refuse("COINS-21", f"{fact} of memory and no GPU", _SERVE)
+        beside = " together with the models already loaded" if _LOADED else ""
+        fact = f"{quote(name)} needs {needed / 1e9:,.1f} GB as float32{beside}"
+        refuse("COINS-21", f"{fact}, and this machine has {min(limits) / 1e9:,.1f} GB and no GPU", _SERVE)
 
 
 @contextmanager

@@ -114,7 +114,7 @@ class Preparation:
         """Whether the log has its ``coins`` statement."""
         return "coins" in self._state.places
 
-    def announce(self, client: Client, policy: Policy) -> Announced:
+    def announce(self, client: Client, policy: Policy, waive: list[str] | None = None) -> Announced:
         """Enter the plan, the sealed secret and the ``coins`` statement, as far as the log lacks them.
 
         Raises:
@@ -123,11 +123,11 @@ class Preparation:
         """
         plan = from_json(self._state.plan)
         if not self._state.places:  # both on their way at once: each takes seconds to be published
-            client.submit([plan])
+            client.submit([plan], waive=waive)
         kept = self._vault.read(self.entry)
         sealed = Waiting(f"seal-{self.entry}", kept.content.item, MEDIA_TYPES[".sealed"], ())
         index = self._enter("secret", lambda: client.submit_packed(sealed, wait=True))
-        self._enter("plan", lambda: client.submit([plan], wait=True)[0])
+        self._enter("plan", lambda: client.submit([plan], wait=True, waive=waive)[0])
         bundle = _fetch(client, index)
         check_openings(bundle, kept.openings(None))
         leaf = decode_leaf(Bundle.decode(bundle).entry)
@@ -139,7 +139,7 @@ class Preparation:
             institute=self._state.wanted.institute,
             use=self._state.wanted.use,
         ).statement(Subject("secret", commitment))
-        index = self._enter("coins", lambda: client.submit([said], wait=True)[0])
+        index = self._enter("coins", lambda: client.submit([said], wait=True, waive=waive)[0])
         return read_announced(_fetch(client, index), policy)
 
     def make_key(self, client: Client, policy: Policy, announced: Announced, drawn: Drawn | None) -> ServingKey:
