@@ -22,7 +22,7 @@ _NAME = "glasslog"
 _EXTRAS = re.compile(r"\[([\w, -]+)\]")
 # Top-level modules of third-party packages by the extra that provides them; and those that no extra provides.
 _EXTRA_OF = {
-    **dict.fromkeys(("fsspec", "huggingface_hub", "tenacity", "yaml", "zstandard", "numpy"), "lab"),
+    **dict.fromkeys(("fsspec", "huggingface_hub", "tenacity", "yaml", "zstandard", "numpy", "warcio"), "lab"),
     "pyarrow": "parquet", "s3fs": "s3", "pkcs11": "pkcs11", "distributed": "cluster",
 }  # fmt: skip
 _FRAMEWORKS = frozenset({"jax", "lightning", "optax", "peft", "safetensors", "tokenizers", "torch", "transformers"})
