@@ -11,6 +11,7 @@ from typing import Any
 import pytest
 from typer.testing import CliRunner, Result
 
+from glasslog.predicates.base import statement_id
 from glasslog.predicates.examining import Replay
 from glasslog.predicates.model import Model
 from glasslog.predicates.pinning import pin_base
@@ -229,7 +230,10 @@ def test_a_parent_also_attests_the_initial_weights_as_derived_from_it(tmp_path: 
     assert model.derivation is not None
     assert [source.digest for source in model.derivation.sources] == [{"glasslogTensorsV1": root}]
     pinned = pin_base("org/base", commit, root)
-    assert run.parent == (pinned if given == "snapshot" else Resource(digest={"glasslogTensorsV1": root}))
+    digests = {"glasslogTensorsV1": root}
+    if given == "attestation":
+        digests["glasslogStatementV1"] = statement_id(from_json((tmp_path / "base.json").read_bytes()))
+    assert run.parent == (pinned if given == "snapshot" else Resource(digest={**digests}))
 
 
 @pytest.mark.parametrize(("parent", "code"), [("other.safetensors", "MODEL-11"), ("cd" * 32, "MODEL-12")])

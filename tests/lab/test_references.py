@@ -55,6 +55,9 @@ THINGS = {
 RELEASE = ("--purl", "pkg:generic/m@1", "--placed", "2026-12-18", "--access", "weights")
 EVALUATION = ("--metric", "m", "--value", "1", "--harness", "h", "--assurance-level", "self-reported")
 MODEL, EVALUATED = statement_id(model_statement()).hex(), statement_id(evaluation_statement()).hex()
+CITED_MODEL = {TENSORS: ROOT.hex(), STATEMENT: MODEL}
+CITED_DATA = {RECORDS: RECORDS_ROOT.hex(), STATEMENT: statement_id(dataset_statement()).hex()}
+CITED_RUN = {HEAD: HEAD_ROOT.hex(), STATEMENT: statement_id(run_statement()).hex()}
 
 
 def run(predicate: type[Predicate], *words: object) -> Result:
@@ -107,7 +110,7 @@ def test_release_takes_what_its_model_said_and_names_statements_by_id() -> None:
 def test_of_several_statements_those_that_fit_are_taken(file: str) -> None:
     said = attest(Release, "--about", file, "--evaluations", file, "--runs", file, *RELEASE)
     assert (said["model"]["digest"], said["evaluations"]) == ({STATEMENT: MODEL}, [{"digest": {STATEMENT: EVALUATED}}])
-    assert said["runs"] == [{"name": "run 7", "digest": {HEAD: HEAD_ROOT.hex()}}]
+    assert said["runs"] == [{"name": "run 7", "digest": CITED_RUN}]
     assert attest(Evaluation, "--about", f"{file}/3", "--dataset", f"{file}/0", *EVALUATION)["dataset"]["digest"] == {
         RECORDS: RECORDS_ROOT.hex()
     }
@@ -153,7 +156,7 @@ def test_words_in_a_facts_file_say_the_same(folder: Path) -> None:
     """)
     said = attest(ContentSummary, "--about", "m.json", "--facts", "facts.toml")
     assert said["provider"] == {"name": "Lab"}
-    assert [one.get("digest") for one in said["sources"][0]["datasets"]] == [{RECORDS: RECORDS_ROOT.hex()}, None]
+    assert [one.get("digest") for one in said["sources"][0]["datasets"]] == [CITED_DATA, None]
     assert said["baseModels"] == said["sources"][0]["models"] == [{"name": "tiny", "digest": {TENSORS: ROOT.hex()}}]
 
 
@@ -286,7 +289,7 @@ def test_models_data_sets_and_runs_refer_alike(folder: Path) -> None:
     (folder / "w.safetensors").write_bytes(make_safetensors({"a": make_given("F32", (2,))}))
     words = ("--base-model", "m.json", "--base-model", "AB" * 32, "--base-model", "org/name")
     assert call("model", "w.safetensors", *words)["baseModel"] == [
-        {"name": "tiny", "digest": {TENSORS: ROOT.hex()}}, {"digest": {TENSORS: "ab" * 32}}, {"name": "org/name"},
+        {"name": "tiny", "digest": CITED_MODEL}, {"digest": {TENSORS: "ab" * 32}}, {"name": "org/name"},
     ]  # fmt: skip
     (folder / "rows.csv").write_text("a,b\n1,2\n")
     rights = ("--about", "d.json", "--kind", "policy", "--assigner", "Lab", "-o", "rights.json")
@@ -294,14 +297,14 @@ def test_models_data_sets_and_runs_refer_alike(folder: Path) -> None:
     said = call(
         "dataset", "rows.csv", "--plain", "--source", "other", "--derived-from", "d.json", "--rights", "rights.json"
     )
-    assert said["derivedFrom"] == [{"name": "digits & more", "digest": {RECORDS: RECORDS_ROOT.hex()}}]
+    assert said["derivedFrom"] == [{"name": "digits & more", "digest": CITED_DATA}]
     assert list(said["rights"][0]["digest"]) == [STATEMENT]
     state = [Memory("w", "F32", (1,), memoryview(bytearray(4)))]
     with Recorder(folder / "records", every=3, strict=True).begin(state) as recorder:
         recorder.step(state)
     said = call("run", "records/run.journal", "--dataset", "d.json", "--dataset", "ab" * 32, "--parent", "m.json")
-    assert said["datasets"] == [{"digest": {RECORDS: RECORDS_ROOT.hex()}}, {"digest": {RECORDS: "ab" * 32}}]
-    assert said["parent"] == {"digest": {TENSORS: ROOT.hex()}}
+    assert said["datasets"] == [{"digest": CITED_DATA}, {"digest": {RECORDS: "ab" * 32}}]
+    assert said["parent"] == {"digest": CITED_MODEL}
     assert _data(["d.json"], None) == {"dataset": RECORDS_ROOT.hex()}, "a run commits to its root alone"
     with pytest.raises(OperatingError, match="RECORD-10 'mnist' gives no root"):
         call("run", "records/run.journal", "--dataset", "mnist")

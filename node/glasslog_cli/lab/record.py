@@ -137,7 +137,7 @@ def _pairs(texts: list[str] | None) -> dict[str, str]:
 
 def _data(datasets: list[str] | None, order: str | None, measured: Sequence[bytes] = ()) -> dict[str, Any]:
     """Return what a run says of its data, as options of the recorder that JSON can carry."""
-    digests = [digest for resource in _find("datasets", datasets or ()) for digest in (resource.digest or {}).values()]
+    digests = [(resource.digest or {})[RECORDS] for resource in _find("datasets", datasets or ())]
     roots = [digest.hex() for digest in digests if isinstance(digest, bytes)]
     roots += [root.hex() for root in measured if root.hex() not in roots]
     found: dict[str, Any] = {"environment": {DATASETS: " ".join(roots)}} if len(roots) > 1 else {}

@@ -122,7 +122,7 @@ def weigh(resolved: Resolved[P], judge: Callable[[Candidate[P]], Iterable[Judged
                 yield judged
             elif judged.outcome in _BAD:
                 outcome = Outcome.UNABLE if result is best else Outcome.NOT_APPLICABLE
-                fact = f"{judged.fact}, by an attestation of {result[0].author} that is not cited"
+                fact = f"{judged.fact}, according to an attestation of {result[0].author} that is not cited"
                 yield replace(judged, outcome=outcome, fact=fact)
 
 

@@ -209,7 +209,7 @@ def _judge_training(charged: Claim[Predicate], evaluation: Claim[Evaluation], ow
         yield failed(fact, *at)
     else:  # among several authors of one source, any could have written this to harm the model
         is_ambiguous = any(len(views) > 1 for views in lineage.views.values())
-        fact += ", by an attestation that is not cited"
+        fact += ", according to an attestation that is not cited"
         yield passed(*at, note=fact) if is_ambiguous else unable(fact, *at)
     for pin in lineage.pins:
         yield out_of_scope(f"the training data of the pinned base {pin.base} is not in the log", charged.index)

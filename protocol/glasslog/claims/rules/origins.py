@@ -201,7 +201,9 @@ def same_tensors_elsewhere(case: Case) -> Iterator[Judged]:
             names = ", ".join(dict.fromkeys(other.author for other in others))
             first = model.author if model.index < others[0].index else others[0].author
             yield unable(
-                f"the same weights were also entered by {names}; {first} was first", model.index, others[0].index
+                f"the same weights were also entered by {names}; {first} entered them first",
+                model.index,
+                others[0].index,
             )
         else:
             yield passed(model.index)

@@ -142,7 +142,7 @@ def summary_mismatch(case: Case) -> Iterator[Judged]:
             for digest, datasets in lineage.datasets.items():
                 for dataset in datasets:
                     for judged in _compare(summary, None, [dataset]):
-                        note = f"{judged.fact}, by an attestation of {dataset.author} that is not cited"
+                        note = f"{judged.fact}, according to an attestation of {dataset.author} that is not cited"
                         found.append(
                             judged if (digest, dataset.author) in cited else out_of_scope(note, *judged.indices)
                         )
