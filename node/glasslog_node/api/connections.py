@@ -9,7 +9,6 @@ from __future__ import annotations
 import math
 import os
 import re
-import resource
 import socket
 import struct
 from collections.abc import Awaitable, Callable, Generator
@@ -49,6 +48,8 @@ class Server:
     """Serves an application. At a limit it drops the connections that have waited longest for their clients."""
 
     def __init__(self, app: ASGIApp) -> None:
+        import resource  # nodes run on Unix alone, but this module is imported anywhere
+
         self.app = app
         self.is_stopping = False
         # Half of the descriptors stay free: a node that cannot open its own files has to stop.
