@@ -208,6 +208,11 @@ def test_kernel_and_python_decode_alike() -> None:
     assert keying.key_packed(pack(text.encode() for text in texts), 0) == keying.key_records(records)
 
 
+def test_browser_and_python_have_the_same_table() -> None:
+    browsers = json.loads(Path(unicode.__file__).with_name("unicode-14.json").read_bytes())
+    assert [*map(int, unicode.STEPS.split())] == browsers
+
+
 def digest_unicode() -> str:
     """Return a digest of the normal form and the words of every code point that a version of Unicode may assign."""
     points = [chr(code) for code in (*range(0xD800), *range(0xE000, 0x34000), *range(0xE0000, 0xE0200))]
