@@ -141,7 +141,8 @@ def _answer_same(
 def _answer_data(lineage: Lineage) -> Answer:
     """Tell what each model of the lineage was made from and trained on, and for which ones nothing is stated."""
     own, ancestors = list[_Told](), list[_Told]()
-    for edge in (*lineage.edges, *lineage.named):
+    sources: list[Derivation | NamedSource] = [*lineage.edges, *lineage.named]
+    for edge in sources:
         if lineage.nodes[edge.target].kind is PartKind.DATASET:
             continue
         model = _find_model(lineage, edge.target, edge.author)

@@ -159,7 +159,7 @@ def _find_side(claims: Claims, finding: Claim[GradedFinding], what: Resource) ->
         if digest is None:
             continue
         firsts: dict[str, Claim[Model] | Claim[Dataset]] = {}
-        for entry in (*claims.of(Model, kind.algorithm, digest), *claims.of(Dataset, kind.algorithm, digest)):
+        for entry in claims.of(Model, kind.algorithm, digest) or claims.of(Dataset, kind.algorithm, digest):
             firsts.setdefault(entry.author, entry)
         entered, cited = list(firsts.values()), firsts.get((named or finding).author)
         own = what.name if digest_of(what, kind.algorithm) else None  # else it is the name of a key or a plan
