@@ -70,8 +70,8 @@ def test_dishonest_claims_in_an_intact_ledger_are_named_and_leave_the_status_alo
     }  # fmt: skip
     rules = {one["rule"]: one["result"] for one in value["judgement"]["rules"]}
     assert rules.keys() == CUSTODY_RULES.keys()
-    assert {rules[name] for name in ("compute-mismatch", "file-drawer")} == {"fail"}
-    assert {rules[name] for name in ("step-gap", "split-view", "unopened-seals")} == {"unable"}
+    assert (rules["compute-mismatch"], value["judgement"]["result"]) == ("fail", "contradictory")
+    assert {rules[name] for name in ("step-gap", "file-drawer", "split-view", "unopened-seals")} == {"unable"}
 
 
 def test_dates_and_clocks_are_shown_and_leave_the_status_alone(tmp_path: Path) -> None:

@@ -320,7 +320,8 @@ HISTORIES = (
     Original(
         "Histories that do not fit together",
         "Every signature and every proof holds, but what the authors state cannot all be so. Two labs train, "
-        "evaluate, release, license and examine models.",
+        "evaluate, release, license and examine models. Where a history only leaves information missing, its rule "
+        "is undetermined and does not fail.",
         Story,
         judge_story,
         tuple(history.row() for history in DISHONEST),
