@@ -114,7 +114,7 @@ class LanguageModel:
         main = next((name for name in _WEIGHTS if (self.folder / name).exists()), None)
         measured = measure(self.folder, digests=("tensors",), main=main, follow=True, cache=cache)
         if measured.content_root is None:
-            _refuse(self.name, "its tensors are in no file that glasslog reads")
+            refuse("COINS-21", f"{quote(self.name)} has no content root: {measured.no_root}")
         return measured.content_root
 
     def has_words_of(self, tokenizer: Tokenizer) -> bool:
