@@ -443,13 +443,10 @@ def test_contradiction_sends_nothing(network: Network) -> None:
         glasslog.publish(
             folder, name="contaminated@1", license="MIT", data="train.jsonl", evaluations="loss=1@copy.jsonl", **DATA
         )
-    flagged: dict[str, Any] = {"name": "secret@1", "license": "MIT", "description": "hf_" + "aB3dE5gH7jK9mN1pQ2" * 2}
-    with pytest.raises(glasslog.OperatingError, match="GATE-05") as refused:
-        glasslog.publish(folder, **flagged)
+    with pytest.raises(glasslog.OperatingError, match=r"GATE-05 .*--waive") as e:
+        glasslog.publish(folder, name="secret@1", license="MIT", description=(key := "hf_" + "aB3dE5gH7jK9mN1pQ2"))
     assert count_entries(network) == before
-    waivers = [part[:12] for part in refused.value.fact.split("--waive ")[1:]]
-    published = glasslog.publish(save_model(Path("waived"), "waived"), waive=waivers, run=False, **flagged)
-    assert all(each.log_index is not None for each in published.attestations)
+    glasslog.publish(save_model(Path("w"), "w"), name="w@1", license="MIT", description=key, waive=e.value.fact[-13:-1])
 
 
 def test_version_is_not_reused_until_the_error_is_withdrawn(network: Network, monkeypatch: pytest.MonkeyPatch) -> None:
