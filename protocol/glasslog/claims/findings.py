@@ -159,7 +159,9 @@ def _find_side(claims: Claims, finding: Claim[GradedFinding], what: Resource) ->
         if digest is None:
             continue
         firsts: dict[str, Claim[Model] | Claim[Dataset]] = {}
-        for entry in claims.of(Model, kind.algorithm, digest) or claims.of(Dataset, kind.algorithm, digest):
+        models, datasets = claims.of(Model, kind.algorithm, digest), claims.of(Dataset, kind.algorithm, digest)
+        entries: list[Claim[Model] | Claim[Dataset]] = [*models, *datasets]
+        for entry in entries:
             firsts.setdefault(entry.author, entry)
         entered, cited = list(firsts.values()), firsts.get((named or finding).author)
         own = what.name if digest_of(what, kind.algorithm) else None  # else it is the name of a key or a plan
