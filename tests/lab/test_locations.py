@@ -90,6 +90,8 @@ def test_repository_with_exports_means_its_safetensors(hub: Hub, folder: Path) -
     assert sorted(hub.downloads) == ["config.json", "model.safetensors"]
     assert measure("hf://lab/tiny").content_root == ROOT
     assert find_tensors("hf://lab/tiny").keys() == MODEL.keys()
+    assert measure(folder).content_root == ROOT  # a download is the same model as its repository
+    (folder / "config.json").unlink()
     assert refusal(folder).code == "MODEL-01"
 
 

@@ -115,9 +115,8 @@ def _is_idle(one: Imprinted, before: Sequence[Imprinted], epoch: str) -> bool:
 
 def _describe_few(path: Location, measured: ModelMeasured, listed: Sequence[Matrix], count: int) -> str:
     has = f"{quote(str(path))} has {count} matrices that an imprint could be made of, and {LEFT_MIN} are needed"
-    if measured.packing is not None:
-        return f"{has}: {measured.packing}"
-    if listed:
+    if listed and measured.packing is None:
         return has
     kinds = ", ".join(sorted({one.dtype for one in measured.tensors}))
-    return f"{has}: its numbers are of {kinds}, or its matrices are small"
+    cause = "or its matrices are small" if measured.packing is None else f"and {measured.packing}"
+    return f"{has}: its numbers are of {kinds}, {cause}"

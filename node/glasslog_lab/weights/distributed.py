@@ -199,7 +199,7 @@ def _read_chunk(chunk: Chunk, dtype: str, open_shard: Opener) -> Generator[bytes
             container = read_pytorch(chunk.file, window)
         except OperatingError as error:
             raise OperatingError(error.code, f"its shard {quote(chunk.file)} is damaged: {error.fact}") from error
-        tensors = () if container is None else container.tensors
+        tensors = list[Placed]() if container is None else list(container.tensors)
         if [(tensor.dtype, tensor.shape) for tensor in tensors] != [(dtype, chunk.sizes)]:
             refuse(_BAD, f"its shard {quote(chunk.file)} does not have the listed chunk at byte {chunk.begin}")
         yield from read_source(tensors[0].source, window)

@@ -118,7 +118,7 @@ class ModelMeasured:
         """
         notes = [self.note, None if is_chosen else describe_weights(self.metadata)]
         if self.no_root:
-            notes.append(f"no content root, so only the files' digests are attested: {self.no_root}")
+            notes.append(f"{self.no_root}. The statement has the files' digests, and no content root")
         if self.packing is not None:
             notes.append(f"the parameter count is left out: {self.packing}")
         if self.reused:

@@ -72,8 +72,8 @@ def read_tensor(value: Made) -> TensorValue | None:
 def _check_present(value: Made, maker: Global) -> None:
     if maker.name == "_rebuild_meta_tensor_no_storage":
         raise AbsentWeightsError(_UNSUPPORTED, "holds tensors on the meta device, which have no values")
-    is_subclass = maker.name == "_rebuild_from_type_v2" and is_tuple(value.args) and len(value.args) > 1
-    kind = value.args[1] if is_subclass else None
+    args = list(value.args) if maker.name == "_rebuild_from_type_v2" and is_tuple(value.args) else []
+    kind = args[1] if len(args) > 1 else None
     if isinstance(kind, Global) and kind.name in ("DTensor", "ShardedTensor"):
         step = "save with torch.distributed.checkpoint, or gather the full state dict"
         raise AbsentWeightsError(_UNSUPPORTED, f"holds one rank's shards ({kind.name}); {step}")
