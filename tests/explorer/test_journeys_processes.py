@@ -82,7 +82,7 @@ def test_from_a_dropped_file_to_a_proof(reader: Reader, demo: tuple[str, Path], 
     reader.follow("What was it trained on, and by what right?")
     assert page.locator(".answer h2").all_inner_texts() == QUESTIONS
     data, right, quality, checked = page.locator(".answer .says").all_inner_texts()
-    assert data == "lab-1.example says: on “handwritten digits, train”, 1,297 records."
+    assert data == "lab-1.example says that “digits” was trained on “handwritten digits, train”, 1,297 records."
     assert right == "“digits” is under CC-BY-4.0, says lab-1.example."
     assert re.match(r"lab-1\.example says that it measured accuracy 0\.\d+ .* met the bar", quality)
     assert checked.startswith("institute-de.example says that it did 2 of 8 parts of the training again")

@@ -63,7 +63,8 @@ export function warnOfErrors(claims: Claims, { edges, cited }: Lineage): Promise
   return gather(
     distinct(sources, ({ source }) => keyOfPart(source)),
     async ({ source }) => {
-      const [withdrawal] = await listWithdrawals(claims, source.withdrawn ?? []);
+      const withdrawals = await listWithdrawals(claims, source.withdrawn ?? []);
+      const withdrawal = withdrawals.find(({ said }) => said.reason === "error");
       return withdrawal ? [tellWithdrawn(asLogged(source), withdrawal)] : [];
     },
   );
