@@ -59,17 +59,12 @@ def list_functions(source: str) -> Iterator[ast.FunctionDef | ast.AsyncFunctionD
     return (node for node in statements if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef))
 
 
-def count_lines(node: ast.stmt) -> int:
-    return (node.end_lineno or 0) - node.lineno + 1
-
-
 def find_long(source: str) -> Iterator[str]:
-    """A module over 600 lines or a function over 70, its decorators and docstring not counted."""
+    """A module over 600 lines or a function over 70, its decorators not counted."""
     if (lines := source.count("\n")) > MODULE_LINES_MAX:
         yield f"module of {lines} lines"
     for function in list_functions(source):
-        docstring = 0 if ast.get_docstring(function) is None else count_lines(function.body[0])
-        if (lines := count_lines(function) - docstring) > FUNCTION_LINES_MAX:
+        if (lines := (function.end_lineno or 0) - function.lineno + 1) > FUNCTION_LINES_MAX:
             yield f"{function.lineno}: {function.name} has {lines} lines"
 
 
@@ -147,7 +142,6 @@ def test_no_file_names_the_place_it_was_made_in() -> None:
     ("check", "planted"),
     [
         (find_long, "def f():\n" + "    x = 1\n" * 70),
-        (find_long, 'def f():\n    """Text."""\n' + "    x = 1\n" * 70),
         (find_long, "x = 1\n" * 601),
         (find_unfinished, "x = 1  # T\x4fDO later\n"),
         (find_unfinished, "raise NotImpl\x65mentedError\n"),
