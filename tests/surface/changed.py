@@ -31,6 +31,19 @@ IN_0_3: Mapping[str, str] = {
     "modules > glasslog_lab.recorder.torch > Attached > made by > order: was recorder, model, is folder, model,": (
         "the first parameter takes a recorder, as in 0.1.0, or a folder, as in 0.2.0; both keywords work"
     ),
+    **{
+        f"commands > {command} > options > --reading > default: was 2, is 3": (
+            "version 2 gave wrong results for web crawls and escaped JSON; --reading 2 reproduces its roots"
+        )
+        for command in ("attest dataset", "overlap ask", "overlap count")
+    },
+    **dict.fromkeys(
+        ("commands > coins draws > needs: --model came to", "commands > coins draws > options > --model > default:"),
+        "the default was an internal marker, so the command never worked without --model",
+    ),
+    "modules > glasslog_lab.coins.huggingface > CoinsProcessor > members > generate > needs: args came to": (
+        "it is *args, which may be empty: positional arguments are passed on to the model"
+    ),
 }
 CHANGED = {"0c148d4": {**IN_0_2, **IN_0_3}, "ee276615": IN_0_3}
 """For each release, by the line with which the comparison reports it, or how such lines begin: why."""
