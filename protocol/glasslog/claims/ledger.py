@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from copy import copy
 from dataclasses import dataclass
 from hashlib import sha256
 from itertools import islice
@@ -236,7 +235,8 @@ class Claims(Listener):
         return self._view(None, None)
 
     def _view(self, author: str | None, before: int | None) -> Claims:
-        view = copy(self)
+        view = object.__new__(Claims)
+        vars(view).update(vars(self))
         view.author, view.before = author, before
         view._pins = {} if self is self._whole else self._pins  # noqa: SLF001 - the log itself may still grow
         return view

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from decimal import Decimal
-from functools import partial
+from functools import lru_cache, partial
 
 from glasslog.claims.attribution import ALGORITHMS, Basis, Candidate, find_cited, resolve
 from glasslog.claims.claim import Claim
@@ -77,11 +77,12 @@ def _applies(rights: Claim[Rights], use: Claim[Predicate]) -> bool:
 def licence_forbids(case: Case) -> Iterator[Judged]:
     """Look for prohibitions in what each run, model and data set was made from, and for agreements that lift them."""
     claims = case.claims
+    find_terms = lru_cache(partial(rights_in, claims.everyone))  # thousands of runs may use one dataset
     for use, kind, reference, actions in _uses(case):
         source = resolve(claims, use, kind, reference)
         if source.digest is None:
             continue
-        terms = [found for found in rights_in(claims.everyone, ALGORITHMS[kind], source.digest) if _applies(found, use)]
+        terms = [found for found in find_terms(ALGORITHMS[kind], source.digest) if _applies(found, use)]
         used = _Use(use, source.digest, actions, terms, claims.by(use.author))
         others = [each for each in source.candidates if each.author != use.author]
         yield from used.judge_terms(used.own, *(each.view for each in others if source.binds))
