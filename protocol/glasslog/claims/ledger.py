@@ -238,7 +238,7 @@ class Claims(Listener):
         view = object.__new__(Claims)
         vars(view).update(vars(self))
         view.author, view.before = author, before
-        view._pins = {} if self is self._whole else self._pins  # noqa: SLF001 - the log itself may still grow
+        view._pins = {} if self is self._whole else self._pins
         return view
 
     def counts(self, claim: Claim[Predicate]) -> bool:
