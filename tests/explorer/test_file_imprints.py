@@ -332,7 +332,8 @@ def test_a_mirror_gives_its_imprints_for_about_the_bytes_that_were_told(tmp_path
             LAB,
             lambda at: number_entry(LAB, at, make_statement(at, size=ENTRY_BYTES)),
         )
-    vouch(world, update_index(tmp_path / "mirror", len(world.leaves), bundles_of(world.leaves)), "institute-0.example")
+    indexed = update_index(tmp_path / "mirror", len(world.leaves), bundles_of(world.leaves))
+    vouch(world, indexed, "institute-0.example", "institute-1.example")
     question = case.drop(make_model(3, 3, first=base)).question("visit", log=[], **export(world, tmp_path / "mirror"))
     (found,) = ask("files", [question])
     assert (name_verdicts(found), found["compared"]) == (["linked", "inconclusive"], 3)
