@@ -64,6 +64,15 @@ NAMED: list[Any] = [
     "docker login nvcr.io -u lab -p hunter22", "curl -u lab:hunter22 https://a.example", "PGPASSWORD=letmein psql",
     f"https://api.example/v1?key={COMMIT}&page=2", "glpat-aB-cD_ef-Gh_ij-kLm-n",
     {"account_key": f"/abc/{make_word(81)}=="}, "postgresql://lab:12#abc@db.example", f"first line\\n{HF_TOKEN}",
+    {"api_key_judge": COMMIT}, {"AZURE_OPENAI_KEY_EASTUS": COMMIT}, {"API_KEY_TOGETHER": make_word(64, HEX)},
+    {"HF_TOKEN_ORG": make_word(34)}, {"password_db": make_word(20)}, {"wandb": {"api": COMMIT}},
+    {"wandb_api_key": {"values": [COMMIT]}}, {"wandb_api_key": {"default": COMMIT}}, {"PINECONE_KEY": UUID},
+    {"Key": "WANDB_API_KEY", "Value": COMMIT}, f"train.py --wandb {COMMIT}", f"WANDB_API={COMMIT} train.py",
+    f"train.py --wandb-key \\\n  {COMMIT}", f"--api-key\t{COMMIT}", f"API_KEY          = '{COMMIT}'",
+    f"wandb login --host https://wandb.example {COMMIT}", ["wandb", "login", "--relogin", COMMIT],
+    f"os.environ.setdefault('WANDB_API_KEY', '{COMMIT}')", f"api_key: str = '{COMMIT}'", f"<apiKey>{COMMIT}</apiKey>",
+    f"- name: WANDB_API_KEY\n  value: {COMMIT}", f"https://discord.com/api/webhooks/1029384756/{make_word(68)}",
+    f"https://api.telegram.org/bot1029384756:AA{make_word(33)}/send", "rpa_" + make_word(46), "tvly-" + make_word(32),
 ]  # fmt: skip
 ORDINARY: list[Any] = [
     "runs/hf_checkpoint100000", "hf_LlamaForCausalLMWithValueHead", f"hf_{COMMIT}", "hf_20260102030405060708",
@@ -80,6 +89,10 @@ ORDINARY: list[Any] = [
     {"secret": "mlflow-s3-creds"}, {"PWD": "/home/lab/run-20260102_030405-ab12cd34"}, {"openai": "gpt-4o-2024-08-06"},
     {"ignore_keys": ["past_key_values"]}, ["password", "username"],
     ["--use-auth-token", "--output-dir=a1b2c3d4e5f6g7h8"],
+    {"PWD": "/data1/lab"}, {"PWD": "/p/scratch/lab"}, "PWD=/Volumes/SSD/lab train.py", {"GPG_KEY": COMMIT.upper()},
+    {"comet_experiment_key": make_word(32, HEX)}, {"dataset_key": make_word(32, HEX)}, {"api_key_sha256": COMMIT},
+    {"api_key_id": UUID}, "columns = ['password', 'username']", "['--ask-password', '--verbose']",
+    f"--wandb-commit {COMMIT}", "password: str = None",
 ]  # fmt: skip
 
 

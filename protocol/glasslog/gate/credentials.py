@@ -82,6 +82,8 @@ _TOKENS = (
     ("an xAI key", "xai-", "[A-Za-z0-9]{40,}"),
     ("a Perplexity key", "pplx-", "[A-Za-z0-9]{30,}"),
     ("a Pinecone key", "pcsk_", _DASHED),
+    ("a RunPod key", "rpa_", "[A-Za-z0-9]{40,}"),
+    ("a Tavily key", "tvly-(?:dev-|prod-)?", "[A-Za-z0-9]{30,}"),
     ("a LangSmith key", "lsv2_(?:pt|sk)_|ls__", _DASHED),
     ("a Databricks token", "dapi|dose", "[0-9a-f]{32}"),
     ("a Docker token", "dckr_[po]at_", _DASHED),
@@ -133,7 +135,9 @@ _FORMATS = (
     ("an Azure API key", "jqqj99", r"(?<!\w)[A-Za-z0-9]{52}JQQJ99[A-Za-z0-9]{26}"),
     ("an NVIDIA NGC key", ":", f"^[a-z0-9]{{26}}:{_UUID}$"),  # legacy keys are this in base64
     ("a Slack webhook", "hooks.slack.com/", "/(?:services|workflows|triggers)/(?P<random>[A-Za-z0-9+/]{20,})"),
-    ("a Weights & Biases key", "wandb", r"wandb(?:\.login\(| login)\s{0,9}(?:--\S{1,60} ){0,3}[\"']?[0-9a-f]{40}\b"),
+    ("a Discord webhook", "discord", r"/api/webhooks/\d{1,20}/(?P<random>[\w-]{30,})"),
+    ("a Telegram token", "telegram", r"/bot\d{1,16}:(?P<random>[\w-]{30,})"),
+    ("a Weights & Biases key", "wandb", r"wandb[. ]login\b(?:[^\n|;&)]|(?<=\\)\n){0,200}?\b[0-9a-f]{40}\b"),
     # user:password@host (RFC 3986, 3.2.1), but neither host:port/a@b nor an image's name:tag@sha256:...
     (
         "a URL with a password",
@@ -211,23 +215,31 @@ def _judge_forty(match: re.Match[str]) -> Credential | None:
 
 _SERVICES = (
     "wandb|comet|neptune|clearml|mlflow|kaggle|ngc|nvidia|openai|anthropic|claude|gemini|google|azure|aws|mistral|"
-    "cohere|together|groq|replicate|fireworks|deepseek|huggingface|langsmith|langchain|databricks|roboflow"
+    "cohere|together|groq|replicate|fireworks|deepseek|huggingface|langsmith|langchain|databricks|roboflow|"
+    "pinecone|runpod|openrouter"
 )
 _SOUNDS = re.compile(f"pass|pwd|secret|key|cred|token|auth|bearer|cookie|login|pat\\b|sas\\b|{_SERVICES}")
 _NAME_WORD = re.compile("[A-Z]+(?![a-z])|[A-Z]?[a-z]+")
-_QUALIFIERS = "(?: (?:prod|dev|test|staging|read|write|ro|rw|old|new|backup|default|value|val|str|string|b|base|v))*$"
+_QUALIFIERS = "(?: (?:prod|dev|test|staging|read|write|ro|rw|old|new|backup|default|values?|val|str|string|b|base|v))*$"
+_LOOKUPS = (
+    "public|pub|gpg|cache|sort|partition|primary|foreign|idempotency|dedup|hash|object|row|run|experiment|dataset"
+)
+# Words that say whose secret it is, as in ``api_key_judge``, unlike those that name a fact about it.
+_OWNER = r"(?: (?!(?:ids?|name|file|path|dir|arn|ref|ur[il]|hash|sha|md|digest|fingerprint|version)\b)[a-z]+){1,2}"
+_NAMED_BY_PARENT = ("key", "value", "values", "default", "api", "login")
 # Patterns over a name's lowercase words, joined by spaces; the first match decides. The last word counts most:
 # ``tokenizer``, ``token_count`` and ``password_policy`` name no secrets.
 _ROLES: tuple[tuple[Role | None, re.Pattern[str]], ...] = tuple(
     (role, re.compile(pattern + _QUALIFIERS))
     for role, pattern in tuple[tuple[Role | None, str], ...]((
         ("password", r"(?:passwords?|passwd|passphrase|\bpwd)"),
-        (None, r"\b(?:public|pub|cache|sort|partition|primary|foreign|idempotency|dedup|hash|object|row|run) ?keys?"),
+        (None, rf"\b(?:{_LOOKUPS}) ?keys?"),
         ("secret", r"(?:secrets?|credentials?|\bcreds)"),
         ("secret", r"(?:api|access|secret|private|auth|account|encryption|master|subscription|storage) ?keys?"),
         ("secret", r"\bazure account key .*"),  # Hadoop puts the account's host name last
         ("token", rf"(?:{_SERVICES})(?: [a-z]+)? ?(?:keys?|api|login)"),
         ("token", r"(?:token|\b(?:auth|authorization|bearer|cookie|pat|pass|sas))"),
+        ("token", rf"(?:(?:api|secret|access|{_SERVICES}) ?key|(?:hf|api|auth|access) token|password){_OWNER}"),
         ("key", rf"(?:keys?|\btokens|\b(?:{_SERVICES}))"),
     ))
 )  # fmt: skip
@@ -240,7 +252,7 @@ _PLACEHOLDER = re.compile(
     r"redacted|hidden|masked|removed|omitted|none|null|nil|true|false|yes|no|unset|unknown|empty|required|optional|"
     r"(?:not|no|from|see|asked) .*|os\.(?:environ|getenv).*|(?:env|file|vault|ssm|ref|arn)[:.].*|\d{4}-\d\d-\d\d.*|"
     r"change_?me|string|(?:(?:your|my|the|db)[a-z_.-]{0,20})?(?:pass(?:word|wd|phrase)?|pwd|token|secret)(?:[_-]here)?|"
-    r"(?-i:[A-Z_]{1,40}_(?:PASSWORD|TOKEN|KEY))"
+    r"(?-i:[A-Z_]{1,40}_(?:PASSWORD|TOKEN|KEY))|(?-i:/[A-Za-z][a-z0-9_.-]{0,20})/[\w./-]*"  # a shell's PWD
 )
 # Says where a secret is kept: a URL, a path, a resource name, a digest.
 _REFERENCE = re.compile(
@@ -250,10 +262,15 @@ _REFERENCE = re.compile(
 )
 _RUN = re.compile(r"[A-Za-z0-9+/_~.-]{8,}")
 _KEY = re.compile("[A-Za-z0-9]{24,40}")  # shorter than a public key or a SHA-256 digest, in any encoding
-_ASSIGNMENT = re.compile(  # name=value, "name": "value", env["NAME"] = "value", --name value
-    r"(?i)(?:key|token|secret|pass|pwd|cred|auth|cookie|pat\b|sas\b)[\w-]{0,24}+"
-    r"(?=[\"'\\\]]{0,4}+(?P<sign> {0,4}+(?:=>|:=|[:=])\s{0,8}+| is | {1,4}+)(?P<quote>[\"'\\]{0,4}+)"
-    r"(?:(?:token|api-?key|key) )?(?P<value>[^\s\"'\\,;&]{4,200}+))"
+# name: str = value, a YAML pair of name and value, name=value; then ("name", "value"), <name>value, --name value
+_SIGN = (
+    r": ?str ?= ?|\s{1,40}+value: {1,4}+| {0,40}+(?:=>|:=|[:=])\s{0,40}+|"
+    r" is |(?<=[\"']), ?(?=[\"'])|>|[ \t]{1,40}+(?:\\\n\s{0,40}+)?"
+)
+_ASSIGNMENT = re.compile(
+    r"(?i)(?:key|token|secret|pass|pwd|cred|auth|cookie|wandb|pat\b|sas\b)[\w-]{0,24}+"
+    rf"(?=[\"'\\\]]{{0,4}}+(?P<sign>{_SIGN})(?P<quote>[\"'\\]{{0,4}}+)"
+    r"(?:(?:token|api-?key|key) )?(?P<value>(?!--[a-z])[^\s\"'\\,;&]{4,200}+))"
 )
 _VALUE_END = re.compile(r"[^\s\"'\\,;&]*")
 _NOT_PROSE = re.compile(r"[0-9!#%^]|[a-z][A-Z]|[A-Z]{2}[a-z]")
@@ -266,8 +283,8 @@ def names_secret(name: str, parent: str = "") -> Role | None:
 
 @lru_cache(maxsize=4_096)
 def _find_role(name: str, parent: str) -> Role | None:
-    if _SOUNDS.search(name.lower()) or name == "value":
-        words = " ".join(_NAME_WORD.findall(f"{parent} {name}" if name.lower() in ("key", "value") else name)).lower()
+    if (is_joined := name.lower() in _NAMED_BY_PARENT) or _SOUNDS.search(name.lower()):
+        words = " ".join(_NAME_WORD.findall(f"{parent} {name}" if is_joined else name)).lower()
         for role, pattern in _ROLES:
             if pattern.search(words):
                 return "token" if role == "key" and _CONTAINER.search(parent) and _is_secret(parent) else role
@@ -305,8 +322,8 @@ def _redact_assignments(text: str, found: list[Credential]) -> str:
         role, value = names_secret(name), match["value"]
         if role is None:
             continue
-        if match["sign"] in (" is ", " " * len(match["sign"])) and not name.startswith("--"):
-            role = "key" if role == "key" else "token"  # a sentence, or .netrc
+        if {":", "="}.isdisjoint(match["sign"]) and not name.startswith("--"):
+            role = "key" if role == "key" else "token"  # a sentence, a list of words, or .netrc
         elif role == "password" and match["sign"] != "=" and not match["quote"] and not _NOT_PROSE.search(value):
             continue  # "password: forgotten"
         if _fits(role, value if role == "password" else value.rstrip(").}]`")):

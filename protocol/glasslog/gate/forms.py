@@ -29,9 +29,8 @@ from glasslog.predicates.vocabulary import BY_TYPE
 _LEARNT_BYTES_MAX = 2_048  # larger statements are few
 _LIKELY = re.compile(LIKELY.encode())
 _BYTES, _TEXT, _MAP = 2, 3, 5  # major types of CBOR
-_TOGETHER = frozenset(
-    ("value", "Value", "kty")
-)  # members that make others of their map secret (glasslog.gate.searching)
+# Fields that are secret, or make others secret, depending on what is around them (glasslog.gate.searching).
+_TOGETHER = frozenset(("value", "Value", "kty", "api", "login"))
 
 
 @dataclass(frozen=True, slots=True)

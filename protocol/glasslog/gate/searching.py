@@ -31,6 +31,7 @@ _DER_KEY = re.compile(
     rb"\x30(?:[\x00-\x7f]|\x81.|\x82..)\x02\x01(?:[\x00\x01]\x30[\x03-\x20]\x06|\x01\x04[\x10-\x50]|\x00\x02\x82)",
     re.DOTALL,
 )
+_TITLES = ("name", "key", "Name", "Key")  # {"name": "HF_TOKEN", "value": "..."}
 _JWK_SECRETS = ("d", "k")  # RFC 7518, 6.2.2 to 6.4.1
 
 
@@ -63,6 +64,8 @@ def _find_argument_role(items: list[object], index: int) -> Role | None:
     before, item = items[index - 1] if index else None, items[index]
     if not isinstance(before, str) or "=" in before or (isinstance(item, str) and item.startswith("--")):
         return None
+    if items[:2] == ["wandb", "login"]:
+        return "token"
     if before.startswith("--"):
         return names_secret(before)
     if before == "login" and index > 1 and isinstance(program := items[index - 2], str):
@@ -72,7 +75,7 @@ def _find_argument_role(items: list[object], index: int) -> Role | None:
 
 
 def _search_fields(fields: Mapping[object, object], place: Place, parent: str, depth: int) -> Iterator[_Found]:
-    title = fields.get("name", fields.get("key", fields.get("Name")))  # {"name": "HF_TOKEN", "value": "..."}
+    title = next((fields[key] for key in _TITLES if key in fields), None)
     for key, value in fields.items():
         name = str(key)
         here = (*place, name)
