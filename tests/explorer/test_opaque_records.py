@@ -67,6 +67,19 @@ CASES: dict[str, tuple[dict[str, Any], str, str]] = {
     "pages": ({"a.warc": write_warc([("resource", PAGE.encode())])}, "", "document"),
     "one corpus file": ({"a.txt": f"{TEXT}\n{OTHER}\n"}, "", "collection"),
     "large shard": ({"a.txt": f"{TEXT}\n" * 20_000, "b.txt": OTHER}, "", "collection"),
+    "small splits": ({"train.txt": f"{TEXT}\n{OTHER}\n", "valid.txt": OTHER}, "", "collection"),
+    "small tables": ({"a.txt": f"1\t{TEXT}\n2\t{OTHER}\n", "b.txt": OTHER}, "", "structured"),
+    "pipes as lines": ({"a.txt": f"# id, text\nLJ1|{TEXT}\nLJ2|{OTHER}\n"}, "--format lines", "structured"),
+    "commas as lines": ({"a.txt": f"id,text\n1,{TEXT}\n"}, "--format lines", "structured"),
+    "labels as lines": ({"a.txt": f"__label__1 {TEXT}\n"}, "--format lines", "structured"),
+    "tuples as lines": ({"a.txt": f"{(1, TEXT)}\n"}, "--format lines", "structured"),
+    "conll": ({"a.txt": "".join(f"{word} O\n" for word in TEXT.split())}, "--format lines", "tokens"),
+    "one id a line": ({"a.txt": "\n".join(map(str, IDS))}, "--format lines", "tokens"),
+    "wordpiece": ({"a.txt": TEXT.replace("ferry", "fer ##ry")}, "--format lines", "tokens"),
+    "moses": ({"a.txt": TEXT.replace(".", " .")}, "--format lines", "tokens"),
+    "chat template": ({"a.jsonl": rows({"text": f"<|im_start|>user\n{TEXT}<|im_end|>"})}, "--field text", "tokens"),
+    "end marker": ({"a.jsonl": rows({"text": f"{TEXT}</s>"})}, "--normal-field text", "tokens"),
+    "packed": ({"a.jsonl": rows({"text": f"{OTHER * 200}<|endoftext|>{TEXT}"})}, "--field text", "tokens"),
     "pictures": ({"a.png": PICTURE, "b.png": PICTURE}, "", "media"),
 }
 
@@ -106,6 +119,14 @@ def test_crawled_text_is_in_and_another_is_not(tmp_path: Path, questions: dict[s
     assert judge(questions, (dataset, TEXT), (dataset, ABSENT)) == ["in.exact", "out.normal"]
 
 
+def test_prose_that_resembles_a_table_or_tokens_is_text(tmp_path: Path, questions: dict[str | bytes, str]) -> None:
+    prose = f"{TEXT}\nIt cost 1,200 euros, or so.\n1984\nVitamin C\n## A heading\nHome | News\nWait . . .\n"
+    lines = attest(tmp_path / "lines", {"train.txt": prose}, "--format", "lines")
+    files = attest(tmp_path / "files", {"trains.txt": prose, "test.txt": OTHER, "a.c": "int a;\n\tb();\n\tc();\n"})
+    chinese = attest(tmp_path / "chinese", {"a.txt": "渡轮离开了港口。\n豆子发芽了。\n"}, "--format", "lines")
+    assert judge(questions, (lines, ABSENT), (files, ABSENT), (chinese, ABSENT)) == ["out.normal"] * 3
+
+
 def test_attestation_of_an_earlier_release_is_judged_by_its_names(
     opaque: dict[str, Attested], questions: dict[str | bytes, str], tmp_path: Path
 ) -> None:
@@ -140,4 +161,11 @@ def test_exclusion_of_one_record_is_refused_and_undecided_if_forced(opaque: dict
 def test_shard_can_be_shown_missing_among_shards(opaque: dict[str, Attested], tmp_path: Path) -> None:
     (shard := tmp_path / "other.bin").write_bytes(struct.pack("<3H", 1, 2, 3))
     status, said = command("prove-record", opaque["megatron"].index, shard, "-o", tmp_path / "proof")
+    assert (status, "is not in the data set" in said) == (0, True)
+
+
+@pytest.mark.parametrize(("name", "line"), [("tabs as lines", f"3\t{ABSENT}"), ("one id a line", "17")])
+def test_line_can_be_shown_missing_among_lines_of_its_form(opaque: dict[str, Attested], name: str, line: str) -> None:
+    index = opaque[name].index
+    status, said = command("prove-record", index, "--value", line, "-o", index.with_name("proof"))
     assert (status, "is not in the data set" in said) == (0, True)

@@ -35,7 +35,7 @@ from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.files import read_small, write_whole
 from glasslog_host.texts import in_utf8
 from glasslog_lab.datasets.canonical_json import JsonError
-from glasslog_lab.datasets.content_kinds import choose_field, classify_values
+from glasslog_lab.datasets.content_kinds import choose_field, classify_lines, classify_values
 from glasslog_lab.datasets.index import MeasuredAs, RecordsIndex
 from glasslog_lab.datasets.measure import open_blinding
 from glasslog_lab.datasets.narrow_floats import list_roundings
@@ -99,6 +99,8 @@ class _Asked:
         value = choose_field(self.record.meaning, self.fields if self.normal else ())
         is_file = isinstance(value, bytes) and len(self.files) == 1
         kinds = classify_record_file(self.files[0]) if is_file else classify_values([value])
+        if reach.unit == "line" and not is_file:
+            kinds = classify_lines("", [value] * 2)  # what a file of such lines would be
         if self.record.kind != "bytes" and reach.unit != "field" and not (self.normal and isinstance(value, str)):
             return f"Each record there is a {reach.unit} taken as bytes, and this one was read as {self.record.kind}."
         if kinds <= {"text", "media"}:

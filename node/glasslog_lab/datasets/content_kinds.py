@@ -29,8 +29,10 @@ _DOCUMENT = re.compile(
 _ENCODED = re.compile(
     r"""[\ufeff\s]*+(?:
       (?P<tokens>[\[(\s]*+(?:-?\d++[\s,;\[\]()]++){3,}+(?:-?\d*+)[\s\])]*+\Z
-        | (?:\S{1,40}+\ ){0,3}?[▁Ġ]\w | (?:\S{1,40}+\ ){0,20}?\S{1,40}@@\ )
+        | (?:\S{1,40}+\ ){0,3}?[▁Ġ]\w | (?:\S{1,40}+\ ){0,20}?(?:\S{1,40}@@\ |(?<=\w\ )\#\#\w)
+        | [^\n]{1,400}?\w\ \.\s*+\Z)
     | (?P<structured>(?:\[\s*+)*+\{\s*+["'}] | \[\s*+["'] | [\[\]{},\s]++\Z | WARC/\d
+        | [\[(]\d++,\ ?["'] | \(' | b["'] | \S{1,40}+\s\{" | __label__ | INSERT\ INTO\s
         | "(?:[^"\\\n]|\\.)*+"\s*+(?::|,?\s*+\Z|(?<=\n)"|,"))
     | (?P<document><(?:[?!]|/?[A-Za-z][\w:-]*+(?:\s[^<>]*+)?/?>))
     | (?P<binary>(?:data:[^\s,]++,)?(?=[^\sA-Za-z]*+[A-Za-z])(?:[A-Za-z0-9+/=_-]{40,}+\s*+)++\Z)
@@ -39,6 +41,11 @@ _ENCODED = re.compile(
 )
 _TABLE_NAME = re.compile(r"\.(?:csv|tsv|psv|jsonl?|ndjson|ya?ml)(?:\.[a-z0-9]{2,5})?\Z", re.IGNORECASE)
 _DOCUMENT_SEPARATOR = "<|endoftext|>"
+_SPLIT_NAME = re.compile(r"(?:^|[/_.-])(?:train|valid|validation|val|dev|test|corpus)(?:[_.-][^/]*)?\Z", re.IGNORECASE)
+_SPECIAL_TOKEN = re.compile(r"<(?:[|\uff5c][\w\u2581]{1,40}[|\uff5c]|/s|eos|unk|end_of_turn)>|\[(?:/INST|SEP)\]")
+# A column of ids before a comma, or any column before a tab or a bar.
+_TABLE_ROW = re.compile(r"[^\t\n]++\t\s*+\S|[^\s|]++\|\S|[\w-]++,[^\s\d]")
+_TOKEN_ROW = re.compile(r"(?:\d++|(?:\S++\s++)+?(?:O|[BI]-\w++))\s*+\Z")  # an id alone, or a word with CoNLL's tags
 
 
 def classify_file(name: str, head: bytes, size: int) -> set[ContentKind]:
@@ -52,14 +59,26 @@ def classify_file(name: str, head: bytes, size: int) -> set[ContentKind]:
     if not is_text(head):
         return {"binary"}
     text = head.decode(errors="ignore")
-    kind = "structured" if _TABLE_NAME.search(name) else _classify_text(text)
-    return {"collection" if kind == "text" and (size > TEXT_BYTES_MAX or _DOCUMENT_SEPARATOR in text) else kind}
+    if _TABLE_NAME.search(name) or (b"\t" in head and _is_mostly(_TABLE_ROW, text.split("\n", 9)[:9])):
+        return {"structured"}
+    if (kind := _classify_text(text)) != "text":
+        return {kind}
+    is_split = _SPLIT_NAME.search(name) is not None and "\n" in text.strip()
+    return {"collection" if is_split or size > TEXT_BYTES_MAX or _DOCUMENT_SEPARATOR in text else "text"}
 
 
 def classify_lines(name: str, lines: Sequence[Meaning]) -> set[ContentKind]:
     """Return what a file's first lines are. Rows of a table are structured, even if they begin like prose."""
-    is_table = len(lines) > 1 and all(isinstance(line, str) and "\t" in line.strip() for line in lines)
-    return {"structured"} if lines and (is_table or _TABLE_NAME.search(name)) else classify_values(lines)
+    if lines and (_TABLE_NAME.search(name) or _is_mostly(_TABLE_ROW, lines)):
+        return {"structured"}
+    kinds = classify_values(lines)
+    return {"tokens"} if kinds == {"text"} and _is_mostly(_TOKEN_ROW, lines) else kinds
+
+
+def _is_mostly(pattern: re.Pattern[str], lines: Sequence[Meaning]) -> bool:
+    """Whether at least two lines, and two thirds of all, begin so; the others may be headers and comments."""
+    count = sum(isinstance(line, str) and pattern.match(line, 0, HEAD_BYTES) is not None for line in lines)
+    return count > 1 and 3 * count >= 2 * len(lines)
 
 
 def classify_later_lines(data: bytes) -> set[ContentKind]:
@@ -80,7 +99,8 @@ def classify_values(values: Iterable[Meaning]) -> set[ContentKind]:
     kinds, strings = set[ContentKind](), Counter[ContentKind]()
     for value in values:
         if isinstance(value, str):
-            strings.update([_classify_text(value[:HEAD_BYTES])] if value else [])
+            kind = _classify_text(value[:HEAD_BYTES])
+            strings.update(["tokens" if kind == "text" and _SPECIAL_TOKEN.search(value) else kind] if value else [])
         elif isinstance(value, bytes) or (isinstance(value, dict) and "$sha256" in value):
             kinds.add("binary")
         elif isinstance(value, list) and value and all(isinstance(item, int) for item in value):
