@@ -82,6 +82,8 @@ def test_small_file_among_many_is_recognised_by_content(tmp_path: Path) -> None:
         lambda state, scalar, _: {"model_dict": state, "epoch": scalar},
         lambda state, scalar, vector: {"app": {"model": state, "optim": {"fc.weight": vector}}, "step": scalar},
         lambda state, scalar, _: {"ema": state, "loss": scalar},
+        lambda state, scalar, vector: {"state_dict": state, "criterion": {"weight": vector}, "epoch": scalar},
+        lambda state, scalar, _: {"state": {"state_dict": state, "model_ema": state}, "epoch": scalar},
         lambda state, scalar, _: {**state, "train_state": {"ntokens_seen": scalar}},
     ],
 )
@@ -111,6 +113,36 @@ def test_what_may_be_a_weight_stays_in_the_root(
 ) -> None:
     found = measure(write(tmp_path, {"last.pt": checkpoint(build)}))
     assert (len(found.tensors), found.earlier) == (3, None)
+
+
+@pytest.mark.parametrize("has_loss", [False, True])
+@pytest.mark.parametrize(
+    ("first", "second"),
+    [
+        ("model_state_dict", "head_state_dict"),
+        ("state_dict", "classifier"),
+        ("net_state_dict", "decoder_state_dict"),
+        ("encoder", "upscaler"),
+        ("model", "random_projection"),
+        ("encoder", "optimized_decoder"),
+    ],
+)
+def test_second_network_of_a_checkpoint_is_in_the_root(
+    tmp_path: Path, first: str, second: str, *, has_loss: bool
+) -> None:
+    def build(state: dict[str, bytes], scalar: bytes, vector: bytes) -> object:
+        return {first: state, second: {"0.weight": vector}, "optimizer": state, "loss": scalar if has_loss else 0}
+
+    path = write(tmp_path, {"last.pt": checkpoint(build)}) / "last.pt"
+    whole = {f"{first}.{name}": MODEL[name] for name in MODEL} | {f"{second}.0.weight": SIDE["mean"]}
+    assert measure(path).content_root == root_of(whole)
+    assert find_tensors(path).keys() == whole.keys()
+    assert measure(path, weights=first).content_root == root_of(MODEL)
+
+
+def test_unread_weights_beside_a_standard_model_are_named(tmp_path: Path) -> None:
+    files = {"model.safetensors": make_safetensors(MODEL), "model_head.pkl": b"\x80\x04N."}
+    assert "only file digests cover 'model_head.pkl'" in measure(write(tmp_path, files)).note
 
 
 def test_reading_1_gives_the_released_root_and_find_searches_by_it(tmp_path: Path) -> None:
@@ -145,6 +177,8 @@ WITHOUT_ROOT: list[tuple[str, Files]] = [
     ("TensorFlow", {"ckpt.index": b"1", "ckpt.data-00000-of-00001": b"1", **NORMALIZER}),
     ("TensorFlow Lite", {"net.tflite": bytes(9_000), **NORMALIZER}),
     ("unknown format", {"model.bin": bytes(9_000), **NORMALIZER}),
+    ("'llama2_7b.bin'", {"llama2_7b.bin": bytes(9_000), **NORMALIZER}),
+    ("'policy.pkl'", {"policy.pkl": b"\x80\x04N." + bytes(9_000), **NORMALIZER}),
     ("'keras.h5'", {"keras.h5": make_hdf5(MODEL), **NORMALIZER}),
     ("without its .metadata", {"model/__0_0.distcp": FIRST, **NORMALIZER}),
     ("pytorch file that cannot be read", {"best.pth.tar": FIRST[:-40], **NORMALIZER}),

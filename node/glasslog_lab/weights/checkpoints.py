@@ -36,6 +36,11 @@ _BOOKKEEPING = re.compile(
     re.IGNORECASE,
 )
 _PARAMETER = re.compile(r"weight|kernel|bias|embed|scale$|temperature|alpha|gamma", re.IGNORECASE)
+_LAYER = re.compile(r"(^|\.)(weight(_\w+)?|kernel)$")
+# Keys under which tensors have the names of layers and are training state all the same.
+_NO_NETWORK = re.compile(
+    r"optim(?!i[sz]ed|al)|(^|_)(opt|master|grads?|callbacks|loops)($|_)|criterion|loss", re.IGNORECASE
+)
 _PARALLEL_SIZES = (
     "mp_world_size", "tensor_model_parallel_size", "pipeline_model_parallel_size", "expert_model_parallel_size",
 )  # fmt: skip
@@ -221,6 +226,24 @@ def _find_wrapper(paths: list[tuple[str, ...]], wrapper: tuple[str, ...]) -> tup
 
 
 def find_model(places: Sequence[TensorPlace], names: Sequence[tuple[str, Owner]], metadata: dict[str, str]) -> Hints:
+    """Return where a checkpoint keeps its model, its bookkeeping, and further networks such as a head."""
+    hints = _find_key(places, names, metadata)
+    key = [part for text in (metadata.get(WEIGHTS), hints.model_key) if text for part in text.split(".")]
+    front, others = f"{hints.model_key}.".lstrip("."), tuple(f"{name}." for name in hints.bookkeeping)
+    networks = set[str]()
+    for place, (name, owner) in zip(places, names, strict=True):
+        is_taken = owner is Owner.MODEL and name.startswith(front) and not f"{name}.".startswith(others)
+        is_state = place.average is not None or (place.training and not TRAINING.search(place.path[0]))  # by its form
+        if not is_taken and not is_state and _LAYER.search(place.path[-1]):
+            pairs = enumerate(zip(place.path, key, strict=False))
+            depth = next((at for at, (part, ours) in pairs if part != ours), len(key))
+            heads = place.path[: depth + 1]
+            if not any(_NO_NETWORK.search(head) or AVERAGE.search(head) for head in heads):
+                networks.add(".".join(heads))
+    return hints._replace(networks=tuple(sorted(networks)))
+
+
+def _find_key(places: Sequence[TensorPlace], names: Sequence[tuple[str, Owner]], metadata: dict[str, str]) -> Hints:
     """Return which of the tensors that ``arrange`` takes for the model are the model, and which are bookkeeping."""
     start = len(metadata[WEIGHTS].split(".")) if WEIGHTS in metadata else 0
     inside = [place for place, (_, owner) in zip(places, names, strict=True) if owner is Owner.MODEL]

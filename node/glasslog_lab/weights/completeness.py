@@ -26,7 +26,9 @@ _ALWAYS_PART = re.compile(
     r"(?:^|/)layer_\d+[-_][^/]*model_states\.pt$|(?:mp|tp|pp|ep)_rank_0*[1-9]|mp_rank_\d+_\d+/"
     r"|(?:^|/)consolidated\.0*[1-9]\d*\.pth$|model\d+-mp(?!1\.)\d+\.|world_size_(?!1_)\d+_rank"
 )
-_WEIGHT_NAMES = re.compile(r"model|weight|param|ckpt|checkpoint", re.IGNORECASE)
+_WEIGHT_NAMES = re.compile(
+    r"model|weight|param|ckpt|checkpoint|policy|agent|classifier|[_-][0-9.]+(?-i:b)[._-]", re.IGNORECASE
+)
 _WORDS = frozenset({"U8", "I16", "U16", "I32", "U32"})
 _PACKED = re.compile(r"(?:^|\.)(?:qweight|q_weight|weight_packed|W_q|trellis)$|_Q4(?:G\d+)?$")
 _SCALES = re.compile(r"(.+)[._](?:scales?|absmax|qzeros|quant_state\.\w+)")

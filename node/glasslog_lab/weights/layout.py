@@ -150,12 +150,14 @@ class Hints(NamedTuple):
         unread: Why it has weights that were not read, as a clause to follow its name.
         model_key: The prefix of the model's tensors among those that version 1 takes for the model.
         bookkeeping: The prefixes, among the same tensors, of losses, counters and training state.
+        networks: The full prefixes of further networks, which the rules above or version 1 would leave out.
     """
 
     by_content: bool = False
     unread: str = ""
     model_key: str = ""
     bookkeeping: tuple[str, ...] = ()
+    networks: tuple[str, ...] = ()
 
 
 NO_HINTS = Hints()

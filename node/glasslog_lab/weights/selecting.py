@@ -36,22 +36,23 @@ _RATIO_MAX = 16  # float32 weights with Adam's state are 6 times their bfloat16 
 
 
 def narrow(file: HashedFile) -> HashedFile:
-    """Return a checkpoint without its bookkeeping among the model's tensors, and without the model's key in names."""
+    """Return a checkpoint whose model is its networks without bookkeeping. One network loses its key in names."""
     key, bookkeeping = file.hints.model_key, file.hints.bookkeeping
-    if not key and not bookkeeping:
+    networks = tuple(f"{name}." for name in file.hints.networks)
+    if not key and not bookkeeping and not networks:
         return file
     before, tensors = file.metadata.get(WEIGHTS, ""), list[HashedTensor]()
     front, others = f"{key}." if key else "", tuple(f"{name}." for name in bookkeeping)
     for held in file.tensors:
         name = held.tensor.name
-        if held.owner is not Owner.MODEL:
-            tensors.append(held)
-        elif name.startswith(front) and not f"{name}.".startswith(others):
-            tensors.append(HashedTensor(replace(held.tensor, name=name.removeprefix(front)), Owner.MODEL))
-        else:
-            tensors.append(HashedTensor(replace(held.tensor, name=f"{before}.{name}".lstrip(".")), Owner.OPTIMIZER))
-    metadata = {**file.metadata, WEIGHTS: f"{before}.{key}".strip(".")}
-    if moved := [new.tensor.name for new, old in zip(tensors, file.tensors, strict=True) if new.owner is not old.owner]:
+        full = f"{before}.{name}" if before and held.owner is Owner.MODEL else name
+        is_model = held.owner is Owner.MODEL and name.startswith(front) and not f"{name}.".startswith(others)
+        owner = Owner.MODEL if is_model or f"{full}.".startswith(networks) else Owner.OPTIMIZER
+        name = name.removeprefix(front) if is_model and not networks else full
+        tensors.append(HashedTensor(replace(held.tensor, name=name), owner))
+    metadata = {**file.metadata, WEIGHTS: "" if networks else f"{before}.{key}".strip(".")}
+    pairs = zip(tensors, file.tensors, strict=True)
+    if moved := [new.tensor.name for new, old in pairs if old.owner is Owner.MODEL and new.owner is not Owner.MODEL]:
         metadata[BOOKKEEPING] = _list_names(moved)
     hints = Hints(file.hints.by_content, file.hints.unread)
     file = replace(file, tensors=tuple(tensors), metadata=metadata, hints=hints)
@@ -125,7 +126,7 @@ class Selection:
             if not self._outweighs(model, folder, name, gap):
                 step = f"if {quote(model.files[0])} is the whole model, give {_spell_main(model)}"
                 return FoundModel(reason=f"{gap.reason}; {step}")
-        others = _list_names([other.files[0] for other in found if other not in kept])
+        others = _list_names([*dict.fromkeys([*(other.files[0] for other in found if other not in kept), *gaps])])
         note = f"the model is {quote(model.files[0])}; only file digests cover {others}"
         return replace(model, note=note) if others else model
 
