@@ -29,8 +29,8 @@ _DOCUMENT = re.compile(
 _ENCODED = re.compile(
     r"""[\ufeff\s]*+(?:
       (?P<tokens>[\[(\s]*+(?:-?\d++[\s,;\[\]()]++){3,}+(?:-?\d*+)[\s\])]*+\Z
-        | (?:\S{1,40}+\ ){0,3}?[▁Ġ]\w | (?:\S{1,40}+\ ){0,20}?(?:\S{1,40}@@\ |(?<=\w\ )\#\#\w)
-        | [^\n]{1,400}?\w\ \.\s*+\Z)
+        | (?:\S{1,40}+\ ){0,3}?[▁Ġ]\w | (?:\S{1,40}+\ ){0,20}?(?:\S{3,42}+(?<=@@)\ |\#\#(?<=\w\ \#\#)\w)
+        | [^\n]++(?:(?<=\w\ \.)|(?<=\w\ \.\s))\s*+\Z)
     | (?P<structured>(?:\[\s*+)*+\{\s*+["'}] | \[\s*+["'] | [\[\]{},\s]++\Z | WARC/\d
         | [\[(]\d++,\ ?["'] | \(' | b["'] | \S{1,40}+\s\{" | __label__ | INSERT\ INTO\s
         | "(?:[^"\\\n]|\\.)*+"\s*+(?::|,?\s*+\Z|(?<=\n)"|,"))
@@ -63,7 +63,7 @@ def classify_file(name: str, head: bytes, size: int) -> set[ContentKind]:
         return {"structured"}
     if (kind := _classify_text(text)) != "text":
         return {kind}
-    is_split = _SPLIT_NAME.search(name) is not None and "\n" in text.strip()
+    is_split = "\n" in text.strip() and _SPLIT_NAME.search(name) is not None
     return {"collection" if is_split or size > TEXT_BYTES_MAX or _DOCUMENT_SEPARATOR in text else "text"}
 
 
