@@ -200,7 +200,8 @@ class ProvenanceFinder:
 def _cite(location: Location, measured: ModelMeasured) -> Resource:
     """Return how attestations cite a base model. A local path is private, so only its content root is given."""
     cause = f": {measured.no_root}" if measured.no_root else ""
-    root = measured.content_root or refuse("WEIGHTS-07", f"the base model {location} has no content root{cause}")
+    step = "give the base's weights with --base; `glasslog attest model --base-model` also takes an attestation"
+    root = measured.content_root or refuse("WEIGHTS-07", f"the base model {location} has no content root{cause}", step)
     if location.pin is not None:
         return pin_base(location.pin.repository, location.pin.commit, root)
     return Resource(digest={TENSORS: root})

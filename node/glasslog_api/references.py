@@ -81,7 +81,7 @@ class References:
     ) -> list[Resource]:
         """Return what a word says in a member that takes a resource; several only where the member takes ``many``.
 
-        ``digits`` is the algorithm that 64 digits alone are of, where a command has always taken them so.
+        ``digits`` is the algorithm that 64 digits alone are of, unless the named log or spool has them as an id.
 
         Raises:
             OperatingError: FILE-01 no such file; ATTEST-05 no such entry, or none can be looked up; ATTEST-06 a
@@ -93,8 +93,11 @@ class References:
         if wanted is None:
             return [say_resource(word)]
         if digits is not None and is_id(word):
-            return [Resource(digest={digits: bytes.fromhex(word)})]
-        if _read_digest(word) is None and (found := find_statements(word, self.places)) is not None:
+            if (found := _find_id(word, self.places)) is None:
+                return [Resource(digest={digits: bytes.fromhex(word)})]
+        else:
+            found = find_statements(word, self.places) if _read_digest(word) is None else None
+        if found is not None:
             picked = _pick(word, found, wanted, field, many=many)
             self.met.extend((word, field, one) for one in picked)
             return [_refer_to(one, wanted) for one in picked]
@@ -156,6 +159,18 @@ class References:
             else:
                 found.append(one)
         return found if many else found[0]
+
+
+def _find_id(word: str, places: Places) -> Sequence[Statement] | None:
+    """Look up digits that are otherwise taken as a root, and say so if they are not found as an id."""
+    advice = "If it is an attestation's id, add --in LOG or give the attestation's file."
+    try:
+        if (found := find_statements(word, places)) is not None:
+            return found
+    except OperatingError as error:
+        advice = f"It was not found as an attestation's id: {error.fact}."
+    places.on_note(f"{word} is taken as a root. {advice}")
+    return None
 
 
 def _say_wanted(word: str, wanted: Wanted, field: str, places: Places) -> Resource:

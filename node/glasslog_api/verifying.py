@@ -282,6 +282,11 @@ def _reject_unreleased(
 ) -> NoReturn:
     """Say why the log has no release of the model by this publisher."""
     root, _ = files.identify()
+    for entry, _ in select(entries, Release):
+        if root in list_subject_digests(entry, TENSORS):
+            fact = f"{publisher} released these weights (log index {entry.index}), but cites no model attestation"
+            step = f"do not load it; ask {publisher} to publish the model with `glasslog publish`"
+            _reject("not-released", f"{fact} of its own to compare the files with", step)
     digests = [*filter(None, [root]), *([] if proof is None else [proof.release])]
     authors = sorted({entry.author for entry in lookup.find(digests, types=[Release], subjects_only=True)})
     if others := [author for author in authors if author != publisher]:

@@ -8,11 +8,13 @@ from pathlib import Path
 
 import pytest
 
-from glasslog.predicates.values import TENSORS
+from glasslog.predicates.values import STATEMENT, TENSORS
 from glasslog_api.assessing import assess
 from glasslog_api.attesting_datasets import attest_dataset
 from glasslog_api.attesting_models import attest_model
 from glasslog_api.auditing import audit
+from glasslog_api.verdict import VerificationError
+from glasslog_api.verifying import verify
 from glasslog_host.errors import OperatingError
 from running_testnet import run_testnet
 from s3_server import S3Server, serve_s3
@@ -54,6 +56,21 @@ def test_only_the_node_argument_submits(tmp_path: Path, monkeypatch: pytest.Monk
         assert {(entry["index"], entry["statement"]) for entry in found} == {(model.log_index, model.id)}
         assert assess("model").known
         assert audit().verdict == "intact"
+
+
+def test_another_labs_model_is_cited_by_id_and_released(tmp_path: Path) -> None:
+    with run_testnet(tmp_path / "net", labs=2) as network:
+        (first, second), policy = (lab.config_path for lab in network.labs), network.policy_path
+        base, log = attest_model("model", license="MIT", node=first, wait=True), first.parent / "data"
+        for word, digests in ((base.id, {STATEMENT: base.id}), (base.content_root, {})):
+            tuned = attest_model("model", base_model=word, log=log, policy=policy)
+            assert tuned.statement["predicate"]["baseModel"][0]["digest"] == {TENSORS: base.content_root, **digests}
+        assert "--in LOG" in attest_model("model", base_model=base.id).notes[0]
+
+        release = "--purl pkg:generic/m@1 --version 1 --license MIT --placed 2026-12-18 --access weights"
+        assert run_command(f"attest release --about {base.id} --in {log} {release} --node {second} --wait")[0] == 0
+        with pytest.raises(VerificationError, match=r"released these weights .* no model attestation of its own"):
+            verify("model", publisher="lab-2.example", policy=policy, log=second.parent / "data")
 
 
 def test_models_and_datasets_are_read_from_an_object_store(s3: S3Server) -> None:
