@@ -134,7 +134,7 @@ class Released:
         from glasslog_reader.precheck import make_claims
 
         lineage = follow(make_claims(entries, {}).effective().by(self.entry.author), self.root)
-        for node in list(lineage.nodes.values())[1:]:
+        for node in lineage.withdrawn_sources:
             for reason in dict.fromkeys(withdrawal.said.reason for withdrawal in node.withdrawals):
                 what = f"the {node.kind.name.lower()} {quote(node.name)} in its lineage"
                 yield f"{node.author} withdrew {what}, reason: {reason}."

@@ -51,11 +51,8 @@ class Log:
         lineage = self.trace(weights, publisher)
         claims = self.judgement.claims
         own = [claim for claim in claims.about(TENSORS, lineage.root) if claim.author == lineage.publisher]
-        cited = [
-            node for node in lineage.nodes.values() if (node.digest, node.author) != (lineage.root, lineage.publisher)
-        ]
         withdrawals = {w.index for claim in own for w in claims.withdrawing(claim) if w.said.reason != "error"}
-        withdrawals |= {w.index for node in cited for w in node.withdrawals[:1]}
+        withdrawals |= {w.index for node in lineage.withdrawn_sources for w in node.withdrawals[:1]}
         references = [
             [edge.index, edge.basis.value, edge.attestation and edge.attestation.index, edge.called, edge.candidates]
             for edge in lineage.edges
@@ -123,8 +120,6 @@ def test_both_give_the_same_answers_for_every_publisher(logs: dict[str, Log], na
         for side in (python, explorer):  # the page also warns of errors, which Python lists apart
             errors = {entry["id"] for entry in (LOGS | RANDOM)[name] if entry.get("reason") == "error"}
             side["withdrawals"] = [label for label in side["withdrawals"] if label not in errors]
-        if any(len(views) > 1 for views in lineage.views.values()):  # Python keeps one author's withdrawals per digest
-            assert {*python.pop("withdrawals")} <= {*explorer.pop("withdrawals")}
         assert explorer == python, (weights, publisher)
         answers = answer_about(log.judgement.claims, log.judgement.report, lineage)
         for ours, theirs in zip(answers, [page["same"], *page["answers"]], strict=True):

@@ -43,6 +43,16 @@ def cite(story: Story) -> Said:
     return model("citing", base_model=(base,))(story)
 
 
+def merge(story: Story) -> Said:
+    """Cite the public weights through both of their authors."""
+    return model("merged", base_model=(story.ref("gpt2"), story.ref("citing")))(story)
+
+
+def retract(story: Story) -> Said:
+    said = Withdrawal(target=story.ref("typo"), reason="error", since="2027-03-01")
+    return said, Subject("typo", {STATEMENT: story.id("typo")})
+
+
 @pytest.fixture(scope="module", autouse=True)
 def folder(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Path]:
     """Lab 1 enters a public model as its own, and withdraws it. Lab 2 enters it later, and builds on it."""
@@ -59,7 +69,12 @@ def folder(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Path]:
         "suspect": entered(EXAMINER, "suspect", "suspect"),
         "tested": Step(EXAMINER, graded(subject(TENSORS, "suspect"), **tested)),
         "matched": entered(LAB, "matched", "grandchild", base_model=(replace(names(TENSORS, "distilled"), name="s"),)),
+        "merged": Step(EXAMINER, merge),
         "withdrawal": Step(LAB, withdraw),
+        "typo": entered(LAB, "corrected", "typo"),
+        "copy": entered(OTHER_LAB, "corrected", "copy"),
+        "retraction": Step(LAB, retract),
+        "corrected": entered(LAB, "corrected", "original"),
     }
     path = tmp_path_factory.mktemp("attributed")
     (path / "log").mkdir()
@@ -110,6 +125,24 @@ def test_descendant_quotes_its_author_and_shows_only_a_cited_withdrawal() -> Non
     assert f"{OTHER_LAB} says that “small” was distilled from “gpt2”." in output
     assert ("Aurora" in output, "safety" in output) == (False, False)
     assert f"Its lineage cites “Aurora”, which {LAB} withdrew as of 2027-03-01. Reason: safety." in assess("citing")
+
+
+def test_weights_cited_through_two_authors_keep_each_name_and_withdrawal() -> None:
+    output, asked = assess("merged"), f"{root('merged').hex()} {LOG}"
+    assert f"Its lineage cites “Aurora”, which {LAB} withdrew as of 2027-03-01. Reason: safety." in output
+    (withdrawn,) = [line for line in output.splitlines() if "WITHDRAWN" in line]
+    assert f"model Aurora {PUBLIC[:16]}, entered by {LAB}" in withdrawn
+    listed = json.loads(run_command(f"lineage {asked} --json")[1])["withdrawn_sources"]
+    assert [(node["author"], node["name"]) for node in listed] == [(LAB, "Aurora")]
+    for form in ("svg", "prov-json"):
+        assert f"Aurora, entered by {LAB}" in run_command(f"lineage {asked} --format {form}")[1], form
+
+
+def test_correction_keeps_its_author_first() -> None:
+    assessed = glasslog.assess(root("corrected").hex(), log="log", policy="policy")
+    assert [claim["name"] for claim in assessed.claims] == ["original", "copy"]
+    assert assessed.claims[0]["index"] < assessed.claims[1]["index"]
+    assert f"; {LAB} entered them first" in assess("corrected")
 
 
 def test_match_by_digest_is_marked_and_each_sentence_names_its_model() -> None:

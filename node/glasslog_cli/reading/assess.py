@@ -12,7 +12,7 @@ from glasslog.claims.answers import describe_named
 from glasslog.claims.assessing import Assessment
 from glasslog.claims.attribution import Basis
 from glasslog.claims.findings import Examination, group_examinations, list_links, tell_link
-from glasslog.claims.lineage import Derivation, Lineage, Node, PartKind, describe_releases, describe_withdrawn
+from glasslog.claims.lineage import Derivation, Lineage, Node, describe_releases, describe_withdrawn
 from glasslog.claims.profiles import PROFILES, Coverage
 from glasslog.claims.terms import Terms
 from glasslog.dating import DateOf
@@ -151,24 +151,28 @@ def _title(node: Node, date: DateOf) -> str:
     return f"{node.kind.value}{name} {node.digest.hex()[:16]}, {', '.join(facts) or 'no attestation to follow'}"
 
 
-def _label(edge: Derivation, source: Node) -> str:
-    """Return an edge, with its author's own name for the source if the node shows another."""
+def _label(edge: Derivation, source: Node, *, is_shared: bool) -> str:
+    """Return an edge, with its author's own name for the source if the node shows another.
+
+    It names its author if the target ``is_shared``: followed through several authors.
+    """
     is_other = edge.called not in ("", source.name) and edge.pin is None
     called = f", which {edge.author} calls “{cut(edge.called)}”" if is_other else ""
     matched = ", matched by digest" if edge.basis is Basis.DIGEST else ""
-    return f"{edge.relation}{show_places([edge.index])}{called}{matched}: "
+    author = f", says {edge.author}" if is_shared else ""
+    return f"{edge.relation}{author}{show_places([edge.index])}{called}{matched}: "
 
 
 def draw_text(lineage: Lineage, terms: Mapping[bytes, Terms], date: DateOf) -> list[str]:
     """Return the lines, with the terms of each thing. What was shown before is named again and not followed again."""
     above: dict[bytes, list[tuple[str, Node | None]]] = {}
     for edge in lineage.tree_edges:
-        source = lineage.nodes.get(edge.source, Node(PartKind.MODEL, edge.source))
-        above.setdefault(edge.target, []).append((_label(edge, source), source))
+        source, is_shared = lineage.find_source(edge), len(lineage.views.get(edge.target, ())) > 1
+        above.setdefault(edge.target, []).append((_label(edge, source, is_shared=is_shared), source))
     for named in lineage.named:
         above.setdefault(named.target, []).append((describe_named(named) + show_places([named.index]), None))
     lines: list[str] = []
-    shown = set[bytes]()
+    shown, described = set[bytes](), set[tuple[bytes, str]]()
     waiting: list[tuple[int, str, Node | None]] = [(0, "", lineage.nodes[lineage.root])]
     while waiting and len(lines) < _LINES_MAX:
         depth, label, node = waiting.pop()
@@ -177,10 +181,12 @@ def draw_text(lineage: Lineage, terms: Mapping[bytes, Terms], date: DateOf) -> l
             continue
         digest = node.digest
         again = digest in shown and digest in above
-        said = f": {terms[digest]}" if digest in terms and digest not in shown else ""
-        for claim in node.withdrawals[:1] if digest not in shown else ():
+        is_new = (digest, node.author) not in described
+        described.add((digest, node.author))
+        said = f": {terms[digest]}" if is_new and digest in terms and node is lineage.nodes[digest] else ""
+        for claim in node.withdrawals[:1] if is_new else ():
             said += f"; WITHDRAWN since {claim.said.since}, reason: {claim.said.reason}{show_places([claim.index])}"
-        lines.append(f"{'  ' * depth}{label}{_title(node, date)}{' (see above)' if again else said}")
+        lines.append(f"{'  ' * depth}{label}{_title(node, date)}{' (see above)' if again else ''}{said}")
         if not again:
             shown.add(digest)
             waiting += [(depth + 1, *source) for source in reversed(above.get(digest, []))]

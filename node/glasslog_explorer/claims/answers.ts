@@ -58,12 +58,10 @@ export function answerSame({ lineage, first, others, withdrawals, citedWithdrawn
       index,
       said: say("model.same.withdrawn", { author, ...sinceAndWhy(said) }),
     })),
-    ...citedWithdrawn
-      .filter(({ part }) => listNodes(lineage).includes(part))
-      .map(({ part, withdrawal: { author, index, said } }) => ({
-        index,
-        said: say("model.same.cited-withdrawn", { author, name: cut(toThing(part).name), ...sinceAndWhy(said) }),
-      })),
+    ...citedWithdrawn.map(({ part, withdrawal: { author, index, said } }) => ({
+      index,
+      said: say("model.same.cited-withdrawn", { author, name: cut(toThing(part).name), ...sinceAndWhy(said) }),
+    })),
   ].slice(0, LISTED);
   const more = [
     ...(lineage.root.isRootless ? [say("site.claims.by-files")] : []),

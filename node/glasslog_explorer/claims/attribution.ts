@@ -28,6 +28,8 @@ type WorkKind = "model" | "dataset";
 export interface Claimant {
   author: string;
   attested: [Attestation, ...Attestation[]];
+  /** The log index of its earliest attestation, even if that was withdrawn as an error: a correction keeps its place. */
+  firstIndex: number;
 }
 
 type Attestation = Work | Claim<"release:v1">;
@@ -54,17 +56,16 @@ async function listEntered(claims: Claims, kind: WorkKind, digest: Uint8Array, a
 
 /** Return each author's claim on a digest, in the order in which they entered it. */
 export async function listClaimants(claims: Claims, kind: WorkKind, digest: Uint8Array, author?: string) {
-  const counted = await claims.effective(await listEntered(claims, kind, digest, author));
+  const logged = await listEntered(claims, kind, digest, author);
+  const counted = await claims.effective(logged);
   const releasers = only(counted, "release:v1").map((release) => release.author);
-  const entered = await gather(counted, async (claim) =>
+  const entered = await gather(logged, async (claim) =>
     !releasers.includes(claim.author) && (await isFirstState(claims, claim, digest)) ? [] : [claim],
   );
-  return distinct(entered, (claim) => claim.author).map(
-    (first): Claimant => ({
-      author: first.author,
-      attested: [first, ...entered.filter((claim) => claim.author === first.author && claim !== first)],
-    }),
-  );
+  return distinct(entered, (claim) => claim.author).flatMap(({ author, index }): Claimant[] => {
+    const [first, ...rest] = entered.filter((claim) => claim.author === author && counted.includes(claim));
+    return first ? [{ author, attested: [first, ...rest], firstIndex: index }] : [];
+  });
 }
 
 /** Tell whether an attestation only links a run of its author to the run's parent, and publishes no model (Q15). */

@@ -59,7 +59,7 @@ async function tellClaim(claims: Claims, of: Pick<Part, "kind" | "digest">, clai
     }),
   );
   return {
-    thing: { ...toThing(part), index: attested[0].index },
+    thing: { ...toThing(part), index: claimant.firstIndex },
     licences: [...new Set(attested.flatMap(({ said }) => said.license ?? []))],
     hasRun: runs.length > 0,
     origins: [

@@ -103,6 +103,7 @@ def lay_out(
     for link in lineage.links:
         if link.source in parts and link.target in parts and link.source != link.target:
             relation = f"{link.relation}, by digest" if link.is_matched else link.relation
+            relation += f" as {show(link.resolved_to, 60)}" if link.resolved_to else ""
             said.setdefault((link.source, link.target), {}).setdefault(relation, []).append(link.index)
     for number, named in enumerate(link for link in lineage.named_only if link.target in parts):
         key = f"{_NAMED}{number}"
@@ -143,7 +144,8 @@ def describe_lineage(lineage: ShownLineage, parts_max: int) -> str:
     """Return the drawing in words, for who cannot see it."""
     names = {part.digest: show(part.name, 60) or part.digest[:16] for part in lineage.parts[:parts_max]}
     said = [
-        f"{names[link.source]} went into {names[link.target]} ({show(link.relation, 40)}, log index {link.index}"
+        f"{show(link.resolved_to, 160) + ',' if link.resolved_to else names[link.source]} went into"
+        f" {names[link.target]} ({show(link.relation, 40)}, log index {link.index}"
         f"{', matched by digest' if link.is_matched else ''})."
         for link in lineage.links
         if link.source in names and link.target in names

@@ -101,6 +101,7 @@ def _add_edge(document: ProvDocument, lineage: Lineage, edge: Derivation) -> Non
     source, target = lineage.nodes[edge.source], lineage.nodes[edge.target]
     facts: dict[Any, Any] = {"prov:label": edge.relation, "glasslog:leaf": edge.index}
     facts |= {"glasslog:called": edge.called or None, "glasslog:resolved_by": edge.basis.value}
+    facts["glasslog:resolved_to"] = lineage.describe_other_source(edge)
     if source.kind is PartKind.RUN:
         document.wasGeneratedBy(_name(target), _name(source), other_attributes=facts)
     elif target.kind is PartKind.RUN:

@@ -128,8 +128,8 @@ def _answer_same(
         (say("model.same.withdrawn", author=first.author, since=said.since, reason=said.reason), index)
         for index, said in sorted(withdrawals.items())
     ]
-    for node in lineage.nodes.values():
-        for claim in node.withdrawals[:1] if node.digest != lineage.root or node.author != first.author else ():
+    for node in lineage.withdrawn_sources:
+        for claim in node.withdrawals[:1]:
             values = {"since": claim.said.since, "reason": claim.said.reason}
             sentence = say("model.same.cited-withdrawn", name=_cut(node.name), author=node.author, **values)
             told.append((sentence, claim.index))

@@ -178,7 +178,7 @@ def _list_concerned(claims: Claims, lineage: Lineage, cases: list[Case]) -> froz
         algorithm = node.kind.algorithm
         found.update(claim.index for claim in claims.about(algorithm, digest))
         found.update(claim.index for kind in (Rights, Replay) for claim in claims.mentioning(kind, algorithm, digest))
-        found.update(withdrawal.index for withdrawal in node.withdrawals)
+    found.update(withdrawal.index for node, _ in lineage.cited for withdrawal in node.withdrawals)
     found.update(withdrawal.index for claimant in lineage.claimants for withdrawal in claimant.withdrawals)
     found.update(attested.withdrawal.index for attested in lineage.withdrawn if attested.withdrawal is not None)
     return frozenset(found)

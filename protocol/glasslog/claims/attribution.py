@@ -172,6 +172,7 @@ class Claimant:
     """One author's claim on some weights: its model and release attestations that count, in log order.
 
     ``runs`` are its own runs that it says gave the weights. ``withdrawals`` apply to its attestations.
+    ``first`` is its earliest attestation, even if that was withdrawn as an error: a correction keeps its place.
     """
 
     author: str
@@ -179,11 +180,7 @@ class Claimant:
     releases: tuple[Claim[Release], ...]
     runs: tuple[Claim[TrainingRun], ...]
     withdrawals: tuple[Claim[Withdrawal], ...]
-
-    @property
-    def first(self) -> Claim[Model] | Claim[Release]:
-        """Its earliest attestation."""
-        return self._attestations[0]
+    first: Claim[Model] | Claim[Release]
 
     @property
     def name(self) -> str:
@@ -237,7 +234,10 @@ def list_claimants(claims: Claims, root: bytes) -> list[Claimant]:
     releases = claims.of(Release, TENSORS, root)
     entered: list[Claim[Predicate]] = sorted([*models, *releases], key=lambda claim: claim.index)
     found: list[Claimant] = []
-    for author in dict.fromkeys(claim.author for claim in entered):
+    authors = {claim.author for claim in entered}
+    for author, first in find_first_entries(claims, root).items():
+        if author not in authors:
+            continue
         own = claims.by(author)
         runs = [run for made, _ in list_makers(own, root) if (run := made.attestation) and run.author == author]
         withdrawals = {w.index: w for claim in entered if claim.author == author for w in own.withdrawing(claim)}
@@ -248,9 +248,21 @@ def list_claimants(claims: Claims, root: bytes) -> list[Claimant]:
                 tuple(release for release in releases if release.author == author),
                 tuple(runs),
                 tuple(withdrawals[index] for index in sorted(withdrawals)),
+                first,
             )
         )
     return found
+
+
+def find_first_entries(claims: Claims, root: bytes) -> dict[str, Claim[Model] | Claim[Release]]:
+    """Return each author's first model or release attestation of a content root in log order, withdrawn or not."""
+    logged = claims.everyone.logged
+    entered: list[Claim[Model] | Claim[Release]] = [*logged.of(Release, TENSORS, root)]
+    entered += [model for model in logged.of(Model, TENSORS, root) if not is_first_state(claims, model)]
+    first: dict[str, Claim[Model] | Claim[Release]] = {}
+    for claim in sorted(entered, key=lambda claim: claim.index):
+        first.setdefault(claim.author, claim)
+    return first
 
 
 def list_conflicts(claimants: Sequence[Claimant]) -> tuple[str, ...]:

@@ -210,6 +210,25 @@ class Lineage:
         return [node.pin for node in self.nodes.values() if node.pin is not None and node.digest not in made]
 
     @property
+    def withdrawn_sources(self) -> list[Node]:
+        """The cited attestations that their authors withdrew. A digest is listed once for each author who is cited."""
+        own = (self.root, self.publisher)
+        return [node for node, _ in self.cited if node.withdrawals and (node.digest, node.author) != own]
+
+    def find_source(self, edge: Derivation) -> Node:
+        """Return an edge's source as the author that it resolved to entered it; ``nodes`` has only the first author."""
+        node, found = self.nodes[edge.source], edge.attestation
+        if found is None or found.author == node.author:
+            return node
+        cited = (other for other, _ in self.cited if (other.digest, other.author) == (node.digest, found.author))
+        return next(cited, Node.of(node.kind, node.digest, found))
+
+    def describe_other_source(self, edge: Derivation) -> str | None:
+        """Return the name and author of an edge's source if they are not those of its node, for a drawing."""
+        source = self.find_source(edge)
+        return None if source is self.nodes[edge.source] else f"{source.name}, entered by {source.author}"
+
+    @property
     def tree_edges(self) -> list[Derivation]:
         """The edges, without a model's direct edge to a pinned base that the model's own run continues from."""
         pinned = {(edge.target, edge.source) for edge in self.edges if edge.pin and edge.target in self.runs}
@@ -245,6 +264,7 @@ class Lineage:
             "named_only": [source.to_value() for source in self.named],
             "missing": [{"fact": fact, "named_at": None if index < 0 else index} for fact, index in self.missing],
             "releases": [release.to_value(date) for release in self.releases],
+            "withdrawn_sources": [node.to_value(date) for node in self.withdrawn_sources],
             "withdrawn": [attested.to_value(date) for attested in self.withdrawn],
         }
 

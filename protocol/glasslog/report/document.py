@@ -349,6 +349,7 @@ class ShownLink:
     """``source`` went into ``target``, as the statement at ``index`` says.
 
     ``is_matched`` if that statement cites no attestation, and the source's name and author come from a digest match.
+    ``resolved_to`` is the source's name and author if the reference leads to another author than the part shows.
     """
 
     source: str
@@ -356,6 +357,7 @@ class ShownLink:
     relation: str
     index: int
     is_matched: bool = False
+    resolved_to: str | None = None
 
 
 @dataclass(frozen=True, slots=True)

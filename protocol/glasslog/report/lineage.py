@@ -27,9 +27,12 @@ def cut_lineage(traced: Lineage, date: DateOf, examinations: Sequence[Examinatio
     parts = [_part(node, depths[node.digest], date) for node in ordered[:PARTS_MAX]]
     shown = {part.digest for part in parts}
     links = [
-        ShownLink(edge.source.hex(), edge.target.hex(), edge.relation, edge.index, edge.basis is Basis.DIGEST)
+        ShownLink(
+            edge.source.hex(), edge.target.hex(), edge.relation, edge.index, edge.basis is Basis.DIGEST,
+            traced.describe_other_source(edge),
+        )
         for edge in traced.edges
-    ]
+    ]  # fmt: skip
     links = list(dict.fromkeys(links))
     kept = [one for one in links if one.source in shown and one.target in shown][:LINKS_MAX]
     missing = [Missing(fact, None if index < 0 else index) for fact, index in traced.missing]

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import replace
 
-from glasslog.claims.attribution import list_makers, resolve
+from glasslog.claims.attribution import find_first_entries, list_makers, resolve
 from glasslog.claims.claim import Claim, Mention, digest_of, list_mentions
 from glasslog.claims.derivations import is_first_state
 from glasslog.claims.findings import examine, tell_link
@@ -198,12 +198,12 @@ def same_tensors_elsewhere(case: Case) -> Iterator[Judged]:
         seen.add((root, model.author))
         others = [other for other in everyone.of(Model, TENSORS, root) if other.author != model.author]
         if others := [other for other in others if not is_first_state(everyone, other)]:
-            names = ", ".join(dict.fromkeys(other.author for other in others))
-            first = model.author if model.index < others[0].index else others[0].author
+            names = dict.fromkeys(other.author for other in others)
+            entries = find_first_entries(everyone, root).values()
+            first = next(entry for entry in entries if entry.author in (model.author, *names))
             yield unable(
-                f"the same weights were also entered by {names}; {first} entered them first",
-                model.index,
-                others[0].index,
+                f"the same weights were also entered by {', '.join(names)}; {first.author} entered them first",
+                *dict.fromkeys((model.index, others[0].index, first.index)),
             )
         else:
             yield passed(model.index)
