@@ -44,7 +44,7 @@ _NO_MEMORY = re.compile(r"out of memory|allocate memory|offload.* to (the )?disk
 _LOADED: WeakSet[LanguageModel] = WeakSet()
 _SERVE = (
     "use a larger machine; or serve a suspect with vLLM or llama.cpp, and measure it at its address: "
-    "glasslog coins measure http://HOST:PORT/v1 --model NAME, with the other options as before"
+    "glasslog coins measure http://HOST:PORT/v1 --model NAME --plan FOLDER -o TABLE, with your other options"
 )
 _PLAIN = {"num_beams": 1, "top_k": 0, "top_p": 1.0, "repetition_penalty": 1.0, "no_repeat_ngram_size": 0}
 """Nothing but the temperature comes between a model and its answer, whatever its folder recommends."""
