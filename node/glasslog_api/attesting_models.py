@@ -36,7 +36,8 @@ from glasslog_lab.collecting import collecting_seldom
 from glasslog_lab.locations import Location, as_location
 from glasslog_lab.weights.files import list_files, open_file
 from glasslog_lab.weights.hashing import DIGESTS, hash_file
-from glasslog_lab.weights.measuring import READING, ModelMeasured, measure
+from glasslog_lab.weights.joining import READING
+from glasslog_lab.weights.measuring import ModelMeasured, measure
 from glasslog_lab.weights.statement import check_facts, check_room, make_model, state_model
 
 

@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import json
+import pickle
 from collections.abc import Callable, Mapping
 from hashlib import sha256
 from pathlib import Path
 
+import numpy as np
 import pytest
 
 import glasslog
@@ -141,8 +143,75 @@ def test_second_network_of_a_checkpoint_is_in_the_root(
 
 
 def test_unread_weights_beside_a_standard_model_are_named(tmp_path: Path) -> None:
-    files = {"model.safetensors": make_safetensors(MODEL), "model_head.pkl": b"\x80\x04N."}
-    assert "only file digests cover 'model_head.pkl'" in measure(write(tmp_path, files)).note
+    files = {"model.safetensors": make_safetensors(MODEL), "model.tflite": b"1"}
+    assert "only file digests cover 'model.tflite'" in measure(write(tmp_path, files)).note
+
+
+@pytest.mark.parametrize("name", ["model_head.pkl", "head.pkl", "classifier.joblib"])
+@pytest.mark.parametrize("head", [b"\x80\x04N.", torch_zip_of(SIDE)], ids=["pickle", "torch"])
+def test_body_without_its_head_has_no_root(tmp_path: Path, name: str, head: bytes) -> None:
+    found = measure(write(tmp_path, {**HUB, name: head}))
+    assert found.content_root is None
+    assert name in found.no_root
+    assert "--main model.safetensors" in found.no_root
+    assert measure(tmp_path, main="model.safetensors").content_root == root_of(MODEL)
+    assert measure(tmp_path, reading=1).content_root == root_of(MODEL)
+
+
+ARRAY = pickle.dumps(np.ones(3), 2)[2:-1]
+
+
+@pytest.mark.parametrize(
+    "build",
+    [
+        lambda state, *_: {**state, "head.weight": ARRAY},
+        lambda state, *_: {**state, "head.weight": pickle.dumps(np.ones(3), 5)[11:-1]},
+        lambda state, *_: {**state, "random_projection": ARRAY},
+        lambda state, *_: {"state_dict": {**state, "step": ARRAY}},
+        lambda state, *_: {"state_dict": state, "centroids": [ARRAY]},
+        lambda state, *_: {"state_dict": state, "best_head": {"weight": ARRAY}},
+    ],
+)
+def test_numpy_array_among_the_weights_leaves_no_root(
+    tmp_path: Path, build: Callable[[dict[str, bytes], bytes, bytes], object]
+) -> None:
+    found = measure(write(tmp_path, {"last.pt": checkpoint(build)}))
+    assert found.content_root is None
+    assert "NumPy arrays" in found.no_root
+    assert measure(tmp_path, main="last.pt").content_root is None
+    assert measure(tmp_path, reading=1).content_root == root_of(MODEL)
+
+
+def test_weights_option_takes_a_network_without_the_arrays_beside_it(tmp_path: Path) -> None:
+    data = checkpoint(lambda state, *_: {"state_dict": state, "head": {"centroids": ARRAY, **state}})
+    assert measure(write(tmp_path, {"last.pt": data}), weights="state_dict").content_root == root_of(MODEL)
+    assert "'head.centroids'" in measure(tmp_path, weights="head").no_root
+
+
+def test_file_of_numpy_arrays_alone_is_named(tmp_path: Path) -> None:
+    assert "NumPy arrays" in measure(write(tmp_path, {"codes.pt": make_torch_zip({"codes": ARRAY}, {})})).no_root
+    assert "'codes.pt'" in measure(write(tmp_path, HUB)).note
+
+
+@pytest.mark.parametrize("key", ["numpy_state", "np_random_state", "best_fitness", "val_losses", "args", "optimizer"])
+def test_numpy_array_of_training_state_is_named_and_keeps_the_root(tmp_path: Path, key: str) -> None:
+    first = "MT19937" if key == "numpy_state" else 0
+    data = checkpoint(lambda state, scalar, _: {"model": state, key: (first, ARRAY), "loss": scalar})
+    found = measure(write(tmp_path, {"last.pt": data}))
+    assert found.content_root == root_of(MODEL)
+    assert f"'{key}.1'" in found.list_notes()[0]
+
+
+@pytest.mark.parametrize("name", ["model_{}_of_2", "model.{}of2", "model-part{}-of-2", "0{}-OF-02", "m_{}_of_2_fp16"])
+def test_shards_are_recognised_in_other_spellings(tmp_path: Path, name: str) -> None:
+    first, second = (f"{name.format(number)}.safetensors" for number in (1, 2))
+    write(tmp_path, {first: make_safetensors(MODEL)})
+    for path in (tmp_path, tmp_path / first):
+        with pytest.raises(OperatingError, match=f"INDEX-05 '{second}' is not there"):
+            measure(path)
+    write(tmp_path, {second: make_safetensors(SIDE)})
+    assert measure(tmp_path).content_root == measure(tmp_path / first).content_root == root_of(MODEL | SIDE)
+    assert measure(tmp_path / first, reading=1).content_root == root_of(MODEL)
 
 
 def test_reading_1_gives_the_released_root_and_find_searches_by_it(tmp_path: Path) -> None:
@@ -239,6 +308,9 @@ TIED = {**MODEL, "lm_head.weight": MODEL["fc.weight"], "h.0.attn.masked_bias": S
         {"model_rank0.pt": FIRST, "model_rank1.pt": FIRST},
         {"consolidated.00.pth": FIRST},
         {"lora_rank8.pt": FIRST},
+        {"model_epoch_3_of_10.pt": FIRST},
+        {"fold1of5.pt": FIRST},
+        {"resnet50_of_2.pt": FIRST},
     ],
     ids=lambda files: [*files][-1],
 )

@@ -14,7 +14,7 @@ from typing import Any, NamedTuple, cast
 
 from glasslog_host.errors import refuse
 from glasslog_lab.weights.layout import AVERAGES, NO_HINTS, TENSORS_MAX, WEIGHTS, Hints, Owner
-from glasslog_lab.weights.pickles import Made, OddKey, Value, is_dict, is_holder, is_list, is_tuple
+from glasslog_lab.weights.pickles import Global, Made, OddKey, Value, is_dict, is_holder, is_list, is_tuple
 from glasslog_lab.weights.torch_tensors import TensorValue, read_tensor
 
 STATE_DICT_KEYS = ("state_dict", "model_state_dict")
@@ -41,6 +41,9 @@ _LAYER = re.compile(r"(^|\.)(weight(_\w+)?|kernel)$")
 _NO_NETWORK = re.compile(
     r"optim(?!i[sz]ed|al)|(^|_)(opt|master|grads?|callbacks|loops)($|_)|criterion|loss", re.IGNORECASE
 )
+_SETTINGS = re.compile(r"(^|_)(args|config|cfg|hparams|hyper_parameters|meta|results|scores?)$", re.IGNORECASE)
+_FITTED = re.compile(r"proj|features|scaler", re.IGNORECASE)  # random_projection, or a scaler of scikit-learn
+_ARRAY_MAKERS = frozenset({"_reconstruct", "_frombuffer", "_mareconstruct", "_reconstruct_array", "ndarray"})
 _PARALLEL_SIZES = (
     "mp_world_size", "tensor_model_parallel_size", "pipeline_model_parallel_size", "expert_model_parallel_size",
 )  # fmt: skip
@@ -52,13 +55,39 @@ def list_tensors(root: Value) -> tuple[list[tuple[str, TensorValue, Owner]], dic
     Raises:
         OperatingError: WEIGHTS-31 too many or too deep, WEIGHTS-33 and WEIGHTS-16 as ``read_tensor``.
     """
-    found = list(_walk(root))
+    walked = list(_walk(root))
+    found = [(place, tensor) for place, tensor in walked if tensor is not None]
     places = [place for place, _ in found]
     names, metadata = arrange(places, nested=_is_mapping(root))
     hints = find_model(places, names, metadata) if _is_mapping(root) else NO_HINTS
+    key = tuple(part for text in (metadata.get(WEIGHTS), hints.model_key) if text for part in text.split("."))
+    arrays = {".".join(place.path): _is_state_array(place, key) for place, tensor in walked if tensor is None}
+    hints = hints._replace(
+        arrays=tuple(name for name, is_state in arrays.items() if not is_state),
+        state_arrays=tuple(name for name, is_state in arrays.items() if is_state),
+    )
     if any(owner is Owner.MODEL for _, owner in names) and (setting := _find_parallelism(root)):
         hints = hints._replace(unread=f"holds one rank's part of a parallel model ({setting}); consolidate it first")
     return [(name, tensor, owner) for (name, owner), (_, tensor) in zip(names, found, strict=True)], metadata, hints
+
+
+def _is_array(value: Value) -> bool:
+    if not isinstance(value, Made) or not isinstance(value.maker, Global):
+        return False
+    return value.maker.module.partition(".")[0] in ("numpy", "jax") and value.maker.name in _ARRAY_MAKERS
+
+
+def _is_state_array(place: TensorPlace, key: tuple[str, ...]) -> bool:
+    """Whether a NumPy array is training state or a setting; ``key`` is the model's. In doubt it is a weight."""
+    if place.training and not TRAINING.search(place.path[0]):  # by its form
+        return True
+    if key and place.path[: len(key)] == key:
+        return False
+    heads = [head for head in place.path if "." not in head]
+    if any(_NO_NETWORK.search(head) or _SETTINGS.search(head) for head in heads):
+        return True
+    is_named = any(_BOOKKEEPING.search(head) and not _FITTED.search(head) for head in heads)
+    return is_named and not _PARAMETER.search(place.path[-1])
 
 
 def _find_parallelism(root: Value) -> str | None:
@@ -77,8 +106,8 @@ def _is_mapping(root: Value) -> bool:
     return is_dict(root) or (isinstance(root, Made) and bool(root.entries))
 
 
-def _walk(root: Value) -> Iterator[tuple[TensorPlace, TensorValue]]:
-    """Yield the tensors below a value, depth first in order; no value is visited within itself."""
+def _walk(root: Value) -> Iterator[tuple[TensorPlace, TensorValue | None]]:
+    """Yield the tensors below a value, and None for a NumPy array, depth first; no value is visited within itself."""
     visits = tensors = 0
     stack: list[tuple[tuple[str, ...], Value, bool, str | None, frozenset[int]]] = [
         ((), root, False, None, frozenset())
@@ -96,6 +125,8 @@ def _walk(root: Value) -> Iterator[tuple[TensorPlace, TensorValue]]:
                 refuse("WEIGHTS-15", f"holds more than {TENSORS_MAX} tensors")
             yield TensorPlace(path or ("tensor",), training, average, prod(tensor.shape) == 1), tensor
             continue
+        if _is_array(value):
+            yield TensorPlace(path or ("array",), training, average), None
         if len(path) >= DEPTH_MAX or len(above) >= 4 * DEPTH_MAX:
             refuse("WEIGHTS-31", f"the pickle's values are nested deeper than {DEPTH_MAX}")
         inside = above | {id(value)}
@@ -122,6 +153,8 @@ def _says(pattern: re.Pattern[str], root: Value, name: str, child: Value) -> boo
 
 def _is_training_state(value: Value) -> bool:
     """Whether a value looks like ``Optimizer.state_dict()`` or like the states of random generators."""
+    if is_tuple(value) and len(value) > 1 and value[0] == "MT19937" and _is_array(value[1]):  # numpy.random.get_state()
+        return True
     entries: object = value.entries if isinstance(value, Made) else value
     if not is_dict(entries):
         return False

@@ -16,6 +16,7 @@ from glasslog_lab.names import split_suffix
 from glasslog_lab.weights.containers import UNFINISHED, is_looked_into, is_unread_checkpoint, is_weights, name_unread
 from glasslog_lab.weights.files import HashedFile, list_siblings
 from glasslog_lab.weights.joining import FoundModel
+from glasslog_lab.weights.layout import Owner
 
 _CONSOLIDATE = "consolidate the checkpoint into one state dict first"
 _RANK = re.compile(
@@ -27,7 +28,8 @@ _ALWAYS_PART = re.compile(
     r"|(?:^|/)consolidated\.0*[1-9]\d*\.pth$|model\d+-mp(?!1\.)\d+\.|world_size_(?!1_)\d+_rank"
 )
 _WEIGHT_NAMES = re.compile(
-    r"model|weight|param|ckpt|checkpoint|policy|agent|classifier|[_-][0-9.]+(?-i:b)[._-]", re.IGNORECASE
+    r"model|weight|param|ckpt|checkpoint|policy|agent|classifier|(?:^|[_-])heads?[._-]|[_-][0-9.]+(?-i:b)[._-]",
+    re.IGNORECASE,
 )
 _WORDS = frozenset({"U8", "I16", "U16", "I32", "U32"})
 _PACKED = re.compile(r"(?:^|\.)(?:qweight|q_weight|weight_packed|W_q|trellis)$|_Q4(?:G\d+)?$")
@@ -79,7 +81,14 @@ def _describe_file(location: Location, file: HashedFile, names: Collection[str])
         return f"the download of {quote(file.name)} is unfinished: aria2's control file is beside it"
     if "DCP_SHARDING_INFO" in file.metadata:
         return f"{quote(file.name)} holds one rank's shards of a distributed checkpoint; {_CONSOLIDATE}"
-    return f"{quote(file.name)} {file.hints.unread}" if file.hints.unread else None
+    if file.hints.unread:
+        return f"{quote(file.name)} {file.hints.unread}"
+    return _describe_arrays(file) if file.hints.arrays else None
+
+
+def _describe_arrays(file: HashedFile) -> str:
+    fact = f"{quote(file.name)} holds NumPy arrays that may be weights, such as {quote(file.hints.arrays[0])}"
+    return f"{fact}, which are not read; save them as tensors, or give --weights KEY for a network without them"
 
 
 def _describe_tensors(model: FoundModel) -> str | None:
@@ -118,6 +127,9 @@ def list_gaps(location: Location, files: Collection[HashedFile]) -> Iterator[tup
         elif _may_be_weights(name) and file.index is None:
             what = name_unread(name) or "in an unknown format"
             yield name, Gap(f"{quote(name)} is {what}; its tensors are not read", file.size, is_certain=False)
+    for file in files:
+        if file.hints.arrays and not any(held.owner is Owner.MODEL for held in file.tensors):
+            yield file.name, Gap(_describe_arrays(file), file.size, is_certain=False)
     yield from _list_unfinished(location)
 
 

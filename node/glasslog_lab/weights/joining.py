@@ -34,6 +34,16 @@ FILES_FORMAT = "files"  # of an artifact in which nothing was read as tensors
 _ARRAY = "npy"
 _COPIES = frozenset({"hdf5", "msgpack"})  # as repositories keep them for TensorFlow and Flax beside PyTorch's weights
 _PART = re.compile(r"(?P<stem>.*)-(?P<number>\d{1,9})-of-(?P<count>\d{1,9})(?P<suffix>\.[^/]+)", re.DOTALL)
+# Reading version 2 also knows model_1_of_2 and model.part1of2, unless the numbers count epochs, folds or the like.
+_OTHER_PART = re.compile(
+    r"(?P<stem>.*)(?<!\d)(?P<number>\d{1,9})[-_. ]?of[-_. ]?(?P<count>\d{1,9})(?P<suffix>(?:[-_][^/.]*)?\.[^/]+)",
+    re.DOTALL | re.IGNORECASE,
+)
+_NOT_SHARDS = re.compile(
+    r"(?:epoch|(?<![a-z])ep|step|iter|iteration|fold|seed|run|trial|round|stage|member|best|top)[-_.= ]?$",
+    re.IGNORECASE,
+)
+READING = 2  # the version of the rules that say which tensors are the model (K23)
 
 
 @dataclass(frozen=True)
@@ -49,7 +59,7 @@ class FoundModel:
 
 
 def list_model(
-    where: Where, *, follow: bool = False, as_files: bool = False, skip: Skip | None = None
+    where: Where, *, follow: bool = False, as_files: bool = False, skip: Skip | None = None, reading: int = READING
 ) -> dict[str, Place]:
     """Return the files that belong to a model, name to place: with an index its shards, with ONNX its data.
 
@@ -81,9 +91,9 @@ def list_model(
     if not as_files and name == ".metadata":
         shards = [other for other in list_siblings(path) if other.endswith(".distcp")]
         return listed | find_beside(path, dict.fromkeys(sorted(shards), name), follow=follow)
-    if not as_files and is_weights(name) and (part := _PART.fullmatch(name)):
+    if not as_files and is_weights(name) and (part := _match_part(name, reading)):
         others = list_siblings(path)
-        named = [one for one in others if (other := _PART.fullmatch(one)) and _whole(other) == _whole(part)]
+        named = [one for one in others if (other := _match_part(one, reading)) and _whole(other) == _whole(part)]
         found = listed | find_beside(path, dict.fromkeys(named, name), follow=follow)
         return dict(sorted(found.items(), key=lambda item: item[0].encode()))
     return listed
@@ -134,14 +144,14 @@ def _build_map(pairs: list[tuple[str, object]]) -> dict[str, object]:
     return built
 
 
-def choose_model(path: Location, files: Sequence[HashedFile], main: str | None) -> FoundModel:
+def choose_model(path: Location, files: Sequence[HashedFile], main: str | None, reading: int = READING) -> FoundModel:
     """Return the one model among the files, or the one that is in the file ``main``; an empty one where there is none.
 
     Raises:
         OperatingError: INDEX-03 to INDEX-05, WEIGHTS-14, WEIGHTS-43, MODEL-01 several models,
             MODEL-02 ``main`` holds none, MODEL-10 nothing says which weights are the model.
     """
-    found = list_models({file.name: file for file in files})
+    found = list_models({file.name: file for file in files}, reading)
     if not found and (averages := _list_averages(files)):
         fact = f"{quote(str(path))} keeps several moving averages and no other weights"
         raise OperatingError("MODEL-10", fact, f"say which is the model: --weights {shlex.quote(averages[0])}")
@@ -207,6 +217,8 @@ def _list_averages(files: Iterable[HashedFile]) -> list[str]:
 def _take_weights(file: HashedFile, key: str) -> HashedFile | None:
     """Return a file with other weights as its model; None where it has none under this key."""
     before, front = file.metadata.get(WEIGHTS, ""), f"{key}."
+    arrays = tuple(name for name in file.hints.arrays if name.startswith(front))
+    file = replace(file, hints=file.hints._replace(arrays=arrays))
     if f"{before}.".startswith(front):
         return file
     found, rest = list[HashedTensor](), list[HashedTensor]()
@@ -240,7 +252,7 @@ def name_optimizer(files: Iterable[HashedFile]) -> list[Tensor]:
     ]
 
 
-def list_models(files: Mapping[str, HashedFile]) -> list[FoundModel]:
+def list_models(files: Mapping[str, HashedFile], reading: int = READING) -> list[FoundModel]:
     """Return every model among the files; raises OperatingError as ``choose_model``."""
     found = [_join_shards(file.name, file.index, files) for file in files.values() if file.index is not None]
     read = [file for file in files.values() if file.format is not None]
@@ -248,7 +260,7 @@ def list_models(files: Mapping[str, HashedFile]) -> list[FoundModel]:
     if len(arrays) > 1:
         found.append(_join(arrays))
     taken = {name for one in found for name in one.files}
-    shards = _group_shards(file for file in read if file.name not in taken)
+    shards = _group_shards((file for file in read if file.name not in taken), reading)
     taken |= {file.name for group in shards for file in group}
     found += [_join(group) for group in shards]
     found += [_join([file]) for file in read if file.name not in taken]
@@ -283,12 +295,20 @@ def _join_shards(name: str, index: Mapping[str, str], files: Mapping[str, Hashed
     return joined
 
 
+def _match_part(name: str, reading: int) -> re.Match[str] | None:
+    """Return the pieces of a name that counts shards; None for any other name."""
+    if (part := _PART.fullmatch(name)) or reading == 1:
+        return part
+    part = _OTHER_PART.fullmatch(name)
+    return part if part and int(part["number"]) <= int(part["count"]) and not _NOT_SHARDS.search(part["stem"]) else None
+
+
 def _whole(part: re.Match[str]) -> tuple[str, int, str]:
     """Return what the names of one model's shards have in common."""
     return part["stem"], int(part["count"]), part["suffix"]
 
 
-def _group_shards(files: Iterable[HashedFile]) -> list[list[HashedFile]]:
+def _group_shards(files: Iterable[HashedFile], reading: int) -> list[list[HashedFile]]:
     """Return the files that are shards of one model by their names, in their order.
 
     Raises:
@@ -296,7 +316,7 @@ def _group_shards(files: Iterable[HashedFile]) -> list[list[HashedFile]]:
     """
     groups = dict[tuple[str, int, str], dict[int, HashedFile]]()
     for file in files:
-        part, parts = _PART.fullmatch(file.name), file.metadata.get("split.count", "1")
+        part, parts = _match_part(file.name, reading), file.metadata.get("split.count", "1")
         is_part = file.format == "gguf" and parts not in {"0", "1"}
         if is_part and (part is None or parts != str(int(part["count"]))):
             refuse("WEIGHTS-43", f"{file.name} is one of {parts} parts, its name says otherwise")
@@ -308,7 +328,7 @@ def _group_shards(files: Iterable[HashedFile]) -> list[list[HashedFile]]:
         absent = next((number for number in range(first, first + count) if number not in shards), None)
         if absent is not None:
             there = next(iter(shards.values())).name
-            part = cast("re.Match[str]", _PART.fullmatch(there))
+            part = cast("re.Match[str]", _match_part(there, reading))
             name = f"{there[: part.start('number')]}{absent:0{len(part['number'])}}{there[part.end('number') :]}"
             refuse("INDEX-05", f"{quote(name)} is not there: {len(shards)} of the {count} shards of one model are")
     return [[shards[number] for number in sorted(shards)] for shards in groups.values()]

@@ -147,7 +147,7 @@ def _load(name: str, key: FileKey, record: dict[str, Any], digests: frozenset[st
         for title, dtype, shape, content, ours in record["tensors"]
     )
     beside = tuple((other, FileKey(*numbers)) for other, numbers in record["beside"])
-    by_content, unread, model_key, bookkeeping, networks = record["hints"]
-    hints = Hints(by_content, unread, model_key, tuple(bookkeeping), tuple(networks))
+    by_content, unread, model_key, bookkeeping, networks, arrays, state = record["hints"]
+    hints = Hints(by_content, unread, model_key, tuple(bookkeeping), tuple(networks), tuple(arrays), tuple(state))
     metadata = record["metadata"]
     return replace(file, format=record["format"], tensors=tensors, metadata=metadata, beside=beside, hints=hints)

@@ -151,6 +151,8 @@ class Hints(NamedTuple):
         model_key: The prefix of the model's tensors among those that version 1 takes for the model.
         bookkeeping: The prefixes, among the same tensors, of losses, counters and training state.
         networks: The full prefixes of further networks, which the rules above or version 1 would leave out.
+        arrays: The full names of pickled NumPy arrays that may be weights. Their values are not read.
+        state_arrays: The full names of the other pickled NumPy arrays, which are training state or settings.
     """
 
     by_content: bool = False
@@ -158,6 +160,8 @@ class Hints(NamedTuple):
     model_key: str = ""
     bookkeeping: tuple[str, ...] = ()
     networks: tuple[str, ...] = ()
+    arrays: tuple[str, ...] = ()
+    state_arrays: tuple[str, ...] = ()
 
 
 NO_HINTS = Hints()

@@ -31,6 +31,7 @@ from glasslog_lab.weights.containers import as_unread, describe_unread, read_con
 from glasslog_lab.weights.files import HashedFile, HashedTensor, OpenFile, Progress, open_file
 from glasslog_lab.weights.hashing import DIGESTS, Digest, Sink, hash_in_steps, take_steps
 from glasslog_lab.weights.joining import (
+    READING,
     FoundModel,
     choose_model,
     describe_weights,
@@ -50,7 +51,6 @@ if TYPE_CHECKING:
     from glasslog_kernel.files import Lane
     from glasslog_lab.weights.windows import Opener
 
-READING = 2  # the version of the rules that say which tensors are the model (K23)
 CONTENT_FREE_BYTES = 1 << 30  # so much may tensors come to, whatever the size of their file
 CONTENT_RATIO_MAX = 8  # and so many times the file
 _WORKERS_MAX = 8
@@ -163,7 +163,7 @@ def measure(  # noqa: PLR0913  each says another thing about one reading
     """
     location = as_location(path)
     wanted = frozenset(digests) - ({"tensors"} if as_files else set())
-    listed = list_model(location, follow=follow, as_files=as_files, skip=skip)
+    listed = list_model(location, follow=follow, as_files=as_files, skip=skip, reading=reading)
     on_listed(listed.keys(), wanted)
     cores = 1 if threads == 1 else os.cpu_count() or 1
     known = None if cache is None or location.objects is not None else FileCache(cache)
@@ -200,7 +200,7 @@ def _choose_by_name(
         [replace(file, format=None, tensors=()) if file.hints.by_content else file for file in files], main
     )
     named = named if weights is None else take_weights(named, weights)
-    return named, choose_model(location, named, main)
+    return named, choose_model(location, named, main, reading=1)
 
 
 class _StoppedError(Exception):

@@ -30,6 +30,8 @@ _STANDARD = re.compile(r"(?:model|pytorch_model|adapter_model|diffusion_pytorch_
 _VARIANT = re.compile(r"\.(?:fp32|fp16|bf16|fp8|ema|non_ema)[.-]")
 # Computed from the configuration; whether transformers saves them depends on its version.
 _BUFFER = re.compile(r"\.(?:position_ids|token_type_ids|inv_freq|masked_bias)$|\.(?:attn|attention)\.bias$")
+# A part of the model and no export of it, such as SetFit's model_head.pkl.
+_HEAD = re.compile(r"(?:[^/]*[_-])?(?:heads?|classifier)\.(?:pkl|pickle|joblib|sav|pt|pth|bin)", re.IGNORECASE)
 _EXPORT_RATIO = 1.5  # a file of unknown content that is larger than this may be the model instead
 _CONFIGURED_BYTES = 1 << 20  # beside a configured model, however small, less than this is not another one
 _RATIO_MAX = 16  # float32 weights with Adam's state are 6 times their bfloat16 export
@@ -39,7 +41,7 @@ def narrow(file: HashedFile) -> HashedFile:
     """Return a checkpoint whose model is its networks without bookkeeping. One network loses its key in names."""
     key, bookkeeping = file.hints.model_key, file.hints.bookkeeping
     networks = tuple(f"{name}." for name in file.hints.networks)
-    if not key and not bookkeeping and not networks:
+    if not key and not bookkeeping and not networks and not file.hints.state_arrays:
         return file
     before, tensors = file.metadata.get(WEIGHTS, ""), list[HashedTensor]()
     front, others = f"{key}." if key else "", tuple(f"{name}." for name in bookkeeping)
@@ -52,13 +54,14 @@ def narrow(file: HashedFile) -> HashedFile:
         tensors.append(HashedTensor(replace(held.tensor, name=name), owner))
     metadata = {**file.metadata, WEIGHTS: "" if networks else f"{before}.{key}".strip(".")}
     pairs = zip(tensors, file.tensors, strict=True)
-    if moved := [new.tensor.name for new, old in pairs if old.owner is Owner.MODEL and new.owner is not Owner.MODEL]:
-        metadata[BOOKKEEPING] = _list_names(moved)
-    hints = Hints(file.hints.by_content, file.hints.unread)
+    moved = [new.tensor.name for new, old in pairs if old.owner is Owner.MODEL and new.owner is not Owner.MODEL]
+    if left_out := [*moved, *file.hints.state_arrays]:
+        metadata[BOOKKEEPING] = _list_names(left_out)
+    hints = Hints(file.hints.by_content, file.hints.unread, arrays=file.hints.arrays)
     file = replace(file, tensors=tuple(tensors), metadata=metadata, hints=hints)
     averages = metadata.get(AVERAGES, "").split()
     is_average_alone = len(averages) == 1 and not any(held.owner is Owner.MODEL for held in tensors)
-    return take_weights([file], averages[0])[0] if is_average_alone else file
+    return replace(take_weights([file], averages[0])[0], hints=hints) if is_average_alone else file
 
 
 @dataclass(frozen=True)
@@ -126,8 +129,12 @@ class Selection:
             if not self._outweighs(model, folder, name, gap):
                 step = f"if {quote(model.files[0])} is the whole model, give {_spell_main(model)}"
                 return FoundModel(reason=f"{gap.reason}; {step}")
-        others = _list_names([*dict.fromkeys([*(other.files[0] for other in found if other not in kept), *gaps])])
-        note = f"the model is {quote(model.files[0])}; only file digests cover {others}"
+        others = [*dict.fromkeys([*(other.files[0] for other in found if other not in kept), *gaps])]
+        heads = [name for name in others if _HEAD.fullmatch(name.removeprefix(folder))]
+        if heads and not _HEAD.fullmatch(model.files[0].removeprefix(folder)):
+            step = f"for the root of {quote(model.files[0])} alone, give {_spell_main(model)}"
+            return FoundModel(reason=f"{quote(heads[0])} may be the model's head, which a root would leave out; {step}")
+        note = f"the model is {quote(model.files[0])}; only file digests cover {_list_names(others)}"
         return replace(model, note=note) if others else model
 
     def _describe_nothing(self, gaps: Mapping[str, Gap]) -> str:
