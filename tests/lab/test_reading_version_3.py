@@ -99,6 +99,19 @@ def test_warc_records_are_the_payloads(tmp_path: Path, compress: Callable[[bytes
         assert index.exact.keys(0, 9) == [record_digest("bytes", payload) for payload in payloads]
 
 
+@pytest.mark.parametrize("name", ["a.wet", "part-00000"])
+def test_warc_with_lf_line_ends_is_read(tmp_path: Path, name: str) -> None:
+    whole = write_warc(CRAWL[1:])
+    found = measure(tmp_path / "lf", {name: whole.replace(b"\r\n", b"\n")})
+    assert found.records_root == measure(tmp_path / "crlf", {name: whole}).records_root
+
+
+@pytest.mark.parametrize("records", [CRAWL, CRAWL[:1], [("conversion", b"line\r\n" * 9)]])
+def test_warc_whose_blocks_were_converted_to_lf_names_that(tmp_path: Path, records: list[tuple[str, bytes]]) -> None:
+    with pytest.raises(OperatingError, match=r"DATA-19 WARC record 1 .* converted from CRLF"):
+        measure(tmp_path, {"a.wet": write_warc(records).replace(b"\r\n", b"\n")})
+
+
 def test_warc_cut_inside_a_record_is_refused(tmp_path: Path) -> None:
     whole = write_warc(CRAWL)
     for size in range(len(write_warc(CRAWL[:2])) + 1, len(whole)):

@@ -91,7 +91,7 @@ def tell_content(name: str, head: bytes) -> Content | None:
 
 def detect_container(head: bytes) -> Literal["warc", "parquet", "arrow", "samples"] | None:
     """Return the format that reads a file with these first bytes, after any decompression."""
-    if re.match(rb"WARC/[01]\.[0-9]+\r\n", head):
+    if re.match(rb"WARC/[01]\.[0-9]+\r?\n", head):
         return "warc"
     if head.startswith(b"PAR1\x15"):
         return "parquet"

@@ -6,6 +6,7 @@ warcio parses the headers and HTTP's chunks. Its own iterator accepts truncated 
 from __future__ import annotations
 
 import io
+import re
 import zlib
 from collections.abc import Iterator
 from importlib import import_module
@@ -23,8 +24,9 @@ from glasslog_lab.datasets.sources import Expanded
 from glasslog_lab.datasets.tar import in_pieces
 
 _HEADER_BYTES_MAX = 1 << 20
+_BLANK_LINE = re.compile(rb"\n\r?\n")
 _WITH_PAYLOAD = {"conversion", "resource", "response"}
-_END = b"\r\n\r\n"
+_END, _LF_END = b"\r\n\r\n", b"\n\n"  # the standard's, and what some tools write
 
 
 def read_warc(name: str, stream: Expanded, options: ReadOptions, notes: Notes) -> Iterator[Piece]:
@@ -46,7 +48,7 @@ class _WarcReader:
         except ImportError as error:
             raise lacks_package(name, "warcio") from error
         self._name, self._stream, self._options, self._notes = name, stream, options, notes
-        self._number = 0
+        self._number, self._end = 0, _END
 
     def list_payloads(self) -> Iterator[bytes | Record]:
         """Yield small payloads as bytes, and the records of large ones."""
@@ -65,18 +67,20 @@ class _WarcReader:
                 self._notes.add(f"its WARC records of type {quote(header.rec_type)} hold no content", self._name)
             for _ in block:
                 pass
-            if (end := self._stream.read(len(_END))) != _END:
-                self._refuse("is truncated" if _END.startswith(end) else "does not end where its Content-Length says")
+            if (end := self._stream.read(len(self._end))) != self._end:
+                is_cut = self._end.startswith(end)
+                self._refuse_length("is truncated" if is_cut else "does not end where its Content-Length says")
 
     def _read_header(self) -> tuple[Any, int]:
         head = self._stream.head
-        if _END not in head:
+        if not _BLANK_LINE.search(head):
             head = self._stream.peek(_HEADER_BYTES_MAX)
         if not head.startswith(b"WARC/"[: len(head)]):
             self._refuse(f"does not begin with WARC/ but with {quote(head[:20])}")
-        if (end := head.find(_END)) < 0:
+        if (blank := _BLANK_LINE.search(head)) is None:
             self._refuse("is truncated" if len(head) < _HEADER_BYTES_MAX else "has a header of more than 1 MiB")
-        data = io.BytesIO(self._stream.read(end + len(_END)))
+        self._end = _LF_END if blank[0] == _LF_END else _END
+        data = io.BytesIO(self._stream.read(blank.end()))
         try:
             header = self._loader.parse_record_stream(data, known_format="warc", no_record_parse=True)
         except self._malformed:
@@ -89,7 +93,7 @@ class _WarcReader:
     def _read_block(self, size: int) -> Iterator[bytes]:
         while size:
             if not (data := self._stream.read(min(size, CONTENT_BYTES_MAX))):
-                self._refuse(f"is truncated: {size} of its bytes are missing")
+                self._refuse_length(f"is truncated: {size} of its bytes are missing")
             size -= len(data)
             yield data
 
@@ -122,6 +126,12 @@ class _WarcReader:
         except zlib.error:
             return body
         return decoded if inflater.eof else body
+
+    def _refuse_length(self, fact: str) -> NoReturn:
+        if self._end == _END:
+            self._refuse(fact)
+        cause = "it has LF line ends, so it may have been converted from CRLF, which changes lengths"
+        self._refuse(f"does not match its Content-Length: {cause}", "get the original file, without text conversion")
 
     def _refuse(self, fact: str, step: str = "download the file again") -> NoReturn:
         raise OperatingError("DATA-19", f"WARC record {self._number} of {quote(self._name)} {fact}", step)
