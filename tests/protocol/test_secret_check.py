@@ -73,6 +73,9 @@ NAMED: list[Any] = [
     f"os.environ.setdefault('WANDB_API_KEY', '{COMMIT}')", f"api_key: str = '{COMMIT}'", f"<apiKey>{COMMIT}</apiKey>",
     f"- name: WANDB_API_KEY\n  value: {COMMIT}", f"https://discord.com/api/webhooks/1029384756/{make_word(68)}",
     f"https://api.telegram.org/bot1029384756:AA{make_word(33)}/send", "rpa_" + make_word(46), "tvly-" + make_word(32),
+    {"db_pw": make_word(12)}, {"tracker_pw": make_word(20)}, f"DB_PW={make_word(12)}", {"token_hf": make_word(34)},
+    f"--token-hf {make_word(34)}", {"password_db": f"{make_word(5)}!{make_word(6)}"}, {"password_lab": make_word(12)},
+    "fw_" + make_word(24), "csk-" + make_word(48).lower(), f"jina_{make_word(32, HEX)}{make_word(28)}",
 ]  # fmt: skip
 ORDINARY: list[Any] = [
     "runs/hf_checkpoint100000", "hf_LlamaForCausalLMWithValueHead", f"hf_{COMMIT}", "hf_20260102030405060708",
@@ -92,7 +95,9 @@ ORDINARY: list[Any] = [
     {"PWD": "/data1/lab"}, {"PWD": "/p/scratch/lab"}, "PWD=/Volumes/SSD/lab train.py", {"GPG_KEY": COMMIT.upper()},
     {"comet_experiment_key": make_word(32, HEX)}, {"dataset_key": make_word(32, HEX)}, {"api_key_sha256": COMMIT},
     {"api_key_id": UUID}, "columns = ['password', 'username']", "['--ask-password', '--verbose']",
-    f"--wandb-commit {COMMIT}", "password: str = None",
+    f"--wandb-commit {COMMIT}", "password: str = None", {"cls_pw": "0.631"}, "obj_pw=0.911", f"fw_{COMMIT}",
+    {"password_db": "${DB_PASSWORD}"}, {"password_policy": "at-least-12-letters"}, {"token_hf": "<your token>"},
+    "jina_embeddings_v3_retrievalQuery_MatryoshkaLoss_1024_final_run", "fw_LlamaForCausalLMWithValueHead",
 ]  # fmt: skip
 
 

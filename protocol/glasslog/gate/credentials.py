@@ -84,6 +84,9 @@ _TOKENS = (
     ("a Pinecone key", "pcsk_", _DASHED),
     ("a RunPod key", "rpa_", "[A-Za-z0-9]{40,}"),
     ("a Tavily key", "tvly-(?:dev-|prod-)?", "[A-Za-z0-9]{30,}"),
+    ("a Fireworks key", "fw_", "(?=[a-z0-9]{0,24}[A-Z])[A-Za-z0-9]{20,}"),
+    ("a Cerebras key", "csk-", "[A-Za-z0-9]{42,}"),  # longer than a commit
+    ("a Jina key", "jina_", "[A-Za-z0-9]{24}[A-Za-z0-9_-]{24,}"),
     ("a LangSmith key", "lsv2_(?:pt|sk)_|ls__", _DASHED),
     ("a Databricks token", "dapi|dose", "[0-9a-f]{32}"),
     ("a Docker token", "dckr_[po]at_", _DASHED),
@@ -218,7 +221,7 @@ _SERVICES = (
     "cohere|together|groq|replicate|fireworks|deepseek|huggingface|langsmith|langchain|databricks|roboflow|"
     "pinecone|runpod|openrouter"
 )
-_SOUNDS = re.compile(f"pass|pwd|secret|key|cred|token|auth|bearer|cookie|login|pat\\b|sas\\b|{_SERVICES}")
+_SOUNDS = re.compile(f"pass|pw|secret|key|cred|token|auth|bearer|cookie|login|pat\\b|sas\\b|{_SERVICES}")
 _NAME_WORD = re.compile("[A-Z]+(?![a-z])|[A-Z]?[a-z]+")
 _QUALIFIERS = "(?: (?:prod|dev|test|staging|read|write|ro|rw|old|new|backup|default|values?|val|str|string|b|base|v))*$"
 _LOOKUPS = (
@@ -226,6 +229,7 @@ _LOOKUPS = (
 )
 # Words that say whose secret it is, as in ``api_key_judge``, unlike those that name a fact about it.
 _OWNER = r"(?: (?!(?:ids?|name|file|path|dir|arn|ref|ur[il]|hash|sha|md|digest|fingerprint|version)\b)[a-z]+){1,2}"
+_ACCOUNTS = "db|database|mysql|postgres|pg|mongo|redis|smtp|admin|root"
 _NAMED_BY_PARENT = ("key", "value", "values", "default", "api", "login")
 # Patterns over a name's lowercase words, joined by spaces; the first match decides. The last word counts most:
 # ``tokenizer``, ``token_count`` and ``password_policy`` name no secrets.
@@ -233,13 +237,16 @@ _ROLES: tuple[tuple[Role | None, re.Pattern[str]], ...] = tuple(
     (role, re.compile(pattern + _QUALIFIERS))
     for role, pattern in tuple[tuple[Role | None, str], ...]((
         ("password", r"(?:passwords?|passwd|passphrase|\bpwd)"),
+        ("password", rf"\b(?:(?:{_ACCOUNTS}) ?pw|(?:password|passwd|pwd?) (?:{_ACCOUNTS}))"),
         (None, rf"\b(?:{_LOOKUPS}) ?keys?"),
         ("secret", r"(?:secrets?|credentials?|\bcreds)"),
         ("secret", r"(?:api|access|secret|private|auth|account|encryption|master|subscription|storage) ?keys?"),
         ("secret", r"\bazure account key .*"),  # Hadoop puts the account's host name last
         ("token", rf"(?:{_SERVICES})(?: [a-z]+)? ?(?:keys?|api|login)"),
         ("token", r"(?:token|\b(?:auth|authorization|bearer|cookie|pat|pass|sas))"),
-        ("token", rf"(?:(?:api|secret|access|{_SERVICES}) ?key|(?:hf|api|auth|access) token|password){_OWNER}"),
+        ("token", rf"(?:(?:api|secret|access|{_SERVICES}) ?key|(?:hf|api|auth|access) token){_OWNER}"),
+        ("token", rf"\btoken (?:hf|hub|api|github|gitlab|slack|{_SERVICES})"),
+        ("secret", rf"(?:\bpw|password{_OWNER})"),  # YOLO's cls_pw is a weight, so the value has to look generated
         ("key", rf"(?:keys?|\btokens|\b(?:{_SERVICES}))"),
     ))
 )  # fmt: skip
@@ -268,7 +275,7 @@ _SIGN = (
     r" is |(?<=[\"']), ?(?=[\"'])|>|[ \t]{1,40}+(?:\\\n\s{0,40}+)?"
 )
 _ASSIGNMENT = re.compile(
-    r"(?i)(?:key|token|secret|pass|pwd|cred|auth|cookie|wandb|pat\b|sas\b)[\w-]{0,24}+"
+    r"(?i)(?:key|token|secret|pass|pw|cred|auth|cookie|wandb|pat\b|sas\b)[\w-]{0,24}+"
     rf"(?=[\"'\\\]]{{0,4}}+(?P<sign>{_SIGN})(?P<quote>[\"'\\]{{0,4}}+)"
     r"(?:(?:token|api-?key|key) )?(?P<value>(?!--[a-z])[^\s\"'\\,;&]{4,200}+))"
 )
