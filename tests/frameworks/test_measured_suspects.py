@@ -217,7 +217,7 @@ def test_unusable_outputs_are_counted_and_never_scored(
 
 def test_a_model_larger_than_memory_names_the_served_route(tmp_path: Path) -> None:
     transformers.LlamaConfig(hidden_size=1 << 20, num_hidden_layers=1).save_pretrained(tmp_path)
-    with pytest.raises(OperatingError, match=r"needs [\d,.]+ GB.*coins measure http://HOST:PORT/v1 --model NAME"):
+    with pytest.raises(OperatingError, match=r"needs [\d,.]+ GB.*coins measure ADDRESS --model NAME --plan"):
         LanguageModel.open(str(tmp_path))
 
 

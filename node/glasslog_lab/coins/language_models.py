@@ -43,8 +43,8 @@ _WEIGHTS = (*STANDARD_WEIGHTS, "pytorch_model.bin", "pytorch_model.bin.index.jso
 _NO_MEMORY = re.compile(r"out of memory|allocate memory|offload.* to (the )?disk|offload_folder", re.IGNORECASE)
 _LOADED: WeakSet[LanguageModel] = WeakSet()
 _SERVE = (
-    "use a larger machine; or serve a suspect with vLLM or llama.cpp, and measure it at its address: "
-    "glasslog coins measure http://HOST:PORT/v1 --model NAME --plan FOLDER -o TABLE, with your other options"
+    "use a larger machine; or serve a suspect with vLLM or llama.cpp, and measure it at its /v1 address: "
+    "glasslog coins measure ADDRESS --model NAME --plan FOLDER -o TABLE, with your other options"
 )
 _PLAIN = {"num_beams": 1, "top_k": 0, "top_p": 1.0, "repetition_penalty": 1.0, "no_repeat_ngram_size": 0}
 """Nothing but the temperature comes between a model and its answer, whatever its folder recommends."""
