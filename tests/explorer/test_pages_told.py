@@ -189,7 +189,9 @@ def test_one_file_of_several_is_never_the_whole_model(told: dict[str, Told]) -> 
 
 def test_what_only_names_a_digest_is_no_thing(told: dict[str, Told]) -> None:
     files = told["files"]
-    nothing = {"things": [], "competing": None, "warnings": [], "others": [], "hasMore": False, "isCut": False}
+    nothing: dict[str, object] = {
+        "things": [], "competing": None, "warnings": [], "others": [], "hasMore": False, "isCut": False,
+    }  # fmt: skip
     assert files("identify", (root("nothing"),)) == nothing
     assert files.answers["identify", (root("nothing"),)]["lookups"] == 1
     assert files("identify", (root("halfway"),)) == {**nothing, "others": files.at("tune-1")}

@@ -15,7 +15,7 @@ from glasslog_host.errors import OperatingError
 from glasslog_lab.weights.containers import read_container
 from glasslog_lab.weights.dtypes import SAFETENSORS_BITS
 from glasslog_lab.weights.joining import read_index
-from glasslog_lab.weights.layout import Span, TensorBytes
+from glasslog_lab.weights.layout import Chunked, Span, TensorBytes
 from glasslog_lab.weights.pickles import read_pickle
 from glasslog_lab.weights.safetensors import read_safetensors
 from glasslog_lab.weights.sources import read_source
@@ -100,7 +100,7 @@ def run_container(name: str, data: bytes) -> None:
         return
     for tensor in container.tensors:
         check_source(tensor.source, name, len(data))
-        if tensor.source.length > WORK_BYTES_MAX or tensor.source.file != name:
+        if tensor.source.length > WORK_BYTES_MAX or tensor.source.file != name or isinstance(tensor.source, Chunked):
             continue
         pieces = list(read_source(tensor.source, window))
         with accepted():
@@ -110,6 +110,11 @@ def run_container(name: str, data: bytes) -> None:
 
 
 def check_source(source: TensorBytes, name: str, size: int) -> None:
+    if isinstance(source, Chunked):
+        for chunk in source.chunks:
+            assert 0 <= chunk.begin <= chunk.end <= BESIDE_BYTES, "bytes outside the file"
+            assert ".." not in chunk.file.split("/"), "a file outside the folder"
+        return
     size = size if source.file == name else BESIDE_BYTES
     runs = [(source.begin, source.end)] if not hasattr(source, "runs") else source.runs
     assert source.length >= 0, "a negative length"
