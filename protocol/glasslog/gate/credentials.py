@@ -31,7 +31,7 @@ class Credential(NamedTuple):
 
 _UUID = "[0-9A-Fa-f]{8}(?:-[0-9A-Fa-f]{4}){3}-[0-9A-Fa-f]{12}"
 _HEXADECIMAL = re.compile(f"{_UUID}|(?<![A-Za-z0-9])(?![0-9]+(?![A-Za-z0-9]))[0-9A-Fa-f]{{16,}}+(?![A-Za-z0-9])")
-_FILLER = re.compile(r"xxxxxx|XXXXXX|0{12}|EXAMPLE|1234567890|(?i:abcdefgh)")
+_FILLER = re.compile(r"xxxxxx|XXXXXX|0{12}|^A+=*$|EXAMPLE|1234567890|(?i:abcdefgh)")
 _PIECE = re.compile("[A-Za-z0-9]{4,}")
 _SEGMENT = re.compile("[A-Z]+(?![a-z])|[A-Z]?[a-z]+|[0-9]+")
 _UNPRONOUNCEABLE = re.compile("(?i)^.?.$|^[^aeiouy]+$|[^aeiouy]{5}|[jvz][^aeiouy]|q[^uw]|[^aeiouny]x|^x")
