@@ -27,7 +27,6 @@ _BATCH_FILES = 4_096
 _IS_POSIX = os.name == "posix"
 _MOUNTS = Path("/proc/self/mountinfo")
 _TRUSTED = {b"btrfs", b"ext3", b"ext4", b"f2fs", b"xfs"}  # a write to a clean page updates the change time
-_LOCAL = _TRUSTED | {b"ext2", b"tmpfs", b"zfs"}  # these have no server to ask
 _IMAGE_MAJORS = {7, 43}  # loop and network block devices, whose numbers are reused for the next image
 _ALL_READ = stat.S_IRUSR | stat.S_IRGRP | stat.S_IROTH
 
@@ -233,11 +232,6 @@ def glance_at_all(places: Iterable[str | Path]) -> list[PlainKey | None]:
         except OSError:
             keys.append(None)
     return keys
-
-
-def list_local_devices() -> set[int]:
-    """Return the devices whose files are this machine's own, as far as Linux says so."""
-    return {device for device, kind, _ in _list_mounts() if kind in _LOCAL}
 
 
 def list_trusted_devices() -> set[int]:

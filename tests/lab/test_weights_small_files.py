@@ -212,7 +212,7 @@ def test_only_files_of_a_local_file_system_stay_unopened(
     places = [model / name for name in ("0.txt", "2.txt", "none", "4.txt", "6.txt", "é", "8.txt", "link")]
     keys = [walking.look_at(place) for place in places]
     monkeypatch.setattr(walking, "look_at", opening := Mock(wraps=walking.look_at))
-    assert walking.look_at_all(places, walking.list_local_devices()) == keys
+    assert walking.look_at_all(places, walking.list_trusted_devices()) == keys
     opened = {call.args[0] for call in opening.call_args_list}
     assert {place.name for place in places if place not in opened} == (
         {"2.txt", "none", "4.txt"} if is_local else set()
