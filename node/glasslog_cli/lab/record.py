@@ -356,7 +356,7 @@ def replay(
 
 
 def _find(field: str, words: Sequence[str], places: Places | None = None) -> list[Resource]:
-    """Return the data sets or the parent of a run, each by its root, and by its attestation's id if known."""
+    """Return the datasets or the parent of a run, each by its root, and by its attestation's id if known."""
     references, found = References(places or Places()), list[Resource]()
     algorithm = RECORDS if field == "datasets" else TENSORS
     for word in words:

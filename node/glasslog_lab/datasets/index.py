@@ -49,7 +49,7 @@ class DatasetFile:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class MeasuredAs:
-    """What a data set was measured as. ``reading`` is the version of the rules (D16); ``record_form`` as in D3.
+    """What a dataset was measured as. ``reading`` is the version of the rules (D16); ``record_form`` as in D3.
 
     ``contents`` are the kinds of content in its records (D29); indexes of releases before 0.3.0 have none.
     """

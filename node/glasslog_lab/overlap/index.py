@@ -125,7 +125,7 @@ def _explain_nothing(found: Found, one_in: int) -> OperatingError:
 
 
 class OverlapIndex:
-    """An index, open for proofs. ``records_root`` is that of the data set that it was made from.
+    """An index, open for proofs. ``records_root`` is that of the dataset that it was made from.
 
     ``without_text`` of its ``records`` gave no text; both are 0 where the index does not say.
     """

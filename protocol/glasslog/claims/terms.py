@@ -44,7 +44,7 @@ class Grant:
 
 @dataclass(frozen=True, slots=True)
 class Terms:
-    """What is stated of one data set or model, by the ``author`` through whom the lineage goes.
+    """What is stated of one dataset or model, by the ``author`` through whom the lineage goes.
 
     ``licences`` are SPDX expressions, each with who states it. ``grants`` are anybody's.
     ``licensed_at`` has the log index of each.

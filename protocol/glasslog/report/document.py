@@ -329,7 +329,7 @@ class Reply:
 
 @dataclass(frozen=True, slots=True)
 class ShownPart:
-    """A model, training run or data set in a lineage; ``author`` is empty where no attestation was resolved for it.
+    """A model, training run or dataset in a lineage; ``author`` is empty where no attestation was resolved for it.
 
     The date is that of the statement. ``pin`` says who cites a pinned base, by which repository and commit (Q13).
     """

@@ -169,7 +169,7 @@ def seal_mismatch(case: Case) -> Iterator[Judged]:
     does_not_show="That differently committed data sets share no record: record proofs show that.",
 )
 def contamination(case: Case) -> Iterator[Judged]:
-    """Compare the evaluation's records root with every data set of the model's lineage.
+    """Compare the evaluation's records root with every dataset of the model's lineage.
 
     Another author's evaluation counts for a claim only if a release cites it.
     """
