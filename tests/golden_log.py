@@ -39,13 +39,14 @@ from glasslog.membership import Membership, read_genesis
 from glasslog.merkle import hash_leaf, root
 from glasslog.statement import encode_statement, from_json
 from glasslog.tiles import join_entries, split_entries
+from support.paths import TESTS
 
 try:
     from whole_blocks import verify_block  # in two steps today
 except ImportError:
     from glasslog.block import verify_block  # type: ignore[attr-defined, no-redef]  # the release's
 
-VECTORS = Path(__file__).parent / "vectors" / "rules" / "1"
+VECTORS = TESTS / "vectors" / "rules" / "1"
 START = 1_800_000_000_000
 LABS = ("lab-1.example", "lab-2.example")
 DIGEST = "5e" * 32

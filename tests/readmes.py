@@ -9,7 +9,8 @@ import subprocess
 import time
 from pathlib import Path
 
-ROOT = Path(__file__).parents[1]
+from support.paths import ROOT
+
 PATIENCE = 180.0
 
 

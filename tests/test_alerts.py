@@ -10,7 +10,9 @@ from typing import Any
 import pytest
 import yaml
 
-RULES = Path(__file__).parents[1] / "deploy" / "prometheus-rules.yaml"
+from support.paths import ROOT
+
+RULES = ROOT / "deploy" / "prometheus-rules.yaml"
 NODE = 'job="glasslog",instance="a:1"'
 
 # For each alert its series, one value a minute: all is well for 20 minutes. Then the minute at which it fires first.

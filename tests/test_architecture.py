@@ -13,7 +13,8 @@ from pathlib import Path
 
 import pytest
 
-ROOT = Path(__file__).parents[1]
+from support.paths import ROOT
+
 PROTOCOL = ROOT / "protocol" / "glasslog"
 
 # Everything the pure part may use. Nothing here reads a clock, draws a random number, or touches a file or socket.

@@ -20,8 +20,8 @@ from packaging.utils import canonicalize_name
 from release import build_wheel, write_list, write_page
 
 from glasslog_node.network import no_fastecdsa
+from support.paths import ROOT
 
-ROOT = Path(__file__).parents[1]
 DEPLOY = ROOT / "deploy"
 PINNED = re.compile(r"^([a-z0-9-]+)==(\S+)(?: ; [^\\]+)? \\$")
 HASH = re.compile(r"^    --hash=sha256:[0-9a-f]{64}( \\)?$")

@@ -15,11 +15,11 @@ import yaml
 
 from glasslog_node.telemetry import Metrics
 from node.test_telemetry import NODE
+from support.paths import ROOT, SPECS
 
-ROOT = Path(__file__).parents[1]
 RULES = ROOT / "deploy" / "prometheus-rules.yaml"
 DASHBOARD = ROOT / "deploy" / "grafana-dashboard.json"
-PAGE = (ROOT / "specs" / "monitoring.md").read_text()
+PAGE = (SPECS / "monitoring.md").read_text()
 NAME = re.compile(r"\b(?:glasslog|process)_[a-z_]+\b")
 ROW = re.compile(r"^\| (`.+?`) \| (0|\d+ (?:min|h)) \| ", re.MULTILINE)
 

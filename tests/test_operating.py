@@ -8,9 +8,10 @@ from pathlib import Path
 from typing import Any
 
 from glasslog_node.config import WitnessSettings, parse_config
+from support.paths import SPECS
 from surface.settings import describe_settings
 
-PAGE = (Path(__file__).parents[1] / "specs" / "operating.md").read_text()
+PAGE = (SPECS / "operating.md").read_text()
 ROW = re.compile(r"^\| `([a-zA-Z_.]+)` \| ([^|]+) \| ([^|]+) \| [^|]+ \|$", re.MULTILINE)
 
 

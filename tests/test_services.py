@@ -12,9 +12,10 @@ from pathlib import Path
 import pytest
 import yaml
 
+from support.paths import ROOT
 from surface.commands import describe_commands
 
-DEPLOY = Path(__file__).parents[1] / "deploy"
+DEPLOY = ROOT / "deploy"
 UNIT = (DEPLOY / "glasslog.service").read_text()
 RUNS = ["node", "run", "--config", "/srv/glasslog/config.toml"]
 

@@ -10,7 +10,8 @@ from pathlib import Path
 import pytest
 from citations import list_statements, read_comments
 
-ROOT = Path(__file__).parents[1]
+from support.paths import ROOT
+
 MODULE_LINES_MAX = 600
 # One state machine is one file, whatever its length: cut in two for a limit, its halves only reached into each other.
 ONE_IDEA = "protocol/glasslog/agreement/replica.py:module of "

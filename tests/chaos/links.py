@@ -24,11 +24,12 @@ from pathlib import Path
 import trio
 
 from chaos.hosts import MIDDLE, PORT, Hosts, Pair, address_of, address_seen
+from support.paths import TESTS
 
 CHUNK_BYTES = 1 << 16
 HELD_CHUNKS = 64  # on their way at once in each direction of a connection
 RESEND_SECONDS = (0.2, 0.8)  # what a lost packet costs a TCP connection
-_TESTS = Path(__file__).parents[1]
+_TESTS = TESTS
 
 
 @dataclass(frozen=True)

@@ -25,8 +25,8 @@ from glasslog_node.config import load_config
 from glasslog_node.store.mark import default_mark_path
 from glasslog_trials.fleet import LOG_FILE, Fleet
 from glasslog_trials.testnet import Testnet, load_testnet
+from support.paths import ROOT
 
-ROOT = Path(__file__).parents[2]
 DISK_BYTES = 1 << 30
 CLOCK_FILE = "clock"  # how far a node's wall clock is off, as libfaketime reads it
 FIRST_VERSION, NEW_VERSION = "version-1", "version-2"

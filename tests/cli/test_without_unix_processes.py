@@ -18,8 +18,9 @@ from glasslog.bundle.making import make_dated_bundle
 from glasslog_cli.__main__ import run
 from glasslog_cli.output import explain
 from glasslog_node.store import Store, create_mark, default_mark_path
+from support.paths import TESTS
 
-PROGRAM = Path(__file__).parents[1] / "without_unix.py"
+PROGRAM = TESTS / "without_unix.py"
 LIGHT = """
 from glasslog_reader.light import LightClient
 log = LightClient.open("seen", policy="policy")

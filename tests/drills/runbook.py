@@ -11,7 +11,9 @@ from dataclasses import dataclass
 from pathlib import Path
 from textwrap import dedent
 
-DRILLS = Path(__file__).parents[2] / "deploy" / "drills"
+from support.paths import ROOT
+
+DRILLS = ROOT / "deploy" / "drills"
 STRICT = "set -eux"  # the shell ends at the first command that fails, and says which it runs
 _BLOCK = re.compile(r"^( *)```sh\n(.*?)^\1```$", re.DOTALL | re.MULTILINE)
 

@@ -14,9 +14,8 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from node_js import install_packages
+from support.paths import ROOT, SPECS
 
-ROOT = Path(__file__).parents[2]
-SPECS = ROOT / "specs"
 LISTS = ROOT / "deploy" / "quint"
 HOME = Path(sys.prefix) / "quint"
 RUN_SECONDS = 300

@@ -11,11 +11,12 @@ import pytest
 from typer.testing import CliRunner
 
 from glasslog_cli.app import build_app
+from support.paths import SPECS
 
 torch = pytest.importorskip("torch", reason="torch is not installed: `deploy/run frameworks` has it")
 pytest.importorskip("tokenizers", reason="tokenizers is not installed: `deploy/run frameworks` has it")
 
-PAGES = Path(__file__).parents[2] / "specs"
+PAGES = SPECS
 
 
 @pytest.fixture

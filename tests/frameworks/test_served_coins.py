@@ -26,6 +26,7 @@ from glasslog_cli.app import build_app
 from glasslog_lab.coins.huggingface import CoinsProcessor
 from glasslog_lab.coins.key import ServingKey
 from glasslog_lab.coins.places import Text
+from support.paths import SPECS
 from web_server import run_server
 
 torch: Any = pytest.importorskip("torch", reason="torch is not installed: `deploy/run frameworks` has it")
@@ -351,7 +352,7 @@ def folder(model: Any, tokenizer: Any, key_file: Path, tmp_path: Path, monkeypat
 
 
 def test_example_of_the_page_runs(folder: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    page = (Path(__file__).parents[2] / "specs" / "coins.md").read_text(encoding="utf-8")
+    page = (SPECS / "coins.md").read_text(encoding="utf-8")
     examples = [block.partition("```")[0] for block in page.split("```python\n")[1:]]
     [example] = [one for one in examples if 'name = "HuggingFaceTB/SmolLM2-135M-Instruct"' in one]
     exec(example.replace("HuggingFaceTB/SmolLM2-135M-Instruct", str(folder / "model")), {})

@@ -14,8 +14,9 @@ from types import FrameType
 from typing import Any
 
 from fuzz.target import Target
+from support.paths import TESTS
 
-CORPUS = Path(__file__).parents[1] / "vectors" / "fuzz"
+CORPUS = TESTS / "vectors" / "fuzz"
 REGRESSIONS = "regressions"
 FILES_MAX = 40
 FILE_BYTES_MAX = 2_048

@@ -19,8 +19,8 @@ from fuzz.instrument import has_atheris
 from fuzz.registry import TARGETS
 from fuzz.target import Target
 from glasslog.errors import DecodeError
+from support.paths import ROOT
 
-ROOT = Path(__file__).parents[2]
 PLANTED = """
 import json, sys
 from pathlib import Path

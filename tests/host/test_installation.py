@@ -14,6 +14,7 @@ from typing import Any
 import pytest
 
 from glasslog_host.installation import advise_extra, advise_import, advise_packages
+from support.paths import ROOT
 
 COMMIT = "ab" * 20
 GIT = {"url": "https://git.example/glasslog", "vcs_info": {"vcs": "git", "commit_id": COMMIT}}
@@ -111,6 +112,6 @@ def test_failed_import_gets_the_extra_of_its_command(prefix: Path, importer: str
 
 
 def test_no_source_file_spells_an_install_of_glasslog() -> None:
-    root = Path(__file__).parents[2]
+    root = ROOT
     sources = [*root.glob("node/glasslog_*/**/*.py"), root / "protocol/glasslog/codes/codes.toml"]
     assert [str(path.relative_to(root)) for path in sources if "install 'glasslog" in path.read_text()] == []

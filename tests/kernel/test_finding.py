@@ -17,8 +17,7 @@ from glasslog.records import Blinding
 from glasslog_lab.datasets import kernel
 from glasslog_lab.datasets.measure import measure_dataset
 from kernel_switch import needs_kernel, without_kernel
-
-ROOT = Path(__file__).parents[2]
+from support.paths import ROOT
 
 
 @pytest.fixture

@@ -24,11 +24,12 @@ from glasslog.detection.overlap.sequences import WORDS, cut_words, hash_sequence
 from glasslog.statement import from_json
 from glasslog_lab.overlap.hashing import Hasher
 from overlap_cases import EXAMINER, CaseFolder, change_words, find_index, make_case, make_texts, run, write_rows
+from support.paths import SPECS
 
 EPOCH = sha256(b"drawn afterwards").digest()
 RULES = ("H6", "H7", "H8", "H10", "H11")
 OWN, STRANGE = make_texts(150, 60, 1), make_texts(150, 60, 2)
-PAGES = [page.read_text("utf-8") for page in sorted((Path(__file__).parents[2] / "specs").glob("*.md"))]
+PAGES = [page.read_text("utf-8") for page in sorted(SPECS.glob("*.md"))]
 
 
 class Asked:

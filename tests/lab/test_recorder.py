@@ -20,6 +20,7 @@ from glasslog_lab.recorder import Memory, Recorder
 from glasslog_lab.recorder.digests import content_root
 from glasslog_lab.recorder.journal import MAGIC, RECORD, Journal, JournalTail, frame, parse_journal, read_journal
 from glasslog_lab.recorder.statements import PUBLISHABLE, RunDetails, journal_statements, run_statement
+from support.paths import ROOT
 
 
 class Training:
@@ -230,7 +231,7 @@ os.kill(os.getpid(), signal.SIGKILL)
 @pytest.mark.processes
 @pytest.mark.parametrize("wait", [True, False])
 def test_a_killed_training_resumes_with_a_declared_seam(tmp_path: Path, wait: bool) -> None:
-    root = Path(__file__).parents[2]
+    root = ROOT
     script = KILLED.format(
         tests=str(root / "tests"), protocol=str(root / "protocol"), node=str(root / "node"), folder=str(tmp_path),
         steps=17, wait=wait,
@@ -321,7 +322,7 @@ def test_spliced_repeated_and_foreign_frames_are_refused(tmp_path: Path) -> None
 
 
 def test_a_full_disk_is_a_declared_gap_and_no_exception(tmp_path: Path) -> None:
-    root = Path(__file__).parents[2]
+    root = ROOT
     script = f"""
 import resource, signal, sys, time
 sys.path[:0] = [{str(root / "protocol")!r}, {str(root / "node")!r}]

@@ -26,8 +26,8 @@ torch: Any = pytest.importorskip("torch", reason="torch is not installed: no rea
 pytestmark = [pytest.mark.processes, pytest.mark.filterwarnings("ignore")]
 
 from glasslog_lab.recorder.torch import attach, gather_roots, list_tensors  # noqa: E402  only where torch is there
+from support.paths import ROOT
 
-ROOT = Path(__file__).parents[2]
 TRAIN = """
 import os, signal, sys, torch
 

@@ -9,8 +9,8 @@ from importlib.util import cache_from_source
 from pathlib import Path
 
 from mutants.mutant import Edit, Mutant
+from support.paths import ROOT
 
-ROOT = Path(__file__).parents[2]
 CORE = ROOT / "protocol" / "glasslog"
 
 

@@ -17,9 +17,10 @@ from glasslog_node.config import load_config
 from glasslog_trials import testnet as testnets
 from readmes import PATIENCE, blocks, commands
 from running_testnet import declared, wait_until
+from support.paths import SPECS
 from surface.outputs import run_command
 
-PAGE = Path(__file__).parents[2] / "specs" / "founding.md"
+PAGE = SPECS / "founding.md"
 COMMANDS = commands(PAGE)
 PLACES = ("DE", "FR", "JP", "BR")  # in the order of the hosts; the page speaks as the first
 

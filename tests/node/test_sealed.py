@@ -28,6 +28,7 @@ from glasslog_node.submit import AuthorLimits
 from node.api_world import Api, with_api
 from node.author_world import AUTHOR, Office, until
 from node.store_world import statement
+from support.paths import TESTS
 
 MEDIA = "application/vnd.glasslog.sealed+cbor"
 
@@ -210,7 +211,7 @@ trio.run(main)
 @pytest.mark.processes
 @pytest.mark.parametrize("press", ["press", "desk"])
 def test_nothing_acknowledged_is_lost_or_doubled_by_a_kill(tmp_path: Path, press: str) -> None:
-    tests = str(Path(__file__).parents[1])
+    tests = str(TESTS)
     child = subprocess.Popen(
         [sys.executable, "-c", CHILD, str(tmp_path / "store"), press, tests], stdout=subprocess.PIPE, text=True
     )

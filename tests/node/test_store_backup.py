@@ -22,8 +22,8 @@ from glasslog_node.store.backup import backup_full
 from glasslog_node.store.ledger import Ledger
 from glasslog_node.store.spool import SpoolBatch
 from node.store_world import World, held, vote
+from support.paths import TESTS
 
-TESTS = Path(__file__).parent.parent
 SECRET = b"what only the client may read " * 40
 
 

@@ -19,8 +19,7 @@ from glasslog_host.errors import StoreError
 from glasslog_node.store import Store, create_mark, default_mark_path
 from glasslog_node.store.mark import Mark, read_mark
 from node.store_world import World, held, vote
-
-TESTS = Path(__file__).parent.parent
+from support.paths import TESTS
 
 
 def new_store(path: Path, world: World) -> Store:

@@ -24,8 +24,8 @@ from glasslog.tiles import entries_path, split_entries, tile_path
 from glasslog_trials import testnet as testnets
 from reader.test_served_mirror import NGINX, serve_by_nginx
 from running_testnet import COMMAND, run_testnet
+from support.paths import TESTS
 
-TESTS = Path(__file__).parents[1]
 AUDIT = """
 import sys
 from urllib.request import urlopen

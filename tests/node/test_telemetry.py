@@ -9,13 +9,13 @@ import logging
 import weakref
 from collections.abc import Iterator
 from dataclasses import replace
-from pathlib import Path
 
 import pytest
 import structlog
 
 from glasslog_node.condition import Accusation, Cause, NodeStatus, PeerStatus, State
 from glasslog_node.telemetry import Metrics, configure_logging, read_anonymous_rss, release_memory
+from support.paths import SPECS
 
 
 @pytest.fixture(autouse=True)
@@ -114,7 +114,7 @@ def test_every_metric_is_explained() -> None:
     names = {
         line.split()[2].removesuffix("_total") for line in text.splitlines() if line.startswith("# HELP glasslog_")
     }
-    page = (Path(__file__).parents[2] / "specs" / "monitoring.md").read_text()
+    page = (SPECS / "monitoring.md").read_text()
     assert [name for name in sorted(names) if f"`{name}" not in page and not name.endswith("_created")] == []
 
 

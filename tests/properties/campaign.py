@@ -15,7 +15,8 @@ import sys
 import time
 from pathlib import Path
 
-TESTS = Path(__file__).resolve().parents[1]
+from support.paths import TESTS
+
 # A file ends with its first failure, which would be lost if the time were over before the file's end.
 COMMAND = [sys.executable, "-m", "pytest", "-v", "-x", "--tb=short", "-m", "hypothesis"]
 NOTHING_CHOSEN = 5  # pytest's status

@@ -6,7 +6,6 @@ import logging
 import re
 from collections.abc import Callable
 from functools import cache, partial
-from pathlib import Path
 from typing import Any
 
 import pytest
@@ -42,6 +41,7 @@ from glasslog.entry import (
 from glasslog.rules import KNOWN, NEWEST, Rules
 from glasslog.statement import STATEMENT_TYPE, encode_statement
 from golden_log import vary
+from support.paths import ROOT, SPECS
 from wire_values import (
     certificates,
     closings,
@@ -61,7 +61,7 @@ from wire_values import (
 cddl = pytest.importorskip("cddl_verifier", reason="the CDDL tool `cddl-verifier` is not installed")
 logging.getLogger("cddl_verifier").setLevel(logging.CRITICAL)  # it logs an error for each alternative that does not fit
 
-CDDL = (Path(__file__).parents[2] / "specs" / "wire.cddl").read_text()
+CDDL = (SPECS / "wire.cddl").read_text()
 ROOT = "any-bytes"
 H, S = bytes(32), bytes(64)
 

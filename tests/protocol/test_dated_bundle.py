@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import replace
 from functools import cache, partial
-from pathlib import Path
 
 import pytest
 
@@ -21,6 +20,7 @@ from glasslog.predicates.base import Subject, statement_id
 from glasslog.predicates.keys import state_rules
 from glasslog.predicates.values import STATEMENT, Resource
 from glasslog.predicates.withdrawal import Withdrawal
+from support.paths import SPECS
 
 
 @cache
@@ -163,7 +163,7 @@ def test_fewer_than_a_quorum_bound_nothing() -> None:
 
 def test_the_grammar_holds_bundles_of_both_versions() -> None:
     cddl = pytest.importorskip("cddl_verifier", reason="the CDDL tool `cddl-verifier` is not installed")
-    text = (Path(__file__).parents[2] / "specs" / "log.md").read_text()
+    text = (SPECS / "log.md").read_text()
     grammar = cddl.Validator(text.partition("```cddl\n")[2].partition("```")[0])
     world = dated()
     data = make_dated_bundle(world.reader(), entries(world)[-1])

@@ -6,7 +6,6 @@ import json
 import string
 from base64 import b64encode, urlsafe_b64encode
 from collections.abc import Sequence
-from pathlib import Path
 from typing import Any
 from urllib.parse import quote
 
@@ -30,8 +29,8 @@ from glasslog.predicates.vocabulary import PREDICATES
 from glasslog.statement import STATEMENT_TYPE, encode_statement
 from node.scitt_world import signed_statement
 from predicate_values import predicates
+from support.paths import ROOT, SPECS
 
-ROOT = Path(__file__).parents[2]
 HEX = "0123456789abcdef"
 TOKEN = "hf_" + make_word(34)
 KEYS: Sequence[ed25519.Ed25519PrivateKey | ec.EllipticCurvePrivateKey] = [
@@ -151,7 +150,7 @@ def test_digest_passes_however_it_is_written(digest: bytes) -> None:
 
 
 def test_prose_passes() -> None:
-    pages = [*(ROOT / "specs").rglob("*.md"), ROOT / "README.md"]
+    pages = [*SPECS.rglob("*.md"), ROOT / "README.md"]
     lines = [line for page in pages for line in page.read_text().splitlines()]
     assert len(lines) > 2_000
     assert [line for line in lines if search_text(line) is not None] == []
@@ -288,7 +287,7 @@ def test_refusal_names_each_finding_once_and_counts_those_past_the_limit() -> No
 
 
 def test_manual_has_every_code_of_the_gate() -> None:
-    page = (ROOT / "specs" / "errors.md").read_text().splitlines()
+    page = (SPECS / "errors.md").read_text().splitlines()
     assert [line for line in page if line.startswith("| GATE-")] == [
         f"| {code} | {what} | {step} |" for code, (what, step) in list_families()["GATE"].codes.items()
     ]

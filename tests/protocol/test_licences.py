@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import runpy
-from pathlib import Path
 
 import pytest
 from hypothesis import given
@@ -12,8 +11,8 @@ from packaging.licenses import InvalidLicenseExpression, canonicalize_license_ex
 
 from glasslog.predicates.licences import correct_licence, is_expression, judge_licence
 from glasslog.predicates.near import find_near
+from support.paths import ROOT
 
-ROOT = Path(__file__).parents[2]
 WORDS = (
     "MIT", "Apache-2.0", "GPL-2.0+", "GPL-3.0-or-later", "AND", "OR", "WITH", "(", ")", "Classpath-exception-2.0",
     "LicenseRef-ours", "mit",

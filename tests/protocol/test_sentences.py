@@ -7,13 +7,12 @@ import json
 import re
 from collections.abc import Iterator, Mapping
 from fnmatch import fnmatchcase, translate
-from pathlib import Path
 
 import pytest
 
 from glasslog.sentences import say, show_places
+from support.paths import ROOT
 
-ROOT = Path(__file__).parents[2]
 FILE = ROOT / "protocol" / "glasslog" / "sentences" / "en.json"
 ENGLISH: dict[str, str | dict[str, str]] = json.loads(FILE.read_text("utf-8"))
 CATEGORIES = {"zero", "one", "two", "few", "many", "other"}  # CLDR's

@@ -27,8 +27,8 @@ from glasslog_node.store.environment import open_environment
 from glasslog_node.store.ledger import Ledger
 from glasslog_reader.sources import open_source
 from stored_ledger import write_store
+from support.paths import TESTS
 
-TESTS = Path(__file__).parent.parent
 CHILD = Path(__file__).with_name("audit_child.py")
 
 

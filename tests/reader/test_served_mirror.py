@@ -17,8 +17,9 @@ from glasslog.tiles import entries_path, tile_path
 from glasslog_node.api.reads import IMMUTABLE
 from node.api_world import bound
 from small_log import SmallLog, make_checkpoint, make_validators
+from support.paths import ROOT
 
-CONF = Path(__file__).parents[2] / "deploy" / "nginx-mirror.conf"
+CONF = ROOT / "deploy" / "nginx-mirror.conf"
 NGINX = shutil.which("nginx", path=f"{os.environ.get('PATH', '')}:/usr/sbin")
 SIZE = 700
 OCTETS = "application/octet-stream"

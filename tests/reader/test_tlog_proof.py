@@ -10,8 +10,9 @@ from pathlib import Path
 import pytest
 
 from audit_ledger import LAB, World, write_tiles_folder
+from support.paths import TESTS
 
-SCRIPT = Path(__file__).parents[1] / "verify_tlog_proof.py"
+SCRIPT = TESTS / "verify_tlog_proof.py"
 INDEX = 40
 
 

@@ -31,8 +31,8 @@ from glasslog_reader.witnessing.feeding import Feeder
 from glasslog_reader.witnessing.published import of_source
 from small_log import ORIGIN, SmallLog, make_checkpoint, make_policy, make_validators, seed
 from stranger_policy import holds, judge
+from support.paths import TESTS
 
-TESTS = Path(__file__).parents[1]
 Table = dict[str, Any]
 
 

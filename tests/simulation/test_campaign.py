@@ -14,8 +14,8 @@ import pytest
 
 from simulation.campaign import SHARES, Group, Plan, Results, Span, join_spans, run_chunk
 from simulation.swarm import DRAWS, Swarm
+from support.paths import ROOT
 
-ROOT = Path(__file__).parents[2]
 ENVIRONMENT = {**os.environ, "PYTHONPATH": os.pathsep.join((str(ROOT / "tests"), str(ROOT / "protocol")))}
 
 

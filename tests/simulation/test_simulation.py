@@ -7,7 +7,6 @@ import subprocess
 import sys
 from collections import Counter
 from dataclasses import replace
-from pathlib import Path
 
 import pytest
 
@@ -16,8 +15,8 @@ from simulation.links import SPLITS
 from simulation.regressions import REGRESSIONS, Regression
 from simulation.replay import Tally, check, command_of, find_violation
 from simulation.swarm import BEHAVIOURS, DRAWS, FORKERS, LOSSES, Swarm, draw
+from support.paths import ROOT
 
-ROOT = Path(__file__).parents[2]
 SEEDS = int(os.environ.get("GLASSLOG_SEEDS", "500"))
 HOURS_PER_SEED = 10 / 5_000  # simulated; so 5,000 seeds are ten hours
 # A chunk is a small campaign: every network, seeds about everything, and every fault there is. Larger networks cost

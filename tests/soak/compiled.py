@@ -13,7 +13,8 @@ import sys
 from hashlib import sha256
 from pathlib import Path
 
-ROOT = Path(__file__).resolve().parents[2]
+from support.paths import ROOT
+
 CORE, TESTS = ROOT / "protocol", ROOT / "tests"
 COMPILED = (
     "glasslog/agreement/*.py",

@@ -15,10 +15,11 @@ from pathlib import Path
 from typing import Any
 
 from glasslog_trials.testnet import Testnet, _free_ports, load_testnet
+from support.paths import TESTS
 
 RELEASES = ("0c148d4", "ee276615")  # 0.1.0 and 0.2.0
 RELEASE = RELEASES[0]
-FOLDER = Path(__file__).parents[1] / "vectors" / "released"
+FOLDER = TESTS / "vectors" / "released"
 PATIENCE = 60.0
 
 

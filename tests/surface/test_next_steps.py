@@ -17,9 +17,9 @@ from typing import Any
 import pytest
 
 from glasslog_host.commands import spell_command
+from support.paths import ROOT
 from surface.commands import describe_commands
 
-ROOT = Path(__file__).parents[2]
 SPELLERS = {"spell_command": (), "spell_for_node": ("--config",)}
 SOME = "SOMETHING"  # what only the running program knows
 NAMED = re.compile(r"(?<!a )(`?)glasslog ([a-z][^,;:`()]*)")

@@ -12,13 +12,12 @@ from typing import Any
 
 import pytest
 
+from support.paths import ROOT
 from surface.changed import list_unexplained
 from surface.comparing import list_losses
 from surface.modules import MODULES, NAMES, describe_modules
 from surface.recording import CODE, describe_added, describe_ends, load_released
 from surface.stored import RELEASES, unpack_stored
-
-ROOT = Path(__file__).parents[2]
 
 
 @pytest.mark.parametrize("section", CODE)

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from pathlib import Path
 from typing import Any
 
+from support.paths import SPECS
 from tamperings.catalogue import ORIGINALS
 from tamperings.row import Original, Tampering
 
-PAGE = Path(__file__).parents[2] / "specs" / "tamperings.md"
+PAGE = SPECS / "tamperings.md"
 HEAD = """# What an audit catches
 
 This page lists {count} ways to alter a log, or what is made of one, and how each is found.

@@ -29,10 +29,11 @@ from glasslog_trials.calibration.students import (
     Student,
     list_students,
 )
+from support.paths import TESTS
 
 SIZE = 12
 ABOUT = {"texts": "some"}
-MEASURED = Path(__file__).parents[1] / "vectors" / "coins-found.json"
+MEASURED = TESTS / "vectors" / "coins-found.json"
 PAIRS = st.dictionaries(
     st.tuples(*2 * [st.integers(0, SIZE - 1)]), st.floats(-9, 9).filter(lambda value: abs(value) > 1e-3), min_size=1
 )

@@ -17,6 +17,7 @@ from glasslog_trials.bench.compare.rows import Pairs, Result, Row, Verdict
 from glasslog_trials.bench.compare.setting import Setting
 from glasslog_trials.bench.compare.table import choose
 from glasslog_trials.fleet import THIS
+from support.paths import SPECS
 
 TINY = ("--scale", "0.0001", "--pairs", "1", "--seconds", "3", "--json")
 
@@ -88,7 +89,7 @@ def test_slow_rows_run_when_they_are_named(capsys: pytest.CaptureFixture[str]) -
 
 
 def test_manual_has_every_row() -> None:
-    page = (Path(__file__).parents[2] / "specs" / "speed.md").read_text()
+    page = (SPECS / "speed.md").read_text()
     assert [row.name for row in choose((), slow=True) if f"`{row.name}`" not in page] == []
 
 

@@ -13,9 +13,10 @@ from glasslog_cli.__main__ import run
 from glasslog_lab.imprints import findings
 from glasslog_trials.calibration.imprints import begin, measure_accuracy, train
 from imprint_models import make_model, save
+from support.paths import TESTS
 from weights_files import torch_zip_of
 
-MEASURED = Path(__file__).parents[1] / "vectors" / "imprints-found.json"
+MEASURED = TESTS / "vectors" / "imprints-found.json"
 
 
 def test_strangers_are_not_linked_and_copies_are(capsys: pytest.CaptureFixture[str]) -> None:
