@@ -11,8 +11,6 @@ from pathlib import Path
 import pytest
 
 import glasslog
-from audit_ledger import LAB, write_tiles_folder
-from claims_ledger import Step, Story, root
 from glasslog.predicates.pinning import pin_base
 from glasslog_api.assessing import assess
 from glasslog_api.attesting_datasets import attest_dataset
@@ -23,9 +21,11 @@ from glasslog_host.errors import OperatingError
 from glasslog_lab.locations import resolve
 from glasslog_lab.weights.measuring import measure
 from glasslog_lab.weights.statement import make_model, state_model
-from hub_server import Hub, serve_hub
+from support.audit_ledger import LAB, write_tiles_folder
+from support.claims_ledger import Step, Story, root
+from support.hub_server import Hub, serve_hub
+from support.weights_files import make_given, make_safetensors
 from surface.outputs import run_command
-from weights_files import make_given, make_safetensors
 
 TUNED = root("tuned").hex()
 COMMIT = "1f" * 20

@@ -17,9 +17,9 @@ from glasslog_api.attesting_datasets import attest_dataset, index_dataset
 from glasslog_api.attesting_models import attest_model
 from glasslog_host.errors import OperatingError
 from glasslog_lab.locations import resolve
-from hub_server import Hub, serve_hub
+from support.hub_server import Hub, serve_hub
+from support.weights_files import make_given, make_safetensors, tensors_of
 from surface.outputs import run_command
-from weights_files import make_given, make_safetensors, tensors_of
 
 BASE = {"a.weight": make_given("F32", (4, 3)), "b.weight": make_given("F32", (5,), 2)}
 TUNED = BASE | {"b.weight": make_given("F32", (5,), 3)}

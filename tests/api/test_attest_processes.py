@@ -16,10 +16,10 @@ from glasslog_api.auditing import audit
 from glasslog_api.verdict import VerificationError
 from glasslog_api.verifying import verify
 from glasslog_host.errors import OperatingError
-from running_testnet import run_testnet
-from s3_server import S3Server, serve_s3
+from support.running_testnet import run_testnet
+from support.s3_server import S3Server, serve_s3
+from support.weights_files import make_given, make_safetensors
 from surface.outputs import run_command
-from weights_files import make_given, make_safetensors
 
 
 @pytest.fixture(autouse=True)

@@ -13,9 +13,9 @@ import glasslog
 from glasslog_api import publishing
 from glasslog_lab.weights.measuring import measure
 from glasslog_trials.testnet import Testnet as Network
-from published_models import LAB, node_of, refusal
-from running_testnet import run_testnet
-from weights_files import make_given, make_state_dict, make_torch_zip, torch_zip_of
+from support.published_models import LAB, node_of, refusal
+from support.running_testnet import run_testnet
+from support.weights_files import make_given, make_state_dict, make_torch_zip, torch_zip_of
 
 
 @pytest.fixture(scope="module")

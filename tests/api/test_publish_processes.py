@@ -35,8 +35,8 @@ from glasslog_api import release_plan
 from glasslog_cli.__main__ import run
 from glasslog_trials.testnet import Testnet as Network
 from glasslog_trials.testnet import new_testnet
-from hub_server import Hub, serve_hub
-from published_models import (
+from support.hub_server import Hub, serve_hub
+from support.published_models import (
     DATA,
     LAB,
     OTHER,
@@ -50,9 +50,9 @@ from published_models import (
     train,
     withdraw,
 )
-from running_testnet import run_testnet
-from s3_server import S3Server, serve_s3
-from weights_files import Given, make_safetensors
+from support.running_testnet import run_testnet
+from support.s3_server import S3Server, serve_s3
+from support.weights_files import Given, make_safetensors
 
 
 @pytest.fixture(scope="module")

@@ -9,8 +9,6 @@ from pathlib import Path
 
 import pytest
 
-from change_files import PRESENT, TIP, close, decide
-from changing import candidate_of, make_governed, seed_of
 from glasslog.agreement.durable import Epoch
 from glasslog.change.deciding import check_approvals
 from glasslog.change.forms import Stopped
@@ -25,6 +23,8 @@ from glasslog_host.errors import OperatingError
 from glasslog_host.keys import Purpose, SecretKey, encode_key, key_path
 from glasslog_node.store import Store
 from glasslog_trials.testnet import new_testnet
+from support.change_files import PRESENT, TIP, close, decide
+from support.reconfigurations import candidate_of, make_governed, seed_of
 
 CHANGE = ["network", "change"]
 SAID = ["--validator", "closed", "--nothing-above"]

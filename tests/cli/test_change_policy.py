@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from change_files import EMPTY, PRESENT, decide
-from changing import candidate_of
 from glasslog.policy import Policy
 from glasslog_cli.__main__ import run
 from glasslog_host.change_file import write_change
+from support.change_files import EMPTY, PRESENT, decide
+from support.reconfigurations import candidate_of
 
 
 def test_decided_change_gives_the_next_policy(tmp_path: Path) -> None:

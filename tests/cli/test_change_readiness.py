@@ -9,13 +9,13 @@ from typing import Any
 
 import pytest
 
-from change_files import EMPTY, PRESENT
-from changing import candidate_of
 from glasslog.agreement.durable import Epoch
 from glasslog.entry import Member, Role
 from glasslog_cli.__main__ import run
 from glasslog_cli.network.checking import _find_missing, _find_old_rules, _Here, _warn_of_old_followers
 from glasslog_trials.testnet import new_testnet
+from support.change_files import EMPTY, PRESENT
+from support.reconfigurations import candidate_of
 
 CHANGE = ["network", "change"]
 

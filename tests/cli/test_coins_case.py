@@ -9,8 +9,6 @@ from pathlib import Path
 
 import pytest
 
-from audit_ledger import seed, write_tiles_folder
-from coins_ledger import EXAMINER, Trial
 from glasslog.bundle.disclosure import open_bundle
 from glasslog.bundle.making import make_dated_bundle
 from glasslog.detection.coins import derive_key, draw_coin
@@ -21,6 +19,8 @@ from glasslog_cli.__main__ import run
 from glasslog_lab.coins.key import ServingKey
 from glasslog_lab.coins.plan import read_plan
 from glasslog_lab.coins.stating import describe_plan
+from support.audit_ledger import seed, write_tiles_folder
+from support.watermark_ledger import EXAMINER, Trial
 
 INPUTS = 300
 SECRET = seed("a secret")

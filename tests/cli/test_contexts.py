@@ -29,8 +29,8 @@ from glasslog_host.files import write_private
 from glasslog_trials.bench.replica import make_replica
 from glasslog_trials.demo import acting
 from glasslog_trials.testnet import new_testnet
+from support.weights_files import make_given, make_safetensors
 from surface.commands import _walk
-from weights_files import make_given, make_safetensors
 
 TOKEN = "t" * 43
 ATTEST = "attest model model.safetensors --no-cache"

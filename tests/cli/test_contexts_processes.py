@@ -13,7 +13,7 @@ import pytest
 from glasslog_cli.__main__ import run
 from glasslog_lab.recorder import Memory, Recorder
 from glasslog_lab.recorder.digests import content_root
-from running_testnet import run_testnet
+from support.running_testnet import run_testnet
 
 Cli: TypeAlias = Callable[[str], tuple[str, list[str]]]
 WRONG_PARENT = "ab" * 32

@@ -17,8 +17,8 @@ from glasslog_cli.app import build_app
 from glasslog_cli.location_parameters import DATASET_LOCATION_HELP, LOCATION_HELP
 from glasslog_lab.locations import resolve
 from glasslog_lab.weights.measuring import measure
-from hub_server import Hub, serve_hub
-from imprint_models import make_model, save
+from support.fingerprint_models import make_model, save
+from support.hub_server import Hub, serve_hub
 from surface.commands import _walk
 
 MODEL_OR_DATASET = re.compile(r"weights|model|adapter|tokenizer|suspect|data ?set|^data$|sample", re.IGNORECASE)

@@ -10,12 +10,12 @@ from contextlib import chdir
 
 import pytest
 
-from audit_ledger import make_statement
 from glasslog.statement import decode_statement, to_json
 from glasslog_trials import testnet as testnets
 from glasslog_trials.digits.perceptron import Perceptron
 from glasslog_trials.digits.weights_file import write_tensors
-from running_testnet import run_testnet
+from support.audit_ledger import make_statement
+from support.running_testnet import run_testnet
 from surface.outputs import run_command
 
 LAB, INSTITUTE = "'a net/lab-1.example/config.toml'", "'a net/institute-de.example/config.toml'"

@@ -18,7 +18,7 @@ from glasslog_cli.__main__ import run
 from glasslog_lab.client import Client
 from glasslog_lab.node_address import NodeAddress
 from glasslog_trials.bench.replica import make_replica
-from weights_files import make_given, make_safetensors
+from support.weights_files import make_given, make_safetensors
 
 NEVER = (
     "pydantic httpx httpcore rich click trio libp2p structlog numpy pyarrow distributed torch glasslog_node.config "

@@ -12,10 +12,10 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
-from audit_ledger import World, make_author
-from claims_ledger import Step, Story, model, release, root, run, segment, withdrawal_of
 from glasslog.predicates.base import Subject
 from glasslog.predicates.values import STATEMENT, TENSORS, Resource
+from support.audit_ledger import World, make_author
+from support.claims_ledger import Step, Story, model, release, root, run, segment, withdrawal_of
 
 Json = dict[str, Any]
 VECTORS: list[Json] = json.loads(Path(__file__).with_name("attribution_vectors.json").read_text("utf-8"))

@@ -13,7 +13,7 @@ from typing import Any
 import pytest
 from playwright.sync_api import Browser, Locator, Page, expect, sync_playwright
 
-from web_server import Reply, serve
+from support.web_server import Reply, serve
 
 PATIENCE_MS = 60_000
 _WITHOUT = (

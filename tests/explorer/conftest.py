@@ -7,9 +7,9 @@ from collections.abc import Iterator
 import pytest
 from playwright.sync_api import Browser
 
-from claims_ledger import Story
 from explorer.browser import Host, Reader, host, launch, read
 from explorer.sites import lengthen, tell, write_site
+from support.claims_ledger import Story
 
 
 @pytest.fixture(scope="module")

@@ -6,7 +6,6 @@ import sys
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 
-from audit_ledger import LAB, World
 from explorer.mirrors import write_mirror
 from glasslog.block import Block
 from glasslog.entry import number_entry
@@ -18,7 +17,8 @@ from glasslog_explorer.index import Indexed, ReadBundle, state_index, update_ind
 from glasslog_lab.weights.measuring import measure
 from glasslog_lab.weights.statement import make_model, state_model
 from glasslog_trials.bench.replica import ENTRY_BYTES, StatementMaker
-from weights_files import make_given, make_safetensors
+from support.audit_ledger import LAB, World
+from support.weights_files import make_given, make_safetensors
 
 MakeEntry = Callable[[int], bytes]
 

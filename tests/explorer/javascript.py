@@ -10,7 +10,7 @@ from functools import cache
 from pathlib import Path
 from typing import Any
 
-from node_js import install_packages
+from support.node_js import install_packages
 
 HERE = Path(__file__).parent
 SOURCES = HERE.parents[1] / "node" / "glasslog_explorer"

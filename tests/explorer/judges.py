@@ -32,7 +32,7 @@ from glasslog.scitt.transparent import TransparentStatement
 from glasslog.sealing.openings import Opened, decode_openings, read_openings
 from glasslog.statement import Statement, decode_statement
 from glasslog.wellformed import decode_wellformed
-from whole_blocks import verify_block
+from support.complete_blocks import verify_block
 
 T = TypeVar("T")
 Case = tuple[Any, ...]

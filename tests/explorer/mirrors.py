@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from audit_ledger import World, write_tiles_folder
 from glasslog.dating import DATES, DateList, find_spoken
 from glasslog.light.epochs import change_path, hand_over_path
+from support.audit_ledger import World, write_tiles_folder
 
 
 def write_mirror(world: World, folder: Path) -> dict[str, str]:

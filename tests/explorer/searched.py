@@ -9,11 +9,11 @@ from dataclasses import dataclass
 from hashlib import sha256
 from typing import Any
 
-from audit_ledger import LAB, OTHER_LAB, World
 from explorer.indexed import grow, make_blocks
 from glasslog import codec
 from glasslog.entry import LeafKind, SealedEntry, StatementEntry, decode_leaf, entry_prefix, number_entry
 from glasslog.statement import STATEMENT_TYPE, decode_statement, encode_statement, from_json, to_json
+from support.audit_ledger import LAB, OTHER_LAB, World
 
 INSTITUTES = [f"institute-{number}.example" for number in range(4)]
 TYPES = ["urn:test:model", "urn:test:data", "https://example.org/other"]

@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterable
 from pathlib import Path
 
-from audit_ledger import OTHER_LAB, World
-from claims_ledger import Story, root
 from explorer.mirrors import write_mirror
 from glasslog_explorer.index import Indexed, state_index, update_index
 from glasslog_explorer.page import Copy, make_page
+from support.audit_ledger import OTHER_LAB, World
+from support.claims_ledger import Story, root
 
 FILLING = 4_100  # entries, so that there is a range of the index
 MODEL, DATASET = f"model/{root('tuned').hex()}", f"dataset/{root('corpus').hex()}"

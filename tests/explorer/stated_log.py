@@ -6,10 +6,10 @@ from functools import cache
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from audit_ledger import LAB, World
 from glasslog_explorer.index import Indexed, update_index
 from glasslog_explorer.page import Copy
 from glasslog_explorer.site import state_site
+from support.audit_ledger import LAB, World
 
 COPIES = (Copy("a.example", "https://a.example/"), Copy("b.example", "https://b.example/log/"))
 LISTED = "".join(f"{name} {address}\n" for name, address in COPIES)

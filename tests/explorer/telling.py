@@ -6,9 +6,9 @@ from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any, TypeAlias
 
-from audit_ledger import World
 from explorer.javascript import ask
 from explorer.mirrors import write_mirror
+from support.audit_ledger import World
 
 Question: TypeAlias = "tuple[str, bytes | str | int | tuple[bytes, ...]]"
 

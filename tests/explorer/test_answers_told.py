@@ -9,8 +9,6 @@ from typing import Any
 
 import pytest
 
-from audit_ledger import LAB, OTHER_LAB
-from claims_ledger import Step, Story, dataset, fixes, model, names, root, withdrawal, withdrawal_of
 from explorer.telling import list_edges, list_said, tell
 from glasslog.claims import Judgement
 from glasslog.claims.answers import answer_about
@@ -19,9 +17,11 @@ from glasslog.claims.lineage import trace
 from glasslog.predicates.model import Operation, RecordedState
 from glasslog.predicates.values import HEAD, RECORDS, TENSORS, Resource
 from glasslog.sentences import say
-from graded_findings import EXAMINER, make_case
-from published_story import COMMIT, PIN, REPOSITORY, correct, make_published
-from spoilers import SPOILERS, STRANGER, make_unspoilt
+from support.audit_ledger import LAB, OTHER_LAB
+from support.claims_ledger import Step, Story, dataset, fixes, model, names, root, withdrawal, withdrawal_of
+from support.graded_findings import EXAMINER, make_case
+from support.hostile_attestations import SPOILERS, STRANGER, make_unspoilt
+from support.published_attestations import COMMIT, PIN, REPOSITORY, correct, make_published
 
 MODELS = ("tuned", "base", "student", "cast", "wild", "aside")
 

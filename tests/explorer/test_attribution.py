@@ -13,7 +13,6 @@ from typing import Any
 
 import pytest
 
-from claims_ledger import Story, root
 from explorer.attributed import AUTHORS, VECTORS, WEIGHTS, Json, generate, make_story
 from explorer.telling import Question, tell
 from glasslog.claims import Judgement
@@ -22,6 +21,7 @@ from glasslog.claims.lineage import Lineage, trace
 from glasslog.errors import ProtocolError
 from glasslog.predicates.values import TENSORS
 from glasslog.sentences import say
+from support.claims_ledger import Story, root
 
 LOGS = {vector["name"]: vector["log"] for vector in VECTORS}
 RANDOM = {f"seed {seed}": generate(seed) for seed in range(int(os.environ.get("GLASSLOG_ATTRIBUTION_LOGS", "10")))}

@@ -12,7 +12,6 @@ from typing import Any
 import numpy as np
 import pytest
 
-from audit_ledger import LAB, OTHER_LAB, World, make_statement
 from explorer.indexed import bundles_of, export, grow, vouch
 from explorer.javascript import ask
 from glasslog.entry import number_entry
@@ -30,8 +29,9 @@ from glasslog_lab.weights.dtypes import GGML_TYPES, SAFETENSORS_BITS
 from glasslog_lab.weights.measuring import measure
 from glasslog_lab.weights.numbers import COUNTS, PACKINGS, read_numbers
 from glasslog_trials.bench.replica import ENTRY_BYTES
-from imprint_models import OTHER, OWNER, Weights, draw, make_model, quantise, save
-from weights_files import Given, make_gguf, make_safetensors
+from support.audit_ledger import LAB, OTHER_LAB, World, make_statement
+from support.fingerprint_models import OTHER, OWNER, Weights, draw, make_model, quantise, save
+from support.weights_files import Given, make_gguf, make_safetensors
 
 ORDER = np.random.default_rng(5).permutation(256)
 

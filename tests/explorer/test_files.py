@@ -23,7 +23,7 @@ from explorer.javascript import ask
 from glasslog_host.errors import OperatingError
 from glasslog_lab.weights.dtypes import GGML_TYPES, SAFETENSORS_BITS
 from glasslog_lab.weights.measuring import measure
-from weights_files import (
+from support.weights_files import (
     Given,
     gguf_pair,
     gguf_text,

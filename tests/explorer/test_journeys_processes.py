@@ -17,7 +17,7 @@ from urllib.request import urlopen
 import pytest
 
 from explorer.browser import Reader
-from readmes import ROOT, blocks
+from support.readmes import ROOT, blocks
 
 QUESTIONS = ["What was it trained on?", "By what right?", "How good is it?", "Who else checked it?"]
 

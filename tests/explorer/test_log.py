@@ -10,12 +10,10 @@ from typing import Any
 
 import pytest
 
-from audit_ledger import LAB, OTHER_LAB, World, flip, make_keys, make_statement, make_world
 from explorer.javascript import ask
 from explorer.judges import plain, tell_cosigners, tell_member, tell_statement
 from explorer.mirrors import write_mirror
 from explorer.varied_log import VariedLog
-from forked_ledger import make_branches
 from glasslog.block import build_block
 from glasslog.bundle.making import make_dated_bundle
 from glasslog.bundle.verifying import read_finalizers, verify_bundle
@@ -26,7 +24,9 @@ from glasslog.merkle import hash_leaves, root
 from glasslog.note import Note, NoteLine
 from glasslog.rules import FIRST_TERM
 from glasslog.tiles import entries_path
-from light_logs import another_network, sign_by
+from support.audit_ledger import LAB, OTHER_LAB, World, flip, make_keys, make_statement, make_world
+from support.forked_ledger import make_branches
+from support.light_logs import another_network, sign_by
 
 Copy = dict[str, Any]
 

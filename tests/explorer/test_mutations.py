@@ -13,13 +13,9 @@ from typing import Any
 
 import pytest
 
-from audit_ledger import make_keys
 from explorer.judges import Case, compare
 from explorer.test_vectors import READERS, as_text, list_cases
 from explorer.varied_log import BY_FIELDS, SECRET, WHOLE, VariedLog
-from fuzz.mutators import mutate_bytes, mutate_cbor
-from fuzz.registry import TARGETS
-from fuzz.target import Mutator
 from glasslog import codec, cose, merkle
 from glasslog.block import decode_header_leaf, encode_header_leaf
 from glasslog.bundle.disclosure import open_bundle
@@ -37,7 +33,11 @@ from glasslog.scitt.transparent import TransparentStatement
 from glasslog.sealing.fields import FieldContent, list_fields
 from glasslog.sealing.openings import encode_openings
 from glasslog.sealing.sealed import Opening
-from golden_log import vary
+from support.audit_ledger import make_keys
+from support.golden_log import vary
+from system.fuzz.mutators import mutate_bytes, mutate_cbor
+from system.fuzz.registry import TARGETS
+from system.fuzz.target import Mutator
 
 
 @cache

@@ -14,10 +14,10 @@ from typing import Any
 import numpy as np
 import pytest
 
-from crawls import write_warc
 from explorer.asking import Attested, attest, command, given
 from explorer.javascript import ask
 from explorer.test_text_answers import check_by_both
+from support.warc_files import write_warc
 
 TEXT = "The ferry left the harbour before the fog had lifted."
 OTHER, ABSENT = "Beans came up a week after the rain.", "Nobody wrote this."

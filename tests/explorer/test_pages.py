@@ -9,15 +9,15 @@ from typing import Any
 import pytest
 from playwright.sync_api import Browser, expect
 
-from audit_ledger import LAB, OTHER_LAB
-from claims_ledger import Step, Story, root, withdrawal_of
 from explorer.browser import Host, Reader, host, read
 from explorer.javascript import SOURCES, prepare_node
 from explorer.sites import DATASET, MODEL, list_places, tell, write_site
 from glasslog.predicates.values import Organisation
 from glasslog.statement import STATEMENT_TYPE, Statement
 from glasslog_explorer.page import Copy
-from web_server import Reply, serve
+from support.audit_ledger import LAB, OTHER_LAB
+from support.claims_ledger import Step, Story, root, withdrawal_of
+from support.web_server import Reply, serve
 
 pytestmark = pytest.mark.xdist_group("browser")
 SIDEWAYS = "document.documentElement.scrollWidth - document.documentElement.clientWidth"

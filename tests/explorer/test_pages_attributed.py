@@ -7,11 +7,11 @@ from collections.abc import Iterator
 import pytest
 from playwright.sync_api import Browser
 
-from claims_ledger import Story, root
 from explorer.attributed import AUTHORS, VECTORS, make_story
 from explorer.browser import Host, Reader, host, read
 from explorer.sites import write_site
 from explorer.test_pages import HOSTILE, OURS, SHOWN, SIDEWAYS, find_barriers
+from support.claims_ledger import Story, root
 
 pytestmark = pytest.mark.xdist_group("browser")
 FIRST, SECOND, THIRD = AUTHORS.values()

@@ -8,8 +8,20 @@ from typing import Any
 
 import pytest
 
-from audit_ledger import LAB, OTHER_LAB, World, make_author, make_statement
-from claims_ledger import (
+from explorer.telling import Question, list_said, outline, tell
+from glasslog.claims.ledger import Claims
+from glasslog.entry import number_entry
+from glasslog.predicates.base import Predicate, Subject
+from glasslog.predicates.dataset import Consent
+from glasslog.predicates.import_record import ImportRecord
+from glasslog.predicates.keys import Author, CompromiseNotice
+from glasslog.predicates.model import Model
+from glasslog.predicates.training_segment import TrainingSegment
+from glasslog.predicates.values import RECORDS, TENSORS, File, Organisation, Resource
+from glasslog.report.saying import say_claim
+from glasslog.statement import Statement, decode_statement, encode_statement
+from support.audit_ledger import LAB, OTHER_LAB, World, make_author, make_statement
+from support.claims_ledger import (
     LAB_ORG,
     Said,
     Step,
@@ -27,21 +39,9 @@ from claims_ledger import (
     withdrawal,
     withdrawal_of,
 )
-from explorer.telling import Question, list_said, outline, tell
-from glasslog.claims.ledger import Claims
-from glasslog.entry import number_entry
-from glasslog.predicates.base import Predicate, Subject
-from glasslog.predicates.dataset import Consent
-from glasslog.predicates.import_record import ImportRecord
-from glasslog.predicates.keys import Author, CompromiseNotice
-from glasslog.predicates.model import Model
-from glasslog.predicates.training_segment import TrainingSegment
-from glasslog.predicates.values import RECORDS, TENSORS, File, Organisation, Resource
-from glasslog.report.saying import say_claim
-from glasslog.statement import Statement, decode_statement, encode_statement
-from graded_findings import EXAMINER, graded, make_case
-from predicate_values import generate
-from spoilers import STRANGER, make_unspoilt
+from support.graded_findings import EXAMINER, graded, make_case
+from support.hostile_attestations import STRANGER, make_unspoilt
+from support.predicate_values import generate
 
 UNREAD = "None of the entries that were read says it. There are more, which this page did not read."
 FLOOD = 300

@@ -20,8 +20,8 @@ from glasslog.predicates.examining import GradedFinding, Share, Tries
 from glasslog.predicates.schema import dump_record, load_record
 from glasslog.predicates.vocabulary import PREDICATES
 from glasslog.sentences import say
-from graded_findings import GRADED, NEGATIVE, OF_DATA, OF_WEIGHTS, UNABLE, UNTESTED, rule, say_bound
-from predicate_values import SPOILT, generate, leis, list_paths, spoil
+from support.graded_findings import GRADED, NEGATIVE, OF_DATA, OF_WEIGHTS, UNABLE, UNTESTED, rule, say_bound
+from support.predicate_values import SPOILT, generate, leis, list_paths, spoil
 
 LEI = leis("5493001KJTIIGC8Y1R")
 NEARLY: tuple[Value, ...] = (

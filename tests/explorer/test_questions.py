@@ -9,14 +9,14 @@ from pathlib import Path
 import pytest
 from playwright.sync_api import expect
 
-from audit_ledger import LAB, World
 from explorer.asking import attest, command
 from explorer.browser import Reader, host
 from explorer.sites import write_site
 from glasslog.statement import Statement, from_json
 from glasslog_lab.imprints.statements import state_imprint
 from glasslog_lab.imprints.taking import take_imprint
-from imprint_models import make_model, save
+from support.audit_ledger import LAB, World
+from support.fingerprint_models import make_model, save
 
 pytestmark = pytest.mark.xdist_group("browser")
 

@@ -11,7 +11,6 @@ from typing import Any, cast
 
 import pytest
 
-from audit_ledger import LAB, OTHER_LAB, World
 from explorer.indexed import bundles_of, export, grow, make_long_mirror, vouch, write_model
 from explorer.javascript import ask
 from explorer.searched import DIGESTS, INSTITUTES, TEXTS, TYPES, Scanned, fill, fits, make_sealed, scan
@@ -21,6 +20,7 @@ from glasslog.searching.lists import Head
 from glasslog.searching.shards import LARGE, SMALL, make_paths
 from glasslog_explorer.index import Indexed, update_index
 from glasslog_lab.weights.measuring import measure
+from support.audit_ledger import LAB, OTHER_LAB, World
 
 Json = dict[str, Any]
 Files = dict[str, bytes | None]

@@ -13,7 +13,6 @@ from typing import Any
 
 import pytest
 
-from audit_ledger import LAB, World, make_validator
 from explorer.indexed import bundles_of, vouch
 from explorer.searched import INSTITUTES, fill
 from glasslog.searching.lists import Head
@@ -22,6 +21,7 @@ from glasslog.searching.words import list_words
 from glasslog_explorer import index
 from glasslog_explorer.index import Checked, Indexed, check_index, judge_path, update_index
 from glasslog_host.errors import StoreError
+from support.audit_ledger import LAB, World, make_validator
 
 
 def update(folder: Path, leaves: list[bytes], size: int | None = None) -> Indexed:

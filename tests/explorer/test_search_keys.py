@@ -8,7 +8,6 @@ from typing import Any
 from hypothesis import given
 from hypothesis import strategies as st
 
-from audit_ledger import LAB, World
 from explorer.javascript import ask
 from explorer.searched import fill
 from glasslog.entry import number_entry
@@ -16,6 +15,7 @@ from glasslog.rules import NEWEST
 from glasslog.searching.keys import list_marks
 from glasslog.searching.words import list_words
 from glasslog.statement import STATEMENT_TYPE, encode_statement, from_json
+from support.audit_ledger import LAB, World
 
 ODD = "aZbY09 -_.éÉßİ\u0131\u017f\u00d7Σςάёй\u0301\u200f\ufeff\uff21\uff41通ー・한\U00020000\U0001f917"
 names = st.text(ODD, max_size=12) | st.text()

@@ -11,7 +11,6 @@ from typing import Any
 
 import pytest
 
-from audit_ledger import LAB, World, flip, make_validator, make_world
 from explorer.mirrors import write_mirror
 from explorer.stated_log import COPIES, LISTED, list_files, make_indexed_world, state
 from glasslog.policy import write_addresses
@@ -23,7 +22,8 @@ from glasslog_reader.mirror.site import SiteWish
 from glasslog_reader.mirror.syncing import sync_mirror
 from glasslog_reader.sources.tlog import TilesFolder
 from reader.test_mirror import Site as Served
-from stored_ledger import write_store
+from support.audit_ledger import LAB, World, flip, make_validator, make_world
+from support.stored_ledger import write_store
 
 Glasslog = Callable[..., tuple[int, str]]
 SHARD = "index/4096/0/17"

@@ -13,7 +13,6 @@ import pytest
 import trio
 from structlog.testing import capture_logs
 
-from audit_ledger import LAB, make_statement
 from explorer.stated_log import COPIES, LISTED, list_files, make_indexed_world, state
 from glasslog.entry import StatementEntry, decode_leaf
 from glasslog.membership import read_genesis
@@ -35,7 +34,8 @@ from glasslog_reader.mirror.syncing import sync_mirror
 from glasslog_reader.sources import open_source
 from node.api_world import TOKEN, Api, with_api
 from node.author_world import Office, until
-from stored_ledger import write_store
+from support.audit_ledger import LAB, make_statement
+from support.stored_ledger import write_store
 
 CORS = "access-control-allow-origin"
 QUICK = Pace(look=0.01, state=0.0, retry=0.01)

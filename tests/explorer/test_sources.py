@@ -10,11 +10,11 @@ import threading
 from pathlib import Path
 from typing import Any
 
-from audit_ledger import make_world
 from explorer.javascript import SOURCES, ask, prepare_node
 from explorer.mirrors import write_mirror
 from glasslog.bundle.making import make_dated_bundle
-from web_server import PAGE, Reply, serve
+from support.audit_ledger import make_world
+from support.web_server import PAGE, Reply, serve
 
 HTML = {"content-type": "text/html"}
 FILE = b"0123456789"

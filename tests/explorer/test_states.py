@@ -12,13 +12,13 @@ from pathlib import Path
 import pytest
 from playwright.sync_api import Browser, expect
 
-from audit_ledger import LAB, World, flip
-from claims_ledger import Story
 from explorer.browser import Host, Reader, host, read
 from explorer.sites import MODEL, list_places, tell, write_page, write_site
 from glasslog.checkpoint import Checkpoint
 from glasslog_explorer.page import Copy
-from light_logs import another_network
+from support.audit_ledger import LAB, World, flip
+from support.claims_ledger import Story
+from support.light_logs import another_network
 
 pytestmark = pytest.mark.xdist_group("browser")
 WORDS = {"unable": "Cannot be checked.", "contradicts": "Contradicts its signatures."}

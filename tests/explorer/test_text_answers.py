@@ -14,8 +14,6 @@ from typing import Any, NamedTuple
 
 import pytest
 
-import audit_ledger
-from audit_ledger import LAB, OTHER_LAB
 from explorer.asking import Attested, attest, command, given
 from explorer.indexed import export
 from explorer.javascript import ask
@@ -23,6 +21,8 @@ from glasslog.errors import ProtocolError
 from glasslog.records import Exclusion, Inclusion, encode_proof
 from glasslog.records.questions import TextAnswer, encode_answer, parse_answer, parse_question
 from glasslog.statement import from_json
+from support import audit_ledger
+from support.audit_ledger import LAB, OTHER_LAB
 
 POEM = "Grüße aus Köln,\nwo der Dom steht.\n\nUnd der Rhein fließt."
 SAVED_AGAIN = " Gru\u0308ße aus\u00a0Köln,\r\nwo der Dom steht. Und der Rhein fließt.\n"

@@ -12,18 +12,18 @@ from pathlib import Path
 from typing import Any
 from unittest import mock
 
-import golden_log
 from explorer.javascript import ask
 from explorer.judges import Case, compare
-from fuzz import specimens
-from fuzz.corpus import CORPUS, read_folder
-from fuzz.target import fields, texts
 from glasslog import codec, merkle, tiles
 from glasslog.errors import DecodeError
 from glasslog.membership import Membership
 from glasslog.proof import TlogProof
 from glasslog.sealing.openings import OPENINGS_DOMAIN
-from vector_files import find_vectors
+from support import golden_log
+from support.vector_files import find_vectors
+from system.fuzz import specimens
+from system.fuzz.corpus import CORPUS, read_folder
+from system.fuzz.target import fields, texts
 
 VECTORS = CORPUS.parent
 

@@ -4,8 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from audit_ledger import LAB, OTHER_LAB, World, make_sealed_entry, make_validator
-from fuzz.specimens import signed_statements, statements
 from glasslog.block import Block
 from glasslog.entry import LeafKind, leaf_kind
 from glasslog.predicates.base import Subject, statement_id
@@ -15,6 +13,8 @@ from glasslog.predicates.withdrawal import Withdrawal
 from glasslog.sealing.fields import FieldContent, WholeContent, list_fields
 from glasslog.sealing.sealed import seal_item
 from glasslog.statement import Statement, decode_statement
+from support.audit_ledger import LAB, OTHER_LAB, World, make_sealed_entry, make_validator
+from system.fuzz.specimens import signed_statements, statements
 
 SECRET = decode_statement(statements()[2])
 BY_FIELDS, WHOLE = FieldContent(b"\x01" * 32, list_fields(SECRET)), WholeContent(b"\x02" * 32, statements()[2])

@@ -12,7 +12,6 @@ from typing import Any
 import pytest
 from typer.testing import CliRunner, Result
 
-from coins_ledger import OWNER, Trial
 from glasslog.bundle.making import make_dated_bundle
 from glasslog.detection.checking import work_out
 from glasslog.predicates.examining import GradedFinding
@@ -20,7 +19,8 @@ from glasslog.statement import from_json
 from glasslog_cli.app import build_app
 from glasslog_lab.coins.huggingface import CoinsProcessor
 from glasslog_lab.coins.key import ServingKey
-from word_models import SIZE, WORDS, draw_chances, save_model
+from support.bigram_models import SIZE, WORDS, draw_chances, save_model
+from support.watermark_ledger import OWNER, Trial
 
 torch: Any = pytest.importorskip("torch", reason="torch is not installed: `deploy/run frameworks` has it")
 transformers: Any = pytest.importorskip("transformers", reason="transformers is not installed")

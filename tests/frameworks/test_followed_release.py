@@ -11,9 +11,9 @@ from typing import Any
 import pytest
 from typer.testing import CliRunner, Result
 
-from audit_ledger import LAB, World, write_tiles_folder
 from glasslog_api.statement_lookup import read_statements
 from glasslog_cli.app import build_app
+from support.audit_ledger import LAB, World, write_tiles_folder
 
 pytest.importorskip("transformers", reason="transformers is not installed: `deploy/run frameworks` has it")
 

@@ -24,7 +24,7 @@ from glasslog_lab.coins.language_models import LanguageModel
 from glasslog_lab.coins.plan import read_plan
 from glasslog_lab.coins.stating import describe_plan
 from glasslog_lab.coins.suspects import Measuring
-from word_models import SIZE, WORDS, Chances, draw_chances, save_model
+from support.bigram_models import SIZE, WORDS, Chances, draw_chances, save_model
 
 torch: Any = pytest.importorskip("torch", reason="torch is not installed: `deploy/run frameworks` has it")
 transformers: Any = pytest.importorskip("transformers", reason="transformers is not installed")

@@ -16,8 +16,8 @@ import pytest
 
 import glasslog
 from glasslog_cli.__main__ import run
-from hub_server import serve_hub
-from running_testnet import run_testnet
+from support.hub_server import serve_hub
+from support.running_testnet import run_testnet
 
 transformers: Any = pytest.importorskip("transformers", reason="transformers is not installed")
 

@@ -11,8 +11,6 @@ from random import Random
 
 import pytest
 
-from audit_ledger import write_tiles_folder
-from coins_ledger import EXAMINER, SECRET, Trial, learn
 from glasslog.detection.coins import derive_key
 from glasslog.sealing.openings import encode_openings
 from glasslog.statement import from_json
@@ -20,7 +18,9 @@ from glasslog_cli.__main__ import run
 from glasslog_lab.coins.key import ServingKey
 from glasslog_lab.coins.plan import read_plan
 from glasslog_lab.coins.stating import describe_plan
-from word_models import WORDS, draw_chances, save_model
+from support.audit_ledger import write_tiles_folder
+from support.bigram_models import WORDS, draw_chances, save_model
+from support.watermark_ledger import EXAMINER, SECRET, Trial, learn
 
 pytest.importorskip("torch", reason="torch is not installed: `deploy/run frameworks` has it")
 pytest.importorskip("transformers", reason="transformers is not installed")

@@ -27,7 +27,7 @@ from glasslog_lab.coins.huggingface import CoinsProcessor
 from glasslog_lab.coins.key import ServingKey
 from glasslog_lab.coins.places import Text
 from support.paths import SPECS
-from web_server import run_server
+from support.web_server import run_server
 
 torch: Any = pytest.importorskip("torch", reason="torch is not installed: `deploy/run frameworks` has it")
 transformers: Any = pytest.importorskip("transformers", reason="transformers is not installed")

@@ -10,7 +10,7 @@ import pytest
 from glasslog_host import web
 from glasslog_host.texts import plain_lines
 from glasslog_host.web import TRIES, UnansweredError, ask, is_here
-from web_server import PAGE, Reply, serve
+from support.web_server import PAGE, Reply, serve
 
 WHOLE = Reply(body=b"a whole file")
 

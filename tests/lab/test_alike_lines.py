@@ -17,9 +17,9 @@ from glasslog_lab.datasets.canonical_json import LARGE_BYTES, JsonError, canonic
 from glasslog_lab.datasets.json_texts import _JsonReader
 from glasslog_lab.datasets.rows import Lines
 from glasslog_lab.overlap.texts import SequenceKeying
-from kernel_switch import without_kernel
-from keyed_pieces import PLAIN, key_all
-from odd_json import draw_number, draw_value
+from support.chunk_digests import PLAIN, key_all
+from support.native_switch import without_kernel
+from support.unusual_json import draw_number, draw_value
 
 NAMES = ("text", "id", "a", "A", "", "%s", "a.", 'a"', "a\n", "\xe9", "\ue000", "\U00010000", "1", "10")
 IN_TEXTS = (

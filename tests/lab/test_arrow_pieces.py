@@ -18,14 +18,14 @@ import pytest
 from hypothesis import given, reject, seed, settings
 from hypothesis import strategies as st
 
-from example_counts import few
 from glasslog_lab.datasets import arrow as reader
 from glasslog_lab.datasets import arrow_pieces
 from glasslog_lab.datasets.arrow_rows import Rows
 from glasslog_lab.datasets.options import Notes, ReadOptions
 from glasslog_lab.datasets.pieces import Piece
-from kernel_switch import needs_kernel, without_kernel
-from keyed_pieces import KEYINGS, PLAIN, TEXTS, key_all
+from support.chunk_digests import KEYINGS, PLAIN, TEXTS, key_all
+from support.example_counts import few
+from support.native_switch import needs_kernel, without_kernel
 
 arrow: Any = import_module("pyarrow")
 parquet: Any = import_module("pyarrow.parquet")

@@ -25,7 +25,7 @@ from glasslog_lab.recorder import Memory, Recorder
 from glasslog_lab.recorder.digests import content_root
 from glasslog_lab.recorder.journal import read_journal
 from glasslog_lab.recorder.replay import Replayed
-from weights_files import make_raw_safetensors
+from support.weights_files import make_raw_safetensors
 
 REPLAY = "lab_replay_here:function"
 

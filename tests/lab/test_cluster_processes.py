@@ -15,8 +15,8 @@ import pytest
 from glasslog_lab.datasets import cluster, spreading
 from glasslog_lab.datasets.measure import Means
 from glasslog_trials.local_cluster import open_local_cluster
-from kernel_switch import without_kernel
-from spread_data import blind, measure_all, shrink, write_folder
+from support.chunked_datasets import blind, measure_all, shrink, write_folder
+from support.native_switch import without_kernel
 
 
 @pytest.fixture

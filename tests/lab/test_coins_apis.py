@@ -23,7 +23,7 @@ from glasslog_host.errors import OperatingError
 from glasslog_lab.coins.answers import Gathered, read_answers, read_output
 from glasslog_lab.coins.asking import SAMPLES_MAX, Interface, gather, open_client
 from glasslog_lab.coins.settings import Settings
-from web_server import Reply, run_server
+from support.web_server import Reply, run_server
 
 Body: TypeAlias = dict[str, Any]
 

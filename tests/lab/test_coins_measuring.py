@@ -13,11 +13,11 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from example_counts import few
 from glasslog.detection.coins import draw_coin, draw_row, favour, measure_lean
 from glasslog.detection.table import Table, make_table
 from glasslog_lab.coins.choices import tabulate_choices, weigh_chances
 from glasslog_lab.coins.measuring import PairSums, Passage, Scores, Tokens, measure_passages
+from support.example_counts import few
 
 V, KEPT = 40, 16
 KEY, OTHERS = sha256(b"served").digest(), [sha256(bytes([one])).digest() for one in range(40)]

@@ -36,7 +36,7 @@ from glasslog_lab.sealing.vault import Vault
 from glasslog_node.store import Store
 from glasslog_reader.listing import CheckedLog
 from glasslog_trials import testnet as testnets
-from running_testnet import run_testnet, wait_until
+from support.running_testnet import run_testnet, wait_until
 from surface.outputs import run_command
 
 MODEL = sha256(b"model").hexdigest()

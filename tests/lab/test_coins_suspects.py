@@ -34,7 +34,7 @@ from glasslog_lab.coins.plan import read_plan
 from glasslog_lab.coins.settings import Settings
 from glasslog_lab.coins.stating import state_plan
 from glasslog_lab.sealing.vault import Vault
-from web_server import run_server
+from support.web_server import run_server
 
 COINS = "ab" * 32
 KEY = sha256(b"key").digest()

@@ -21,8 +21,8 @@ from glasslog_lab.datasets.record import read_bytes, read_sample
 from glasslog_lab.datasets.signatures import is_text
 from glasslog_lab.datasets.sources import Expanded, list_sources
 from glasslog_lab.walking import SMALL_BYTES
-from kernel_switch import needs_kernel
-from keyed_pieces import KEYINGS, PLAIN, TEXTS, key_all
+from support.chunk_digests import KEYINGS, PLAIN, TEXTS, key_all
+from support.native_switch import needs_kernel
 
 CONTENTS = st.one_of(TEXTS.map(str.encode), st.binary(max_size=8), TEXTS.map(lambda text: text.encode("utf-16")))
 PARTS = st.sampled_from(

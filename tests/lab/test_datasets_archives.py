@@ -17,11 +17,11 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-from example_counts import few
 from glasslog_host.errors import OperatingError
 from glasslog_lab.datasets import sources, zips
 from glasslog_lab.datasets.measure import DatasetMeasured, measure_dataset
 from glasslog_lab.datasets.options import ReadOptions
+from support.example_counts import few
 
 # The library has no types.
 arrow: Any = import_module("pyarrow")

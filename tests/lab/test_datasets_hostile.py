@@ -18,7 +18,6 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from example_counts import few
 from glasslog.records import record_digest
 from glasslog_host.errors import OperatingError
 from glasslog_lab.datasets import canonical_json, measure, reading, rows, sources, tables
@@ -28,6 +27,7 @@ from glasslog_lab.datasets.measure import measure_dataset
 from glasslog_lab.datasets.options import Notes, ReadOptions
 from glasslog_lab.datasets.sources import Expanded, find_files, split_compression
 from glasslog_lab.datasets.tar import TarReader, read_members, read_samples
+from support.example_counts import few
 
 
 def refuse(path: Path, **options: Any) -> str:

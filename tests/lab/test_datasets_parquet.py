@@ -15,7 +15,6 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-from example_counts import few
 from glasslog.records import record_digest
 from glasslog_host.errors import OperatingError
 from glasslog_lab.datasets import arrow as arrow_files
@@ -24,6 +23,7 @@ from glasslog_lab.datasets.arrow import read_parquet
 from glasslog_lab.datasets.measure import DatasetMeasured, measure_dataset
 from glasslog_lab.datasets.one_record import read_text
 from glasslog_lab.datasets.options import Notes, ReadOptions
+from support.example_counts import few
 
 # The library has no types.
 arrow: Any = import_module("pyarrow")

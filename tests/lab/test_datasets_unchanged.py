@@ -25,7 +25,7 @@ from glasslog_lab.datasets import unchanged
 from glasslog_lab.datasets.index import RecordsIndex
 from glasslog_lab.datasets.measure import DatasetMeasured, Means, measure_dataset
 from glasslog_lab.datasets.options import ReadOptions
-from spread_data import blind
+from support.chunked_datasets import blind
 
 
 @pytest.fixture

@@ -14,7 +14,6 @@ from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 from typer.testing import CliRunner
 
-from example_counts import few
 from glasslog.errors import DecodeError
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.schema import list_members
@@ -24,6 +23,7 @@ from glasslog_api.references import References
 from glasslog_cli.lab.attest import make_command
 from glasslog_cli.lab.facts import explain_kind, print_template, read_facts, read_subjects, state
 from glasslog_host.errors import OperatingError
+from support.example_counts import few
 
 SUBJECT = "m=sha256:" + "ab" * 32
 MEMBER = re.compile(r"^(?:# )?([A-Za-z0-9]+ = .*)$", re.MULTILINE)

@@ -11,7 +11,6 @@ import pytest
 import typer
 from typer.testing import CliRunner, Result
 
-from audit_ledger import LAB, World, flip, make_sealed_entry, write_tiles_folder
 from glasslog.bundle.making import make_bundle
 from glasslog.statement import from_json, to_json
 from glasslog_cli.lab.formats import export
@@ -19,6 +18,7 @@ from glasslog_host.errors import OperatingError
 from glasslog_lab.formats.dsse import read_envelope, verify_envelope
 from glasslog_lab.formats.keys import make_signing_key, read_public_key
 from glasslog_lab.formats.reading import Cursor, load_json
+from support.audit_ledger import LAB, World, flip, make_sealed_entry, write_tiles_folder
 
 app = typer.Typer()
 app.command()(export)

@@ -28,8 +28,8 @@ from glasslog_lab.imprints.taking import PUBLIC, SEALED, Imprinted, TakenImprint
 from glasslog_lab.imprints.tracing import trace_weights
 from glasslog_lab.weights.files import OpenFile
 from glasslog_lab.weights.measuring import measure
-from imprint_models import LAYERS, OTHER, OWNER, Weights, draw, make_model, quantise, save
-from weights_files import (
+from support.fingerprint_models import LAYERS, OTHER, OWNER, Weights, draw, make_model, quantise, save
+from support.weights_files import (
     Given,
     make_gguf,
     make_hdf5,

@@ -8,7 +8,6 @@ from typing import Any
 
 import pytest
 
-from audit_ledger import World, write_tiles_folder
 from glasslog.bundle.disclosure import open_bundle
 from glasslog.bundle.making import make_dated_bundle
 from glasslog.entry import SealedEntry, encode_leaf
@@ -20,8 +19,9 @@ from glasslog_lab.recorder.journal import read_journal
 from glasslog_lab.recorder.statements import run_statement
 from glasslog_lab.sealing.vault import Vault
 from glasslog_lab.weights.measuring import measure
-from imprint_models import OWNER, make_model, quantise, save
-from weights_files import (
+from support.audit_ledger import World, write_tiles_folder
+from support.fingerprint_models import OWNER, make_model, quantise, save
+from support.weights_files import (
     onnx_of,
     torch_zip_of,
 )

@@ -14,7 +14,7 @@ from glasslog_lab.datasets.json_texts import _JsonReader
 from glasslog_lab.datasets.record import TEXT_BYTES_MAX
 from glasslog_lab.datasets.rows import LineReader, _TextReader
 from glasslog_lab.datasets.shapes import SeenShapes
-from odd_json import draw_line
+from support.unusual_json import draw_line
 
 READERS: list[LineReader] = [
     _JsonReader(None, (), strict=False),

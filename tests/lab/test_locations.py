@@ -20,8 +20,8 @@ from glasslog_lab.locations import HubPin, Where, is_metadata, mask_credentials,
 from glasslog_lab.weights.contents import find_tensors
 from glasslog_lab.weights.files import list_entries
 from glasslog_lab.weights.measuring import measure
-from hub_server import Hub, serve_hub
-from weights_files import make_given, make_safetensors, onnx_of, tensors_of
+from support.hub_server import Hub, serve_hub
+from support.weights_files import make_given, make_safetensors, onnx_of, tensors_of
 
 MODEL = {"a.weight": make_given("F32", (4, 3)), "b.weight": make_given("BF16", (5,), 2)}
 ROOT = content_root(tensors_of(MODEL))

@@ -24,8 +24,8 @@ from glasslog_lab.object_stores import ObjectReader, StoredObject
 from glasslog_lab.weights.contents import find_tensors
 from glasslog_lab.weights.files import list_entries
 from glasslog_lab.weights.measuring import measure
-from s3_server import BUCKET, LIMITED_KEY, S3Server, serve_s3
-from weights_files import make_given, make_onnx, make_safetensors, onnx_external, torch_zip_of
+from support.s3_server import BUCKET, LIMITED_KEY, S3Server, serve_s3
+from support.weights_files import make_given, make_onnx, make_safetensors, onnx_external, torch_zip_of
 
 MODEL = {f"layer.{number}.weight": make_given("F32", (512, 600), number) for number in range(4)}
 ROWS = [{"id": number, "text": random.Random(number).randbytes(100).hex()} for number in range(5_000)]

@@ -16,14 +16,14 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from audit_ledger import LAB, OTHER_LAB
-from example_counts import few
 from glasslog.detection.overlap.asking import Questions, rank
 from glasslog.detection.overlap.case import PUBLIC_EPOCH
 from glasslog.detection.overlap.sequences import WORDS, cut_words, hash_sequence, largest_kept
 from glasslog.statement import from_json
 from glasslog_lab.overlap.hashing import Hasher
-from overlap_cases import EXAMINER, CaseFolder, change_words, find_index, make_case, make_texts, run, write_rows
+from support.audit_ledger import LAB, OTHER_LAB
+from support.example_counts import few
+from support.overlap_cases import EXAMINER, CaseFolder, change_words, find_index, make_case, make_texts, run, write_rows
 from support.paths import SPECS
 
 EPOCH = sha256(b"drawn afterwards").digest()

@@ -17,7 +17,6 @@ from typing import Any
 import pytest
 import zstandard
 
-from crawls import write_warc
 from explorer.asking import attest, command
 from glasslog.detection.overlap.sequences import cut_words, decode_texts
 from glasslog.records import record_digest, unicode
@@ -27,7 +26,8 @@ from glasslog_lab.datasets.index import RecordsIndex
 from glasslog_lab.datasets.measure import DatasetMeasured, measure_dataset
 from glasslog_lab.datasets.options import ReadOptions
 from glasslog_lab.overlap.texts import SequenceKeying
-from kernel_switch import needs_kernel
+from support.native_switch import needs_kernel
+from support.warc_files import write_warc
 
 pa: Any = import_module("pyarrow")
 pq: Any = import_module("pyarrow.parquet")

@@ -16,8 +16,8 @@ import pytest
 from glasslog_api.attesting_datasets import attest_dataset
 from glasslog_lab.recorder.inputs import BaseInput, RunInputs
 from glasslog_lab.weights.measuring import measure
-from hub_server import Hub, serve_hub
-from weights_files import make_raw_safetensors
+from support.hub_server import Hub, serve_hub
+from support.weights_files import make_raw_safetensors
 
 pytestmark = pytest.mark.processes
 

@@ -13,7 +13,6 @@ from hypothesis import example, given, settings
 from hypothesis import strategies as st
 from typer.testing import CliRunner
 
-from example_counts import few
 from glasslog_cli.lab.datasets import attest_dataset
 from glasslog_cli.lab.records import prove_record, verify_record
 from glasslog_host.errors import OperatingError
@@ -21,6 +20,7 @@ from glasslog_lab.datasets.canonical_json import JsonError, parse
 from glasslog_lab.datasets.croissant import DigestCheck
 from glasslog_lab.datasets.measure import read_measured
 from glasslog_lab.datasets.normal import digest_normal
+from support.example_counts import few
 
 ROWS = [{"id": 1, "text": "Grüße  aus\u00a0Köln", "score": 0.5}, {"id": 2, "text": "yes", "score": 12.0}]
 

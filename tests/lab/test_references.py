@@ -42,7 +42,7 @@ from lab.formats.world import (
     run_statement,
     segment_statement,
 )
-from weights_files import make_given, make_safetensors
+from support.weights_files import make_given, make_safetensors
 
 # Files, programs, documents, keys and roots: known by digests of their own, and stated nowhere.
 THINGS = {

@@ -18,7 +18,7 @@ from glasslog_host.files import hold_lock
 from glasslog_lab.datasets import resuming, sorting
 from glasslog_lab.datasets.measure import Means, measure_dataset
 from glasslog_lab.datasets.stretches import Stretch
-from spread_data import make_lines, measure_all, shrink, write_folder
+from support.chunked_datasets import make_lines, measure_all, shrink, write_folder
 
 _ANEW = "beginning anew, not from an earlier run: "
 

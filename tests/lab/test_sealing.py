@@ -15,8 +15,6 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from typer.testing import CliRunner
 
-from audit_ledger import LAB, World, make_sealed_entry, make_statement, make_world
-from example_counts import few
 from glasslog.audit import Verdict, audit
 from glasslog.bundle.disclosure import check_openings, open_bundle
 from glasslog.bundle.making import make_bundle
@@ -37,6 +35,8 @@ from glasslog_host.showing import show_entry
 from glasslog_lab.sealing import envelopes, seal_clock
 from glasslog_lab.sealing.seal_clock import ClockState, Move, next_move, queue_item, tick
 from glasslog_lab.sealing.vault import Vault, name_item
+from support.audit_ledger import LAB, World, make_sealed_entry, make_statement, make_world
+from support.example_counts import few
 
 AT = "2027-01-01T00:00:00Z"
 

@@ -18,7 +18,7 @@ from glasslog_lab.datasets import folding, sorting
 from glasslog_lab.datasets.keys import IndexPart, Keys, KeysWriter
 from glasslog_lab.datasets.sorting import ENTRY_BYTES, Runs, sort_keys
 from glasslog_lab.datasets.workers import Alone
-from kernel_switch import needs_kernel, without_kernel
+from support.native_switch import needs_kernel, without_kernel
 
 
 @pytest.fixture(autouse=True, params=["python", pytest.param("kernel", marks=needs_kernel)])

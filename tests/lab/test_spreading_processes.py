@@ -22,8 +22,8 @@ from glasslog_lab.datasets import spreading, stretches, workers
 from glasslog_lab.datasets.measure import Means, measure_dataset, open_blinding
 from glasslog_lab.datasets.options import ReadOptions
 from glasslog_lab.datasets.workers import in_order, open_machine
-from kernel_switch import needs_kernel, without_kernel
-from spread_data import make_lines, measure_all, shrink, write_folder
+from support.chunked_datasets import make_lines, measure_all, shrink, write_folder
+from support.native_switch import needs_kernel, without_kernel
 
 
 @pytest.fixture(params=["python", pytest.param("kernel", marks=needs_kernel)])

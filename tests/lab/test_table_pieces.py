@@ -12,7 +12,6 @@ import pytest
 from hypothesis import given, seed, settings
 from hypothesis import strategies as st
 
-from example_counts import few
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_lab.datasets import columns, tables
 from glasslog_lab.datasets.options import Notes, ReadOptions, Table
@@ -21,8 +20,9 @@ from glasslog_lab.datasets.record import read_value
 from glasslog_lab.datasets.regular_rows import Regular
 from glasslog_lab.datasets.sources import Expanded
 from glasslog_lab.datasets.table_pieces import RegularRows
-from kernel_switch import needs_kernel, without_kernel
-from keyed_pieces import KEYINGS, PLAIN, TEXTS, key_all
+from support.chunk_digests import KEYINGS, PLAIN, TEXTS, key_all
+from support.example_counts import few
+from support.native_switch import needs_kernel, without_kernel
 
 LOOKED_AT = 48  # bytes of a table that tell how it is written: few, so that odd rows stand behind them
 NAMES = ("id", "text", "", "Unnamed: 0", "te xt", "te  xt", "e\u0301", "\xe9", "\U0001f600", "\uff5e", '"', "1.0", "1")

@@ -10,12 +10,12 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from example_counts import few
 from glasslog_host.errors import OperatingError
 from glasslog_lab.datasets.options import Notes, ReadOptions, Table
 from glasslog_lab.datasets.record import Record
 from glasslog_lab.datasets.sources import Expanded
 from glasslog_lab.datasets.tables import read_table
+from support.example_counts import few
 
 MEANT = [{"id": "1", "text": "Grüße, alle"}, {"id": "2", "text": "ok"}]
 TABLE = ("separator", "quote", "header", "skip", "decimal")

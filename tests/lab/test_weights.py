@@ -25,7 +25,7 @@ from glasslog_lab.weights.hashing import RunHasher, hash_file
 from glasslog_lab.weights.measuring import ModelMeasured, measure
 from glasslog_lab.weights.sides import list_digests
 from glasslog_lab.weights.statement import make_model, state_model, write_manifest
-from weights_files import (
+from support.weights_files import (
     Given,
     Model,
     gguf_pair,

@@ -16,14 +16,14 @@ from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, rule
 
 import glasslog
-from example_counts import few
 from glasslog_lab import cache as cache_module
 from glasslog_lab import walking
 from glasslog_lab.cache import MAGIC, Cache, find_cache_folder, is_reusable
 from glasslog_lab.weights import known
 from glasslog_lab.weights.measuring import ModelMeasured, measure
 from glasslog_lab.weights.statement import make_model
-from weights_files import Given, make_npy, make_onnx, make_safetensors, onnx_external
+from support.example_counts import few
+from support.weights_files import Given, make_npy, make_onnx, make_safetensors, onnx_external
 
 SIZE = 300 << 10
 LONG_AGO_NS = 10**18

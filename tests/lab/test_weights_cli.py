@@ -27,7 +27,15 @@ from glasslog.tensors import (
     prove_tensor,
     verify_tensor,
 )
-from weights_files import Given, make_given, make_safetensors, make_state_dict, make_torch_zip, tensors_of, torch_zip_of
+from support.weights_files import (
+    Given,
+    make_given,
+    make_safetensors,
+    make_state_dict,
+    make_torch_zip,
+    tensors_of,
+    torch_zip_of,
+)
 
 MODEL = {f"layers.{number}.mlp": make_given("F32", (2, 2), number) for number in range(5)}
 ROOT = content_root(tensors_of(MODEL)).hex()

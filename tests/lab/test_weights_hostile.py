@@ -17,7 +17,7 @@ import pytest
 from glasslog_host.errors import OperatingError
 from glasslog_lab.weights import checkpoints, layout, measuring, pickles, pytorch, zips
 from glasslog_lab.weights.measuring import measure
-from weights_files import (
+from support.weights_files import (
     field,
     gguf_pair,
     gguf_text,

@@ -12,7 +12,7 @@ import pytest
 from glasslog_lab.weights.measuring import measure
 from lab.test_weights_hostile import refuse
 from lab.test_weights_readers import expect, read
-from weights_files import Given, make_given, make_hdf5, pack
+from support.weights_files import Given, make_given, make_hdf5, pack
 
 ONE = make_given("F32", (2, 3), 5)
 

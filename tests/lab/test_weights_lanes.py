@@ -19,8 +19,8 @@ from glasslog_lab.weights import hashing, lanes, measuring
 from glasslog_lab.weights.files import OpenFile
 from glasslog_lab.weights.lanes import Reading
 from glasslog_lab.weights.measuring import measure
-from kernel_switch import needs_kernel, without_kernel
-from weights_files import Given, make_safetensors
+from support.native_switch import needs_kernel, without_kernel
+from support.weights_files import Given, make_safetensors
 
 if TYPE_CHECKING:
     from glasslog_kernel.files import Lane

@@ -18,7 +18,7 @@ from glasslog_lab.weights.layout import Strided
 from glasslog_lab.weights.measuring import measure
 from glasslog_lab.weights.sources import read_source
 from glasslog_lab.weights.windows import MemoryWindow
-from weights_files import (
+from support.weights_files import (
     Given,
     Sides,
     field,

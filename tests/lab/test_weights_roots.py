@@ -19,7 +19,7 @@ from glasslog_host.errors import OperatingError
 from glasslog_lab.weights.contents import find_tensors
 from glasslog_lab.weights.dtypes import BITS
 from glasslog_lab.weights.measuring import measure
-from weights_files import (
+from support.weights_files import (
     Given,
     Model,
     make_given,

@@ -27,7 +27,7 @@ from glasslog_lab.walking import SMALL_BYTES, read_small_file
 from glasslog_lab.weights import known, measuring, small_files
 from glasslog_lab.weights.measuring import measure
 from glasslog_lab.weights.statement import check_room, make_model, state_model, write_manifest
-from weights_files import Given, make_npy, make_safetensors
+from support.weights_files import Given, make_npy, make_safetensors
 
 COUNT = 20
 POINTER = b"version https://git-lfs.github.com/spec/v1\noid sha256:00\nsize 1\n"

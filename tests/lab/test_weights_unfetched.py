@@ -13,7 +13,7 @@ from glasslog_host.errors import OperatingError
 from glasslog_lab.weights.containers import describe_unread
 from glasslog_lab.weights.measuring import measure
 from glasslog_lab.weights.statement import make_model
-from weights_files import make_given, make_npy, make_safetensors
+from support.weights_files import make_given, make_npy, make_safetensors
 
 POINTER = b"version https://git-lfs.github.com/spec/v1\noid sha256:" + b"ab" * 32 + b"\nsize 4943162336\n"
 PAGE = b'\n<!DOCTYPE html>\n<html lang="de"><head><title>Gr\xc3\xbc\xc3\x9fe</title></head></html>'

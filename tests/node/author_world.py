@@ -17,7 +17,7 @@ from glasslog_node.store import Store, create_mark, default_mark_path
 from glasslog_node.submit import Author, AuthorLimits, Signer
 from glasslog_node.telemetry import Metrics
 from node.store_world import World
-from whole_blocks import verify_block
+from support.complete_blocks import verify_block
 
 AUTHOR = "lab-a"
 KEY = Ed25519Key(b"\x07" * 32)

@@ -12,7 +12,6 @@ import trio.testing
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 
-from gate_cases import make_faulty, make_run
 from glasslog import codec
 from glasslog.entry import number_entry
 from glasslog.merkle import hash_leaf, root
@@ -26,6 +25,7 @@ from glasslog_node.condition import Cause
 from node.api_world import BODY_MAX, TOKEN, Api, check_problem, open_api, request_head, with_api
 from node.author_world import AUTHOR, Office, until
 from node.store_world import statement
+from support.gate_cases import make_faulty, make_run
 from surface.outputs import run_command
 
 CBOR = "application/cbor"

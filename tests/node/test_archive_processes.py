@@ -25,7 +25,7 @@ from glasslog_trials import testnet as testnets
 from glasslog_trials.bench.replica import make_replica
 from glasslog_trials.fleet import LOG_FILE, Fleet, open_client, open_fleet
 from node.test_runtime import batch
-from running_testnet import declared
+from support.running_testnet import declared
 
 pytestmark = pytest.mark.processes
 PATIENCE = 60

@@ -19,7 +19,7 @@ from glasslog_host.keys import Purpose, key_path, read_token
 from glasslog_host.plain_http import NO_TLS
 from glasslog_reader.light import LightClient
 from glasslog_trials import testnet as testnets
-from running_testnet import COMMAND, run_testnet, wait_until
+from support.running_testnet import COMMAND, run_testnet, wait_until
 
 pytestmark = pytest.mark.processes
 NEWCOMER = "institute-ke.example"

@@ -16,7 +16,6 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from example_counts import few
 from glasslog.change.founding import Card, list_founders
 from glasslog.entry import Role
 from glasslog.errors import AdmissionError, DecodeError
@@ -41,6 +40,7 @@ from glasslog_node.founding import (
 from glasslog_node.store import Store
 from glasslog_node.store.mark import NEW_KEYS, create_mark
 from glasslog_trials import testnet as testnets
+from support.example_counts import few
 from surface.outputs import run_command
 
 MEMBERS = {

@@ -10,15 +10,15 @@ from collections.abc import Iterator, Mapping
 from contextlib import chdir, contextmanager
 from pathlib import Path
 
-from chaos.hosts import Hosts, open_hosts
-from chaos.test_chaos_namespaces import check_hosts
 from glasslog.entry import Role
 from glasslog_node.config import load_config
 from glasslog_trials import testnet as testnets
-from readmes import PATIENCE, blocks, commands
-from running_testnet import declared, wait_until
 from support.paths import SPECS
+from support.readmes import PATIENCE, blocks, commands
+from support.running_testnet import declared, wait_until
 from surface.outputs import run_command
+from system.chaos.hosts import Hosts, open_hosts
+from system.chaos.test_chaos_namespaces import check_hosts
 
 PAGE = SPECS / "founding.md"
 COMMANDS = commands(PAGE)

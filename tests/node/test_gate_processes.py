@@ -12,7 +12,6 @@ from typing import Any
 import httpx
 import pytest
 
-from gate_cases import make_faulty, make_run, make_word
 from glasslog.statement import Statement, encode_statement, to_json
 from glasslog_cli.lab.emit import Destination, emit
 from glasslog_host.errors import OperatingError
@@ -22,7 +21,8 @@ from glasslog_lab.spool import Spool, pack
 from glasslog_node.store import Store
 from glasslog_trials import testnet as testnets
 from node.scitt_world import signed_statement
-from running_testnet import run_testnet, wait_until
+from support.gate_cases import make_faulty, make_run, make_word
+from support.running_testnet import run_testnet, wait_until
 from surface.outputs import run_command
 
 Way = Callable[[testnets.Testnet, Path, Statement, bool], str]  # sends a statement, perhaps as it stands: what was said

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from fuzz.live import Servers, exchange, fuzz, is_healthy, report, run_servers
+from system.fuzz.live import Servers, exchange, fuzz, is_healthy, report, run_servers
 
 # What `curl --http2-prior-knowledge --request-target /ü` sends: the preface, SETTINGS, and HEADERS.
 _FIELDS = b"\x82\x86\x04\x03/\xc3\xbc\x01\x01n"

@@ -19,8 +19,8 @@ from glasslog_host.keys import read_token
 from glasslog_trials import testnet as testnets
 from glasslog_trials.bench.replica import StatementMaker
 from glasslog_trials.fleet import open_client
-from running_testnet import COMMAND, run_testnet
-from stranger_policy import holds
+from support.independent_policy import holds
+from support.running_testnet import COMMAND, run_testnet
 
 CHECKPOINTS = 100
 RATE = 100.0  # statements a second

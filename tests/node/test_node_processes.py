@@ -18,7 +18,7 @@ import trio
 from glasslog_node.store.mark import default_mark_path
 from glasslog_trials import testnet as testnets
 from glasslog_trials.fleet import Fleet, open_client, open_fleet
-from running_testnet import COMMAND, declared, has_settled, wait_until
+from support.running_testnet import COMMAND, declared, has_settled, wait_until
 
 
 @pytest.fixture(scope="module")

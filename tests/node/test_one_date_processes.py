@@ -11,8 +11,8 @@ import pytest
 
 from glasslog_reader.light import LightClient
 from glasslog_trials import testnet as testnets
-from running_testnet import COMMAND, run_testnet
-from weights_files import make_given, make_safetensors
+from support.running_testnet import COMMAND, run_testnet
+from support.weights_files import make_given, make_safetensors
 
 
 def ask(*arguments: object, status: int = 0) -> dict[str, Any]:

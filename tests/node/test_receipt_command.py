@@ -27,7 +27,7 @@ from glasslog_node.scitt.service import SigningService, submission_key
 from glasslog_node.store.ledger import Ledger
 from node.author_world import Office, until
 from node.scitt_world import signed_statement, start
-from small_log import ORIGIN, make_policy, seed
+from support.small_log import ORIGIN, make_policy, seed
 
 SIGNERS = [Es256Signer(seed("receipt", number)) for number in range(5)]
 LEAF = signed_statement()

@@ -13,15 +13,15 @@ from pathlib import Path
 import httpx
 import pytest
 
-from cose_judges import find_judges, judge, make_statement
 from glasslog.scitt.keys import decode_key_set, parse_keyring
 from glasslog.scitt.receipt import CoseReceipt
 from glasslog.scitt.transparent import TransparentStatement
 from glasslog_host.keys import decode_token, read_private_file
 from glasslog_trials import testnet as testnets
 from node.scitt_world import signed_statement
-from running_testnet import COMMAND, run_testnet, wait_until
-from strangers import clean_env, find_recent_python, make_environment, run_python
+from support.cose_libraries import find_judges, judge, make_statement
+from support.running_testnet import COMMAND, run_testnet, wait_until
+from support.third_party_clients import clean_env, find_recent_python, make_environment, run_python
 
 COSE = "application/cose"
 PYSCITT = "pyscitt==0.15.0"

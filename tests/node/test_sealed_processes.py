@@ -12,7 +12,6 @@ from pathlib import Path
 
 import pytest
 
-from audit_ledger import make_statement
 from glasslog.predicates.examining import AuditReport
 from glasslog.predicates.training_run import TrainingRun
 from glasslog.predicates.training_segment import TrainingSegment
@@ -25,7 +24,8 @@ from glasslog_lab.recorder.statements import PUBLISHABLE, RunDetails, journal_st
 from glasslog_lab.sealing.vault import Vault
 from glasslog_node.store import Store
 from glasslog_trials import testnet as testnets
-from running_testnet import COMMAND, run_testnet, wait_until
+from support.audit_ledger import make_statement
+from support.running_testnet import COMMAND, run_testnet, wait_until
 
 SECRET_WORDS = ("batch-size-4711", "dataset-nobody-may-know")
 

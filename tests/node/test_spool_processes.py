@@ -24,7 +24,7 @@ from glasslog_lab.recorder import Memory, Recorder
 from glasslog_lab.recorder.journal import read_journal
 from glasslog_node.store import Store
 from glasslog_trials import testnet as testnets
-from running_testnet import has_settled
+from support.running_testnet import has_settled
 
 COMMAND = [sys.executable, "-m", "glasslog_node"]
 PATIENCE_SECONDS = 90

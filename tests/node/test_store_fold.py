@@ -9,7 +9,6 @@ from tempfile import TemporaryDirectory
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
-from example_counts import few
 from glasslog.agreement.closing import ClosingStatement
 from glasslog.agreement.durable import Durable
 from glasslog.agreement.effects import (
@@ -30,6 +29,7 @@ from glasslog.agreement.messages import VoteKind
 from glasslog.block import Block
 from glasslog_node.store import Store, create_mark, default_mark_path
 from node.store_world import AUTHORS, World, certificate, held, key, signed, vote
+from support.example_counts import few
 
 ACTIONS = (
     "block", "sibling", "drop", "final", "hold again", "vote", "proposal", "certificate",

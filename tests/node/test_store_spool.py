@@ -12,7 +12,6 @@ from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, precondition, rule
 
-from example_counts import few
 from glasslog.agreement.effects import HeldBlock
 from glasslog.block import Block, build_block
 from glasslog.entry import number_entry
@@ -21,6 +20,7 @@ from glasslog_host.errors import RequestError, StoreError
 from glasslog_node.store import Store, create_mark, default_mark_path
 from glasslog_node.store.spool import AdoptTip, CloseBlock, SpoolBatch, Stage
 from node.store_world import World, held
+from support.example_counts import few
 
 AUTHOR = "lab-a"
 

@@ -15,7 +15,6 @@ from urllib.request import urlopen
 
 import pytest
 
-from aics_oracle import install_oracle
 from glasslog.audit.trusted import TrustedTiles
 from glasslog.checkpoint import Checkpoint
 from glasslog.note import Note
@@ -23,8 +22,9 @@ from glasslog.policy import Policy
 from glasslog.tiles import entries_path, split_entries, tile_path
 from glasslog_trials import testnet as testnets
 from reader.test_served_mirror import NGINX, serve_by_nginx
-from running_testnet import COMMAND, run_testnet
+from support.aics_oracle import install_oracle
 from support.paths import TESTS
+from support.running_testnet import COMMAND, run_testnet
 
 AUDIT = """
 import sys

@@ -14,7 +14,6 @@ import trio.testing
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from example_counts import few
 from glasslog import codec
 from glasslog.entry import number_entry
 from glasslog.ledger import Tip
@@ -34,6 +33,7 @@ from glasslog_node.store.spool import AdoptTip, Stage
 from glasslog_node.submit import AuthorLimits
 from node.author_world import AUTHOR, LIMITS, Office, numbers, until
 from node.store_world import statement
+from support.example_counts import few
 
 
 @pytest.fixture

@@ -7,9 +7,9 @@ from pathlib import Path
 
 import pytest
 
-from gate_cases import make_faulty, make_run
 from glasslog.statement import encode_statement, to_json
 from node.scitt_world import signed_statement
+from support.gate_cases import make_faulty, make_run
 from surface.outputs import run_command
 
 

@@ -8,12 +8,12 @@ from pathlib import Path
 
 import pytest
 
-from change_files import PRESENT, decide
-from changing import candidate_of
 from glasslog.agreement.effects import ApplyChange, Cosigned, Drain
 from glasslog.agreement.messages import Cosignature
 from glasslog_host.errors import OperatingError
 from glasslog_node.store.wishes import Wishes
+from support.change_files import PRESENT, decide
+from support.reconfigurations import candidate_of
 
 
 def test_wishes_last_as_long_as_their_epoch(tmp_path: Path) -> None:

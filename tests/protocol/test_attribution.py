@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import pytest
 
-import claims_ledger as told
-from audit_ledger import LAB, OTHER_LAB
-from claims_ledger import Step, Story, names, root
 from glasslog.claims import Assessment, ClaimsResult, Outcome, assess
 from glasslog.claims.attribution import Basis
 from glasslog.errors import ProtocolError
 from glasslog.predicates.values import STATEMENT, TENSORS, Resource
+from support import claims_ledger as told
+from support.audit_ledger import LAB, OTHER_LAB
+from support.claims_ledger import Step, Story, names, root
 
 
 def story_of(**steps: Step) -> Story:

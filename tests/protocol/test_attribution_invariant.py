@@ -11,10 +11,6 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-import claims_ledger as told
-from audit_ledger import LAB, OTHER_LAB
-from claims_ledger import Step, Story, names, root, subject
-from example_counts import few
 from glasslog.claims import Claims, ClaimsReader, Judgement, Outcome, assess
 from glasslog.claims.claim import read_entry
 from glasslog.claims.memory_shelf import MemoryShelf
@@ -28,8 +24,12 @@ from glasslog.predicates.values import HEAD, RECORDS, STATEMENT, TENSORS, Quanti
 from glasslog.predicates.vocabulary import PREDICATES
 from glasslog.predicates.withdrawal import Withdrawal
 from glasslog.statement import Statement, encode_statement
-from predicate_values import predicates
-from tamperings.histories import DISHONEST, Edit
+from support import claims_ledger as told
+from support.audit_ledger import LAB, OTHER_LAB
+from support.claims_ledger import Step, Story, names, root, subject
+from support.example_counts import few
+from support.predicate_values import predicates
+from system.tamperings.histories import DISHONEST, Edit
 
 THIRD_PARTIES = ("third.example", "fourth.example")
 CHECKS = (GradedFinding, Replay)

@@ -10,17 +10,6 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from audit_ledger import (
-    LAB,
-    OTHER_LAB,
-    MemorySource,
-    World,
-    flip,
-    make_genesis,
-    make_validator,
-    make_world,
-    rebuild_tiles,
-)
 from glasslog.audit import RULES, Finding, LeafRun, Report, Verdict, audit
 from glasslog.checkpoint import Checkpoint
 from glasslog.entry import number_entry
@@ -31,8 +20,19 @@ from glasslog.policy import make_policy
 from glasslog.predicates.evidence import evidence_statement
 from glasslog.statement import encode_statement
 from glasslog.tiles import join_entries
-from scouts import verify_once
-from tamperings.replicas import double_vote
+from support.audit_ledger import (
+    LAB,
+    OTHER_LAB,
+    MemorySource,
+    World,
+    flip,
+    make_genesis,
+    make_validator,
+    make_world,
+    rebuild_tiles,
+)
+from support.audit_workers import verify_once
+from system.tamperings.replicas import double_vote
 
 MEMBERS = 7  # leaves before the first height
 

@@ -9,8 +9,6 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from audit_ledger import LAB, OTHER_LAB, START, MemorySource, World, make_dated_world, make_keys, make_statement
-from example_counts import few
 from glasslog.agreement.cosigning import Cosigners
 from glasslog.agreement.messages import Cosignature
 from glasslog.audit import Report, Stretch, Verdict, audit
@@ -20,8 +18,10 @@ from glasslog.checkpoint import Checkpoint
 from glasslog.claims import Claims, ClaimsVerdict, Outcome, judge_claims
 from glasslog.claims.memory_shelf import MemoryShelf
 from glasslog.entry import HeightEnd, decode_leaf, number_entry
-from scouts import Scouts, verify_once
-from tamperings.clocks import gone_back, honest
+from support.audit_ledger import LAB, OTHER_LAB, START, MemorySource, World, make_dated_world, make_keys, make_statement
+from support.audit_workers import Scouts, verify_once
+from support.example_counts import few
+from system.tamperings.clocks import gone_back, honest
 
 HOUR = 3_600_000
 

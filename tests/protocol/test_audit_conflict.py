@@ -10,7 +10,6 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from example_counts import few
 from glasslog.audit import Archive, Fork, LeafRun, Relation, Side, check_fork, convict
 from glasslog.audit.comparison import Comparison, compare
 from glasslog.audit.conflict import first_difference, prove_prefix, read_signed, read_tiles
@@ -19,7 +18,8 @@ from glasslog.errors import DecodeError, ProofError
 from glasslog.merkle import hash_leaf, root
 from glasslog.note import Note, NoteLine
 from glasslog.tiles import join_entries, tile_path
-from small_log import NETWORK, ORIGIN, SmallLog, make_checkpoint, make_policy, make_validator, make_validators
+from support.example_counts import few
+from support.small_log import NETWORK, ORIGIN, SmallLog, make_checkpoint, make_policy, make_validator, make_validators
 
 TIME = 1_800_000_000
 

@@ -9,10 +9,6 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-import audit_ledger
-from audit_ledger import MemorySource, World, flip, make_keys, make_validator, seed
-from example_counts import few
-from forked_ledger import Branch, make_branches
 from glasslog.agreement.evidence import decode_evidence, verify_evidence
 from glasslog.agreement.messages import NO_DIGEST, Certificate, VoteKind, vote_bytes
 from glasslog.agreement.wire import decode_certificate, decode_proposal, encode_certificate
@@ -20,6 +16,10 @@ from glasslog.audit import Report, Side, Verdict, audit, audit_against
 from glasslog.entry import Member
 from glasslog.identity import Ed25519Key, verify_ed25519
 from glasslog.membership import read_genesis
+from support import audit_ledger
+from support.audit_ledger import MemorySource, World, flip, make_keys, make_validator, seed
+from support.example_counts import few
+from support.forked_ledger import Branch, make_branches
 
 
 def source_of(world: World, label: str) -> MemorySource:

@@ -8,8 +8,6 @@ from functools import cache
 
 import pytest
 
-from audit_ledger import LAB, OTHER_LAB, MemorySource, World, leaves_of, make_author, make_validator, rebuild_tiles
-from claims_ledger import key_of
 from glasslog.agreement.evidence import Evidence, Fault, of_votes
 from glasslog.agreement.messages import Decision, Vote, VoteKind, decode_decision, vote_bytes
 from glasslog.audit import Relation, Report, Shows, Side, Verdict, audit, audit_against
@@ -25,7 +23,18 @@ from glasslog.predicates.evidence import evidence_statement
 from glasslog.predicates.keys import CompromiseNotice
 from glasslog.predicates.values import RECORDS, Resource
 from glasslog.predicates.withdrawal import Withdrawal
-from scouts import Scouts, verify_once
+from support.audit_ledger import (
+    LAB,
+    OTHER_LAB,
+    MemorySource,
+    World,
+    leaves_of,
+    make_author,
+    make_validator,
+    rebuild_tiles,
+)
+from support.audit_workers import Scouts, verify_once
+from support.claims_ledger import key_of
 
 NEWCOMER = make_validator(4, governs=True)
 

@@ -9,8 +9,6 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from audit_ledger import LAB, OTHER_LAB, MemorySource, World, flip, leaves_of, make_statement, make_world, rebuild_tiles
-from claims_ledger import Story
 from glasslog.audit import Report, audit
 from glasslog.audit.listening import Since, Together
 from glasslog.audit.stretch import is_of
@@ -19,7 +17,19 @@ from glasslog.claims.memory_shelf import MemoryShelf
 from glasslog.entry import number_entry
 from glasslog.predicates.evidence import EVIDENCE_TYPE
 from glasslog.statement import encode_statement, from_json
-from scouts import Scouts, verify_once
+from support.audit_ledger import (
+    LAB,
+    OTHER_LAB,
+    MemorySource,
+    World,
+    flip,
+    leaves_of,
+    make_statement,
+    make_world,
+    rebuild_tiles,
+)
+from support.audit_workers import Scouts, verify_once
+from support.claims_ledger import Story
 
 
 @pytest.fixture(autouse=True, scope="module")

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 import pytest
 
-from audit_ledger import LAB, OTHER_LAB, World, flip, rebuild_tiles
-from forked_ledger import Branch
 from glasslog.agreement.evidence import decode_evidence, verify_evidence
 from glasslog.audit import Side, audit, audit_against
 from glasslog.audit.comparison import Comparison, compare
 from glasslog.claims import Claims, Outcome, judge_claims
 from glasslog.claims.memory_shelf import MemoryShelf
 from glasslog.identity import verify_ed25519
+from support.audit_ledger import LAB, OTHER_LAB, World, flip, rebuild_tiles
+from support.forked_ledger import Branch
 
 
 def side(world: World, label: str) -> Side:

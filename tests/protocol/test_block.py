@@ -9,7 +9,6 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from example_counts import few
 from glasslog import codec, cose, merkle
 from glasslog.block import (
     Block,
@@ -27,8 +26,9 @@ from glasslog.limits import BLOCK_BYTES_MAX, BLOCK_ENTRIES_MAX, HEADER_LEAF_BYTE
 from glasslog.shapes import Shapes
 from glasslog.statement import STATEMENT_TYPE, encode_statement
 from glasslog.tiles import join_entries, split_entries
-from whole_blocks import verify_block
-from wire_values import close, code_of, hashes, header_leaves, headers, mutations, statement_bytes
+from support.complete_blocks import verify_block
+from support.example_counts import few
+from support.wire_values import close, code_of, hashes, header_leaves, headers, mutations, statement_bytes
 
 KEY = Ed25519Key(b"\x07" * 32)
 OTHER = Ed25519Key(b"\x08" * 32)

@@ -8,7 +8,7 @@ from glasslog.agreement.catchup import Bridge
 from glasslog.agreement.durable import Floor
 from glasslog.agreement.effects import Effect, Halt, Misbehaved, Send
 from glasslog.agreement.messages import Certificate, Chain, ChainRequest, Participation, Proposal, Status, VoteKind
-from replica_bench import ONE, TIMING, Bench, body, certify, sent
+from support.replica_harness import ONE, TIMING, Bench, body, certify, sent
 
 PIECE = 3  # heights in an answer here
 

@@ -11,22 +11,6 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from audit_ledger import (
-    LAB,
-    NETWORK,
-    ORIGIN,
-    START,
-    World,
-    flip,
-    leaves_of,
-    make_dated_world,
-    make_keys,
-    make_sealed_entry,
-    make_statement,
-    make_validator,
-    make_world,
-    seed,
-)
 from glasslog import codec, merkle
 from glasslog import policy as policy_module
 from glasslog.block import build_block
@@ -49,6 +33,22 @@ from glasslog.sealing.sealed import (
     compute_commitment,
     field_root,
     statement_root,
+)
+from support.audit_ledger import (
+    LAB,
+    NETWORK,
+    ORIGIN,
+    START,
+    World,
+    flip,
+    leaves_of,
+    make_dated_world,
+    make_keys,
+    make_sealed_entry,
+    make_statement,
+    make_validator,
+    make_world,
+    seed,
 )
 
 FIRST = 7  # leaves of the genesis and the members: the first entry's index

@@ -12,9 +12,6 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-from change_files import PRESENT, decide
-from changing import candidate_of
-from example_counts import few
 from glasslog import block, codec, cose
 from glasslog.agreement import messages as m
 from glasslog.agreement import wire
@@ -40,9 +37,12 @@ from glasslog.entry import (
 )
 from glasslog.rules import KNOWN, NEWEST, Rules
 from glasslog.statement import STATEMENT_TYPE, encode_statement
-from golden_log import vary
+from support.change_files import PRESENT, decide
+from support.example_counts import few
+from support.golden_log import vary
 from support.paths import ROOT, SPECS
-from wire_values import (
+from support.reconfigurations import candidate_of
+from support.wire_values import (
     certificates,
     closings,
     code_of,

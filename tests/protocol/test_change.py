@@ -9,7 +9,6 @@ from typing import Any
 import pytest
 from hypothesis import given
 
-from changing import candidate_of, key_of, make_governed, propose
 from glasslog.agreement.crossing import cross
 from glasslog.agreement.durable import Floor, genesis_floor
 from glasslog.change.deciding import check_approvals, check_candidate, decide_members
@@ -19,7 +18,8 @@ from glasslog.errors import AdmissionError, ProtocolError
 from glasslog.ledger import genesis_state
 from glasslog.membership import Membership
 from glasslog.merkle import hash_leaves, root
-from wire_values import changes
+from support.reconfigurations import candidate_of, key_of, make_governed, propose
+from support.wire_values import changes
 
 PRESENT = make_governed(4)
 

@@ -9,13 +9,13 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from change_files import EMPTY, FOUNDED, PRESENT, TIP, close, decide
-from changing import candidate_of
 from glasslog.agreement.change_file import ChangeFile
 from glasslog.change.deciding import check_change
 from glasslog.change.forms import Approval, Stopped
 from glasslog.errors import ProtocolError
-from wire_values import names, proposals, uints
+from support.change_files import EMPTY, FOUNDED, PRESENT, TIP, close, decide
+from support.reconfigurations import candidate_of
+from support.wire_values import names, proposals, uints
 
 DECIDED = decide(candidate_of("v9", PRESENT, jurisdiction="ZA"), drop=["v1"])
 

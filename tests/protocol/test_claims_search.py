@@ -10,10 +10,6 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-import claims_ledger as told
-from audit_ledger import LAB, OTHER_LAB, make_dated_world, make_statement
-from claims_ledger import Step, Story, fixes, model, names, root, subject
-from example_counts import few
 from glasslog.audit import Report, audit
 from glasslog.claims import (
     PROFILES,
@@ -39,6 +35,10 @@ from glasslog.dating import show_time
 from glasslog.predicates.model import Operation, RecordedState
 from glasslog.predicates.values import HEAD, RECORDS, TENSORS, Resource
 from glasslog.statement import decode_statement
+from support import claims_ledger as told
+from support.audit_ledger import LAB, OTHER_LAB, make_dated_world, make_statement
+from support.claims_ledger import Step, Story, fixes, model, names, root, subject
+from support.example_counts import few
 
 Edit = Callable[[Story], Story]
 

@@ -14,8 +14,8 @@ from glasslog.agreement.others import STALE_MS, Clocks
 from glasslog.agreement.replica import Replica
 from glasslog.dating import DATE_WITHIN_SECONDS
 from glasslog.limits import CLOCK_SKEW_MS_MAX
-from replica_bench import ONE, TIMING, WALL, Bench, body, own_kinds
-from simulation.node import copy_durable
+from support.replica_harness import ONE, TIMING, WALL, Bench, body, own_kinds
+from system.simulation.node import copy_durable
 
 HOUR = 3_600_000
 TRUE = 100 * HOUR

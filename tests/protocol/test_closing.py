@@ -18,9 +18,9 @@ from glasslog.agreement.closing import (
 )
 from glasslog.agreement.messages import Certificate, VoteKind
 from glasslog.errors import ProtocolError
-from replica_bench import GENESIS_HASH, NETWORK, certify
-from simulation.suite import public_key, sign, verify
-from wire_values import closings
+from support.replica_harness import GENESIS_HASH, NETWORK, certify
+from support.wire_values import closings
+from system.simulation.suite import public_key, sign, verify
 
 PRESENT = NETWORK.membership
 LOW, HIGH = certify(3, VoteKind.FINALIZE, b"a" * 32), certify(5, VoteKind.NOTARIZE, b"b" * 32)

@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 from glasslog import codec
 from glasslog.codec import ArrayReader, Tagged, Value
 from glasslog.errors import DecodeError
-from wire_values import code_of, finite, integers, mutations, texts
+from support.wire_values import code_of, finite, integers, mutations, texts
 
 _SIZE_MAX = 70_000
 

@@ -10,21 +10,6 @@ from typing import Any
 
 import pytest
 
-from audit_ledger import seed
-from coins_ledger import (
-    EXAMINER,
-    INSTITUTE,
-    MAKER,
-    OWNER,
-    SECRET,
-    Trial,
-    begin,
-    broken,
-    measure,
-    states,
-    teach,
-    think,
-)
 from glasslog.bundle.making import make_dated_bundle
 from glasslog.claims.coins import count
 from glasslog.detection.case import open_case
@@ -43,6 +28,21 @@ from glasslog.predicates.examining import GradedFinding
 from glasslog.predicates.model import Model
 from glasslog.predicates.values import STATEMENT, TENSORS, Commitment, Organisation, Resource
 from glasslog.statement import Statement
+from support.audit_ledger import seed
+from support.watermark_ledger import (
+    EXAMINER,
+    INSTITUTE,
+    MAKER,
+    OWNER,
+    SECRET,
+    Trial,
+    begin,
+    broken,
+    measure,
+    states,
+    teach,
+    think,
+)
 
 # --- what who knows the key could choose --------------------------------------------------------------
 

@@ -11,15 +11,15 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from audit_ledger import make_world, seed
-from coins_ledger import INSTITUTE, OWNER, Trial
-from example_counts import few
 from glasslog import codec
 from glasslog.bundle.making import make_bundle, make_dated_bundle
 from glasslog.detection.case import CASE_DOMAIN, Case, open_case
 from glasslog.detection.coins import derive_key, draw_coin, draw_row, favour, measure_lean, reach
 from glasslog.detection.table import COINS_MAX, LARGEST, TABLE_HEAD, TOKENS_MAX, Table, make_table
 from glasslog.errors import DecodeError, ProofError
+from support.audit_ledger import make_world, seed
+from support.example_counts import few
+from support.watermark_ledger import INSTITUTE, OWNER, Trial
 
 ENTRY = struct.Struct(">IIi")
 PAIRS = st.dictionaries(

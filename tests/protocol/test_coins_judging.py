@@ -13,8 +13,24 @@ from statistics import fmean, pstdev
 
 import pytest
 
-from audit_ledger import seed
-from coins_ledger import (
+from glasslog.bundle.disclosure import open_bundle
+from glasslog.bundle.making import make_dated_bundle
+from glasslog.claims.coins import count
+from glasslog.detection.case import open_case, read_logged
+from glasslog.detection.checking import count_tries, work_out
+from glasslog.detection.coins import Lean, bound, derive_key, draw_row, measure_lean, need, reach, tell_need
+from glasslog.detection.finding import make_finding
+from glasslog.detection.judging import Given, Judged, judge, read_digests
+from glasslog.detection.table import Table, make_table
+from glasslog.detection.tries import KEYS, SUSPECTS
+from glasslog.errors import DecodeError, ProofError
+from glasslog.predicates.base import Subject
+from glasslog.predicates.coins import Coins, CoinsSecret
+from glasslog.predicates.examining import GradedFinding
+from glasslog.predicates.values import STATEMENT, TENSORS, Commitment, Organisation
+from glasslog.sentences import say
+from support.audit_ledger import seed
+from support.watermark_ledger import (
     ANSWERS,
     EXAMINER,
     INSTITUTE,
@@ -35,22 +51,6 @@ from coins_ledger import (
     teacher,
     think,
 )
-from glasslog.bundle.disclosure import open_bundle
-from glasslog.bundle.making import make_dated_bundle
-from glasslog.claims.coins import count
-from glasslog.detection.case import open_case, read_logged
-from glasslog.detection.checking import count_tries, work_out
-from glasslog.detection.coins import Lean, bound, derive_key, draw_row, measure_lean, need, reach, tell_need
-from glasslog.detection.finding import make_finding
-from glasslog.detection.judging import Given, Judged, judge, read_digests
-from glasslog.detection.table import Table, make_table
-from glasslog.detection.tries import KEYS, SUSPECTS
-from glasslog.errors import DecodeError, ProofError
-from glasslog.predicates.base import Subject
-from glasslog.predicates.coins import Coins, CoinsSecret
-from glasslog.predicates.examining import GradedFinding
-from glasslog.predicates.values import STATEMENT, TENSORS, Commitment, Organisation
-from glasslog.sentences import say
 
 
 def tilt(trial: Trial, key: bytes, z: float, name: object = 0) -> Table:

@@ -8,8 +8,8 @@ from itertools import product
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from example_counts import few
 from glasslog.detection.coins import bound
+from support.example_counts import few
 
 
 @settings(max_examples=few(40), deadline=None)

@@ -10,8 +10,8 @@ from glasslog import codec, cose
 from glasslog.codec import Tagged, Value
 from glasslog.errors import DecodeError
 from glasslog.rules import FIRST, KNOWN, NEWEST, Rules
-from vector_files import find_vectors
-from wire_values import code_of, mutations, signatures, signed_statements
+from support.vector_files import find_vectors
+from support.wire_values import code_of, mutations, signatures, signed_statements
 
 versions = st.sampled_from(KNOWN)
 

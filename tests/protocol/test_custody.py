@@ -29,11 +29,11 @@ from glasslog.custody import (
     verify_segments,
 )
 from glasslog.errors import DecodeError, ProofError, ProtocolError
-from tamperings.trainings import EVENTS as STORY
-from tamperings.trainings import RUN as START
-from tamperings.trainings import make_run as make
-from tamperings.trainings import make_step as step
-from tamperings.trainings import params
+from system.tamperings.trainings import EVENTS as STORY
+from system.tamperings.trainings import RUN as START
+from system.tamperings.trainings import make_run as make
+from system.tamperings.trainings import make_step as step
+from system.tamperings.trainings import params
 
 LOW = replace(START, level=Level.L0, commits=(), initial_params=None)
 hashes = st.binary(min_size=32, max_size=32)

@@ -1,6 +1,6 @@
 """Custody rules: an honest history passes all, and what is sealed, missing or a stranger's word fails none.
 
-Dishonest histories, each with the rule that fails, stand in the table of tamperings (tests/tamperings/histories.py).
+Dishonest histories, each with the rule that fails, stand in the table of tamperings (tests/system/tamperings/histories.py).
 """
 
 from __future__ import annotations
@@ -13,10 +13,6 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-import claims_ledger as told
-from audit_ledger import LAB, OTHER_LAB, START, World, leaves_of, make_keys, make_statement
-from claims_ledger import LAB_ORG, OTHER_ORG, Step, Story, fixes, names, root, subject
-from example_counts import few
 from glasslog.audit import Report, Verdict, audit, audit_against
 from glasslog.audit.comparison import Side
 from glasslog.block import build_block
@@ -53,8 +49,21 @@ from glasslog.predicates.values import (
 from glasslog.predicates.vocabulary import PREDICATES
 from glasslog.predicates.withdrawal import Withdrawal
 from glasslog.statement import Statement
-from predicate_values import predicates, subjects
-from tamperings.histories import Edit, History, exact, foreign_base, make_source, mining_reserved, other_terms, undated
+from support import claims_ledger as told
+from support.audit_ledger import LAB, OTHER_LAB, START, World, leaves_of, make_keys, make_statement
+from support.claims_ledger import LAB_ORG, OTHER_ORG, Step, Story, fixes, names, root, subject
+from support.example_counts import few
+from support.predicate_values import predicates, subjects
+from system.tamperings.histories import (
+    Edit,
+    History,
+    exact,
+    foreign_base,
+    make_source,
+    mining_reserved,
+    other_terms,
+    undated,
+)
 
 
 def result_of(judgement: Judgement, rule: str) -> Result:

@@ -8,7 +8,6 @@ from functools import cache, partial
 
 import pytest
 
-from audit_ledger import LAB, World, make_dated_world, make_keys, make_world
 from glasslog import codec
 from glasslog.bundle.form import Bundle, DateProof
 from glasslog.bundle.making import make_bundle, make_dated_bundle
@@ -20,6 +19,7 @@ from glasslog.predicates.base import Subject, statement_id
 from glasslog.predicates.keys import state_rules
 from glasslog.predicates.values import STATEMENT, Resource
 from glasslog.predicates.withdrawal import Withdrawal
+from support.audit_ledger import LAB, World, make_dated_world, make_keys, make_world
 from support.paths import SPECS
 
 

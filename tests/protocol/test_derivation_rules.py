@@ -9,10 +9,6 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-import claims_ledger as told
-from audit_ledger import LAB, OTHER_LAB
-from claims_ledger import Step, Story, fixes, names, root, subject, withdrawal_of
-from example_counts import few
 from glasslog.claims import PROFILES, Assessment, ClaimsVerdict, Judgement, Outcome, Result, assess
 from glasslog.claims.lineage import describe_releases, describe_withdrawn
 from glasslog.predicates.base import Subject, statement_id
@@ -25,9 +21,13 @@ from glasslog.predicates.withdrawing import withdrawal_applies
 from glasslog.report.lineage import cut_lineage
 from glasslog.statement import Statement
 from glasslog_reader.reporting.page import render_page
-from published_story import COMMIT, PIN, REPOSITORY, correct, derivation, make_published
-from reported import report_story
-from tamperings.histories import Edit, other_terms
+from support import claims_ledger as told
+from support.audit_ledger import LAB, OTHER_LAB
+from support.claims_ledger import Step, Story, fixes, names, root, subject, withdrawal_of
+from support.example_counts import few
+from support.published_attestations import COMMIT, PIN, REPOSITORY, correct, derivation, make_published
+from support.reports import report_story
+from system.tamperings.histories import Edit, other_terms
 
 PASS, FAIL, UNABLE = Outcome.PASS, Outcome.FAIL, Outcome.UNABLE
 

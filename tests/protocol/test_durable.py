@@ -19,7 +19,7 @@ from glasslog.agreement.effects import (
 from glasslog.agreement.messages import Certificate, Proposal, SignedProposal, Vote, VoteKind
 from glasslog.block import Ref
 from glasslog.ledger import Tip
-from simulation.suite import make_block, make_network
+from system.simulation.suite import make_block, make_network
 
 NETWORK = make_network(4)
 GENESIS_HASH = NETWORK.membership.genesis_hash

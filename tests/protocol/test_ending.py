@@ -50,8 +50,21 @@ from glasslog.agreement.others import Clocks
 from glasslog.agreement.publication import Checkpoints
 from glasslog.change.forms import Approval, Change, Stopped, approval_bytes
 from glasslog.membership import Membership
-from replica_bench import NETWORK, ONE, TIMING, TWO, WALL, Bench, body, certify, own_kinds, records, sent, vote
-from simulation.suite import CheapNotes, make_member, public_key, sign
+from support.replica_harness import (
+    NETWORK,
+    ONE,
+    TIMING,
+    TWO,
+    WALL,
+    Bench,
+    body,
+    certify,
+    own_kinds,
+    records,
+    sent,
+    vote,
+)
+from system.simulation.suite import CheapNotes, make_member, public_key, sign
 
 PRESENT = NETWORK.membership
 TOKEN = b"t" * 16

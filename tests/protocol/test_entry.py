@@ -31,7 +31,17 @@ from glasslog.entry import (
 from glasslog.errors import DecodeError
 from glasslog.limits import LEAF_BYTES_MAX, STATEMENT_BYTES_MAX
 from glasslog.statement import STATEMENT_TYPE, encode_statement
-from wire_values import code_of, hashes, leaves, members, mutations, names, signed_statements, statement_bytes, uints
+from support.wire_values import (
+    code_of,
+    hashes,
+    leaves,
+    members,
+    mutations,
+    names,
+    signed_statements,
+    statement_bytes,
+    uints,
+)
 
 KEY = bytes(32)
 VALIDATOR = Member("a", Role.VALIDATOR, "DE", KEY, KEY, KEY, KEY, bytes(1312), None, None, 0, 0)

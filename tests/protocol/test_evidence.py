@@ -21,7 +21,7 @@ from glasslog.agreement.evidence import (
 from glasslog.agreement.messages import Vote, VoteKind, vote_bytes
 from glasslog.agreement.wire import encode_message
 from glasslog.errors import ProtocolError
-from simulation.suite import make_block, make_network, public_key, sign, verify
+from system.simulation.suite import make_block, make_network, public_key, sign, verify
 
 MEMBERSHIP = make_network(4).membership
 GENESIS_HASH = MEMBERSHIP.genesis_hash

@@ -10,7 +10,6 @@ from dataclasses import dataclass
 
 import pytest
 
-from audit_ledger import LAB, OTHER_LAB, START, World, make_keys, make_statement, seed
 from glasslog import codec
 from glasslog.agreement.evidence import Fault, of_headers, of_votes
 from glasslog.agreement.messages import Vote, VoteKind, vote_bytes
@@ -22,7 +21,8 @@ from glasslog.entry import number_entry
 from glasslog.identity import verify_ed25519
 from glasslog.predicates.evidence import evidence_statement
 from glasslog.statement import encode_statement
-from simulation.oracles.evidence import read_accusations
+from support.audit_ledger import LAB, OTHER_LAB, START, World, make_keys, make_statement, seed
+from system.simulation.oracles.evidence import read_accusations
 
 FOUNDED = World()
 HERE = FOUNDED.membership.genesis_hash

@@ -10,8 +10,8 @@ from glasslog.agreement.effects import Effect, EvidenceFound, Now, Persist, Rece
 from glasslog.agreement.evidence import Evidence, Fault, decode_evidence, verify_evidence
 from glasslog.agreement.messages import Announcement, BlockBody, Message, Vote, VoteKind, vote_bytes
 from glasslog.agreement.replica import Replica
-from simulation.stage import Stage
-from simulation.suite import CheapNotes, make_block, make_network, public_key, sign, signer, verify
+from system.simulation.stage import Stage
+from system.simulation.suite import CheapNotes, make_block, make_network, public_key, sign, signer, verify
 
 NETWORK = make_network(4)
 GENESIS_HASH = NETWORK.membership.genesis_hash

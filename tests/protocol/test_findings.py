@@ -13,8 +13,6 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from audit_ledger import LAB, OTHER_LAB
-from claims_ledger import Said, Step, Story, names, root, subject, withdrawal_of
 from glasslog.claims import Answer, Judgement, Outcome, assess
 from glasslog.claims.findings import Examination, list_examinations
 from glasslog.detection.checking import count_tries, tell_odds, work_out
@@ -24,7 +22,9 @@ from glasslog.predicates.base import Subject
 from glasslog.predicates.examining import Finding, GradedFinding, Share, Tries
 from glasslog.predicates.values import RECORDS, STATEMENT, TENSORS, Resource
 from glasslog.predicates.withdrawal import Withdrawal
-from graded_findings import (
+from support.audit_ledger import LAB, OTHER_LAB
+from support.claims_ledger import Said, Step, Story, names, root, subject, withdrawal_of
+from support.graded_findings import (
     COINS_RULES,
     EXAMINER,
     GRADED,
@@ -39,8 +39,8 @@ from graded_findings import (
     rule,
     say_bound,
 )
-from predicate_values import records
-from reported import report_story
+from support.predicate_values import records
+from support.reports import report_story
 
 ACCUSING = re.compile("taken|stolen|distilled from", re.IGNORECASE)
 

@@ -15,8 +15,6 @@ from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption,
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from example_counts import few
-from gate_cases import make_faulty, make_run, make_word
 from glasslog import codec
 from glasslog.codes import list_families
 from glasslog.gate.faults import LISTED_MAX, Fault, GateError
@@ -28,8 +26,10 @@ from glasslog.predicates.schema import dump_record
 from glasslog.predicates.vocabulary import PREDICATES
 from glasslog.statement import STATEMENT_TYPE, encode_statement
 from node.scitt_world import signed_statement
-from predicate_values import predicates
+from support.example_counts import few
+from support.gate_cases import make_faulty, make_run, make_word
 from support.paths import ROOT, SPECS
+from support.predicate_values import predicates
 
 HEX = "0123456789abcdef"
 TOKEN = "hf_" + make_word(34)

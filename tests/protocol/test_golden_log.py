@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from audit_ledger import MemorySource
 from glasslog.audit import audit
 from glasslog.membership import read_genesis
 from glasslog.merkle import hash_leaves
 from glasslog.tiles import join_entries, split_entries
-from golden_log import VECTORS, format_verdicts, judge_block, judge_copies, list_blocks, write_log
+from support.audit_ledger import MemorySource
+from support.golden_log import VECTORS, format_verdicts, judge_block, judge_copies, list_blocks, write_log
 
 WRITTEN = (VECTORS / "log").read_bytes()
 

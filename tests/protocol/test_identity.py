@@ -24,7 +24,7 @@ from glasslog.identity import (
     verify_ed25519,
     verify_mldsa44,
 )
-from vector_files import find_vectors
+from support.vector_files import find_vectors
 
 ED = Ed25519Key(bytes(32))
 PQ = MlDsa44Key(bytes(32))

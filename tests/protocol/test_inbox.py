@@ -8,7 +8,7 @@ from glasslog.agreement.effects import Effect, Misbehaved, Now, PeerUp, Received
 from glasslog.agreement.messages import BlockRequest, Certificate, Cosignature, Have, Message, VoteKind
 from glasslog.agreement.replica import Replica
 from glasslog.block import Ref
-from simulation.suite import CheapNotes, make_network, signer, verify
+from system.simulation.suite import CheapNotes, make_network, signer, verify
 
 NETWORK = make_network(4, ("honest", "mallory"))
 START = 1_800_000_000_000

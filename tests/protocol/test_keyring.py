@@ -25,7 +25,7 @@ from glasslog.scitt.keys import (
     read_declared,
 )
 from glasslog.statement import Statement
-from small_log import ORIGIN, seed
+from support.small_log import ORIGIN, seed
 
 SIGNERS: list[ReceiptSigner] = [Es256Signer(seed(0)), EdDsaSigner(seed(1)), Es256Signer(seed(2))]
 KEYS = [signer.public for signer in SIGNERS]

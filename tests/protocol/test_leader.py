@@ -9,7 +9,7 @@ from glasslog.agreement.shelf import Shelf, Support
 from glasslog.agreement.tally import Round
 from glasslog.block import Block
 from glasslog.ledger import Admitted, genesis_state
-from simulation.suite import QUOTA_ENTRIES, make_block, make_network
+from system.simulation.suite import QUOTA_ENTRIES, make_block, make_network
 
 NETWORK = make_network(4, ("ann", "bob", "cy"))
 MEMBERSHIP = NETWORK.membership

@@ -14,8 +14,8 @@ from glasslog.entry import HeightEnd, encode_leaf
 from glasslog.errors import AdmissionError
 from glasslog.ledger import Admitted, HeightPlan, LedgerState, Place, Tip, extend, genesis_state
 from glasslog.tiles import split_entries
-from simulation.invariants import tree_root
-from simulation.suite import QUOTA_ENTRIES, make_block, make_entries, make_network, signer
+from system.simulation.invariants import tree_root
+from system.simulation.suite import QUOTA_ENTRIES, make_block, make_entries, make_network, signer
 
 NETWORK = make_network(4, ("ann", "bob"))
 MEMBERSHIP = NETWORK.membership

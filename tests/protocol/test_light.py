@@ -8,17 +8,6 @@ from functools import cache
 
 import pytest
 
-from audit_ledger import (
-    LAB,
-    ORIGIN,
-    World,
-    flip,
-    make_author,
-    make_sealed_entry,
-    make_validator,
-    make_world,
-)
-from forked_ledger import make_branches
 from glasslog.audit import convict
 from glasslog.bundle.form import Bundle
 from glasslog.bundle.making import make_bundle, make_dated_bundle
@@ -30,7 +19,18 @@ from glasslog.light.trusted import TrustedLog, decode_trusted, encode_trusted
 from glasslog.membership import Membership
 from glasslog.merkle import hash_leaves, root
 from glasslog.note import Note
-from light_logs import SecondEpoch, Served, another_network, attempt, serve, sign_by, text_of
+from support.audit_ledger import (
+    LAB,
+    ORIGIN,
+    World,
+    flip,
+    make_author,
+    make_sealed_entry,
+    make_validator,
+    make_world,
+)
+from support.forked_ledger import make_branches
+from support.light_logs import SecondEpoch, Served, another_network, attempt, serve, sign_by, text_of
 
 
 @cache

@@ -8,16 +8,16 @@ from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, rule
 
-from audit_ledger import flip
-from example_counts import few
-from forked_ledger import Branch, make_branches
 from glasslog.bundle.making import make_bundle
 from glasslog.checkpoint import Checkpoint
 from glasslog.light.refusals import ForkError, LightError
 from glasslog.light.trusted import TrustedLog, decode_trusted, encode_trusted
 from glasslog.merkle import hash_leaves, root
 from glasslog.note import Note
-from light_logs import Served, attempt, serve
+from support.audit_ledger import flip
+from support.example_counts import few
+from support.forked_ledger import Branch, make_branches
+from support.light_logs import Served, attempt, serve
 
 COMMON = 2  # heights that both branches have
 

@@ -19,8 +19,8 @@ from glasslog.agreement.messages import (
 )
 from glasslog.agreement.recovery import Asker
 from glasslog.ledger import Tip
-from replica_bench import GENESIS_HASH, ONE, TIMING, TWO, Bench, body, certify, own_kinds, records, sent
-from simulation.suite import make_block
+from support.replica_harness import GENESIS_HASH, ONE, TIMING, TWO, Bench, body, certify, own_kinds, records, sent
+from system.simulation.suite import make_block
 
 DAY = 86_400_000
 

@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 from glasslog.entry import Genesis, MembershipLeaf, Role, decode_leaf, encode_leaf
 from glasslog.errors import AdmissionError, ProtocolError
 from glasslog.membership import Membership, faults_tolerated, quorum_size, read_genesis
-from simulation.suite import make_member, make_network
+from system.simulation.suite import make_member, make_network
 
 COUNTS = range(4, 65)
 

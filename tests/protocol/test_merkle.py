@@ -14,7 +14,7 @@ from hypothesis import strategies as st
 
 from glasslog import merkle
 from glasslog.errors import ProofError
-from vector_files import find_vectors
+from support.vector_files import find_vectors
 
 SIZE = 300
 LEAVES = [sha256(b"\x00" + str(number).encode()).digest() for number in range(SIZE)]

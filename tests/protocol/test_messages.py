@@ -19,7 +19,7 @@ from glasslog.limits import (
     RUN_HEIGHTS_MAX,
     VALIDATORS_MAX,
 )
-from wire_values import as_link_1_has_it, certificates, messages, mutations, proposals, said
+from support.wire_values import as_link_1_has_it, certificates, messages, mutations, proposals, said
 
 BIG = (1 << 64) - 1
 H = bytes(32)

@@ -6,16 +6,16 @@ from dataclasses import replace
 
 import pytest
 
-from audit_ledger import LAB, OTHER_LAB, flip, make_statement
-from claims_ledger import Step, Story, model, names, root, withdrawal, withdrawal_of
 from glasslog.audit import audit
 from glasslog.claims import Answer, Claims, ClaimsVerdict, assess
 from glasslog.claims.memory_shelf import MemoryShelf
 from glasslog.predicates.model import Operation
 from glasslog.predicates.values import TENSORS
 from glasslog.statement import decode_statement
-from reported import report_story
-from spoilers import SPOILERS, STRANGER, make_unspoilt
+from support.audit_ledger import LAB, OTHER_LAB, flip, make_statement
+from support.claims_ledger import Step, Story, model, names, root, withdrawal, withdrawal_of
+from support.hostile_attestations import SPOILERS, STRANGER, make_unspoilt
+from support.reports import report_story
 
 SAME, DATA, RIGHT, GOOD, CHECKED = range(5)
 

@@ -15,11 +15,11 @@ from typing import Any
 
 import pytest
 
-from aics_oracle import install_oracle
 from glasslog.note import Note
 from glasslog.policy import Policy
 from glasslog.proof import TlogProof
-from small_log import SmallLog, make_checkpoint, make_policy, make_validators
+from support.aics_oracle import install_oracle
+from support.small_log import SmallLog, make_checkpoint, make_policy, make_validators
 
 pytestmark = pytest.mark.xdist_group("aics-tlog")
 

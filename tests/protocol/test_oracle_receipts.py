@@ -10,11 +10,11 @@ from pathlib import Path
 
 import pytest
 
-from cose_judges import find_judges, judge, make_statement
 from glasslog.cose import parse_signed_statement
 from glasslog.scitt.keys import EdDsaSigner, Es256Signer, ReceiptSigner
 from glasslog.scitt.receipt import CONSISTENCY, INCLUSION, sign_root, with_proof
-from small_log import SmallLog, seed
+from support.cose_libraries import find_judges, judge, make_statement
+from support.small_log import SmallLog, seed
 
 pytestmark = pytest.mark.xdist_group("cose-oracle")
 

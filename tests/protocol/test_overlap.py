@@ -11,7 +11,6 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from example_counts import few
 from glasslog.detection.overlap.asking import Answers, Part, Question, Questions, ShownRecord, rank, sequence_digest
 from glasslog.detection.overlap.finding import judge_share
 from glasslog.detection.overlap.sequences import (
@@ -36,6 +35,7 @@ from glasslog.records import (
     sample_content,
     walk,
 )
+from support.example_counts import few
 
 EPOCH, DRAW = bytes(range(32)), bytes(range(32, 64))
 

@@ -9,7 +9,6 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from example_counts import few
 from glasslog.checkpoint import Checkpoint, check_line
 from glasslog.codes import list_families
 from glasslog.errors import DecodeError, ProofError, ProtocolError
@@ -17,8 +16,9 @@ from glasslog.identity import TYPE_COSIGNATURE_V1, TYPE_ED25519, Ed25519Key, Ver
 from glasslog.membership import quorum_size
 from glasslog.note import Note, verify_note
 from glasslog.policy import Group, Policy
-from small_log import NETWORK, ORIGIN, make_checkpoint, make_policy, make_validator, make_validators, seed
-from vector_files import find_vectors
+from support.example_counts import few
+from support.small_log import NETWORK, ORIGIN, make_checkpoint, make_policy, make_validator, make_validators, seed
+from support.vector_files import find_vectors
 
 CHECKPOINT = Checkpoint(ORIGIN, 5, bytes(range(32)))
 NOTE = Note.parse(make_checkpoint(CHECKPOINT, make_validators(4)))

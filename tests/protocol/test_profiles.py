@@ -6,15 +6,15 @@ from collections.abc import Callable
 
 import pytest
 
-import claims_ledger as told
-from audit_ledger import LAB, OTHER_LAB
-from claims_ledger import Step, Story, names, subject
 from glasslog.claims import PROFILES, Coverage
 from glasslog.claims.profiles import SYSTEMIC_RISK, Documented
 from glasslog.predicates.rights import Rights
 from glasslog.predicates.rights import Rule as Term
 from glasslog.predicates.values import TENSORS
 from protocol.test_claims_search import answered, assessed
+from support import claims_ledger as told
+from support.audit_ledger import LAB, OTHER_LAB
+from support.claims_ledger import Step, Story, names, subject
 
 NOT_ASSESSED = [
     "tasks", "modality", "integration", "design", "energy", "data-curation", "training-time", "downstream-integration",

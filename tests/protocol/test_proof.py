@@ -8,13 +8,13 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from example_counts import few
 from glasslog import merkle, tiles
 from glasslog.errors import DecodeError, ProofError, ProtocolError
 from glasslog.policy import Policy
 from glasslog.proof import TlogProof
-from small_log import SmallLog, make_checkpoint, make_policy, make_validators
-from vector_files import find_vectors
+from support.example_counts import few
+from support.small_log import SmallLog, make_checkpoint, make_policy, make_validators
+from support.vector_files import find_vectors
 
 LOG = SmallLog()
 LOG.append([f"entry {number}".encode() for number in range(300)])

@@ -11,7 +11,7 @@ from glasslog.agreement.messages import RecoveryReply
 from glasslog.agreement.publication import AHEAD_MAX, Publication
 from glasslog.agreement.recovery import Recovery
 from glasslog.errors import SignatureError
-from simulation.suite import CheapNotes, make_network
+from system.simulation.suite import CheapNotes, make_network
 
 NETWORK = make_network(4)
 NOTES = CheapNotes(NETWORK.validators)

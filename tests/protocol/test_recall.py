@@ -9,8 +9,8 @@ import pytest
 from glasslog.agreement.effects import Effect, Forgot, Misbehaved, PeerDown, PeerUp, Persist, StateLost
 from glasslog.agreement.messages import RecoveryRequest, Status, Vote, VoteKind
 from glasslog.agreement.replica import Replica
-from replica_bench import ONE, TIMING, Bench, body, certify, own_kinds, sent, vote
-from simulation.node import copy_durable
+from support.replica_harness import ONE, TIMING, Bench, body, certify, own_kinds, sent, vote
+from system.simulation.node import copy_durable
 
 N, Z, F = VoteKind.NOTARIZE, VoteKind.NULLIFY, VoteKind.FINALIZE
 STATUS = Status(1, 0, 0, 0, 0, 0)

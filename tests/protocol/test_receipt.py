@@ -9,7 +9,6 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from example_counts import few
 from glasslog import codec
 from glasslog.checkpoint import Checkpoint
 from glasslog.codec import Tagged, Value
@@ -24,9 +23,10 @@ from glasslog.scitt.receipt import (
     sign_root,
     with_proof,
 )
-from small_log import ORIGIN, SmallLog, seed
-from vector_files import find_vectors
-from wire_values import code_of, mutations
+from support.example_counts import few
+from support.small_log import ORIGIN, SmallLog, seed
+from support.vector_files import find_vectors
+from support.wire_values import code_of, mutations
 
 LOG = SmallLog()
 LOG.append([f"entry {number}".encode() for number in range(11)])

@@ -12,7 +12,6 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from example_counts import few
 from glasslog import codec, merkle
 from glasslog.errors import DecodeError, ProofError
 from glasslog.records import (
@@ -39,6 +38,7 @@ from glasslog.records import (
     walk,
 )
 from glasslog.records.tree import bit_of, first_difference, hash_node
+from support.example_counts import few
 
 BLINDING = Blinding(bytes(range(32)))
 MODES = (None, BLINDING)

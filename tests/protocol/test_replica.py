@@ -13,7 +13,7 @@ from glasslog.agreement.messages import (
     VoteKind,
 )
 from glasslog.agreement.replica import HAVES_KEPT
-from replica_bench import (
+from support.replica_harness import (
     GENESIS_HASH,
     ONE,
     THREE,
@@ -28,8 +28,8 @@ from replica_bench import (
     sent,
     vote,
 )
-from simulation.node import copy_durable
-from simulation.suite import make_block
+from system.simulation.node import copy_durable
+from system.simulation.suite import make_block
 
 # --- blocks -----------------------------------------------------------------------------------------
 

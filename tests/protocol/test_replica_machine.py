@@ -11,7 +11,6 @@ from hypothesis import Phase, settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, rule, run_state_machine_as_test
 
-from example_counts import few
 from glasslog.agreement.config import ReplicaConfig
 from glasslog.agreement.durable import Durable
 from glasslog.agreement.effects import (
@@ -54,9 +53,10 @@ from glasslog.agreement.wire import decode_message, encode_message
 from glasslog.block import Block
 from glasslog.errors import AdmissionError
 from glasslog.ledger import Place, extend
-from simulation.node import Disk, copy_durable
-from simulation.planted_faults import FAULTS
-from simulation.suite import CheapNotes, make_block, make_network, public_key, sign, signer, verify
+from support.example_counts import few
+from system.simulation.node import Disk, copy_durable
+from system.simulation.planted_faults import FAULTS
+from system.simulation.suite import CheapNotes, make_block, make_network, public_key, sign, signer, verify
 
 NETWORK = make_network(4)
 NOTES = CheapNotes(NETWORK.validators)

@@ -8,8 +8,6 @@ from hashlib import sha256
 
 import pytest
 
-from audit_ledger import LAB, OTHER_LAB, flip
-from claims_ledger import Step, Story, dataset, names, root
 from glasslog.audit.rules import RULES
 from glasslog.claims import CUSTODY_RULES
 from glasslog.dating import show_time
@@ -20,7 +18,9 @@ from glasslog.predicates.values import RECORDS, TENSORS, Commitment
 from glasslog.report import lineage, make_statement
 from glasslog.report.saying import SAID_MAX
 from glasslog.statement import from_json, to_json
-from reported import make_order, report_on, report_story
+from support.audit_ledger import LAB, OTHER_LAB, flip
+from support.claims_ledger import Step, Story, dataset, names, root
+from support.reports import make_order, report_on, report_story
 
 
 def dishonest() -> Story:

@@ -9,7 +9,6 @@ from typing import Any
 
 import pytest
 
-from changing import key_of, make_governed
 from glasslog import codec, cose
 from glasslog.audit.listening import AuditedBlock
 from glasslog.block import Block, build_block, decode_header_leaf, encode_header_leaf
@@ -24,7 +23,8 @@ from glasslog.predicates.keys import state_rules
 from glasslog.rules import FIRST_TERM, KNOWN, NEWEST, Rules, Term
 from glasslog.statement import STATEMENT_TYPE, Statement, encode_statement
 from glasslog.tiles import split_entries
-from whole_blocks import verify_block
+from support.complete_blocks import verify_block
+from support.reconfigurations import key_of, make_governed
 
 KEY = Ed25519Key(b"\x07" * 32)
 GENESIS = sha256(b"genesis").digest()

@@ -11,8 +11,6 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from audit_ledger import LAB, World, make_sealed_entry, make_statement, make_world
-from example_counts import few
 from glasslog import codec
 from glasslog.bundle.disclosure import Disclosure, disclosure_statement, open_bundle
 from glasslog.bundle.form import Bundle
@@ -33,6 +31,8 @@ from glasslog.sealing.fields import (
 from glasslog.sealing.openings import decode_openings, encode_openings, open_member, read_openings, select_opening
 from glasslog.sealing.sealed import decode_item, encode_item, seal_item
 from glasslog.statement import STATEMENT_TYPE, Statement, decode_statement, encode_statement
+from support.audit_ledger import LAB, World, make_sealed_entry, make_statement, make_world
+from support.example_counts import few
 
 SECRET = b"\x21" * 32
 

@@ -10,13 +10,13 @@ from typing import Any
 
 import pytest
 
-from gate_cases import make_faulty, make_run, make_word
 from glasslog.errors import ProtocolError
 from glasslog.gate.faults import WAIVERS_MAX, GateError, read_waivers
 from glasslog.gate.holding import Gate
 from glasslog.gate.searching import search
 from glasslog.statement import encode_statement
-from secret_cases import HEX, KEY_TYPES, place_in_contexts
+from support.gate_cases import make_faulty, make_run, make_word
+from support.secret_cases import HEX, KEY_TYPES, place_in_contexts
 
 COMMIT = make_word(40, HEX)  # or a W&B key: only its name tells
 UUID = "123e4567-e89b-12d3-a456-426614174000"

@@ -6,7 +6,6 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from example_counts import few
 from glasslog import codec, entry, shapes
 from glasslog.codec import Value
 from glasslog.entry import SealedEntry, check_entry, encode_leaf, number_entry
@@ -14,7 +13,15 @@ from glasslog.errors import DecodeError
 from glasslog.rules import FIRST, KNOWN, NEWEST, Rules
 from glasslog.shapes import Shapes
 from glasslog.statement import STATEMENT_TYPE, Statement, encode_statement
-from wire_values import code_of, json_values, later_statement_bytes, mutations, signed_statements, statement_bytes
+from support.example_counts import few
+from support.wire_values import (
+    code_of,
+    json_values,
+    later_statement_bytes,
+    mutations,
+    signed_statements,
+    statement_bytes,
+)
 
 AUTHOR = "lab-1.example"
 

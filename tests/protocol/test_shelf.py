@@ -10,7 +10,7 @@ from glasslog.agreement.shelf import Shelf, Support
 from glasslog.block import Block, Ref
 from glasslog.ledger import Admitted, Tip
 from glasslog.limits import PENDING_BLOCKS_PER_AUTHOR_MAX
-from simulation.suite import make_block, make_network
+from system.simulation.suite import make_block, make_network
 
 GENESIS_HASH = make_network(4).membership.genesis_hash
 ROOT = Tip(0, GENESIS_HASH, 0)

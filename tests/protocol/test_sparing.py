@@ -34,7 +34,7 @@ from glasslog.agreement.messages import (
     VoteKind,
 )
 from glasslog.block import Block
-from replica_bench import (
+from support.replica_harness import (
     GENESIS_HASH,
     NETWORK,
     ONE,
@@ -49,7 +49,7 @@ from replica_bench import (
     sent,
     vote,
 )
-from simulation.suite import make_block
+from system.simulation.suite import make_block
 
 
 def receivers(effects: list[Effect], kind: type) -> list[str]:

@@ -22,7 +22,7 @@ from glasslog.statement import (
     from_json,
     to_json,
 )
-from wire_values import later_statement_bytes, later_statements, mutations, statement_bytes, statements
+from support.wire_values import later_statement_bytes, later_statements, mutations, statement_bytes, statements
 
 DIGEST = "ab" * 32
 

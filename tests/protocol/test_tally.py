@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 from glasslog.agreement.messages import Certificate, Vote, VoteKind, vote_bytes
 from glasslog.agreement.tally import VIEWS_AHEAD_MAX, Tally
 from glasslog.errors import ProtocolError
-from simulation.suite import make_network, public_key, sign, verify
+from system.simulation.suite import make_network, public_key, sign, verify
 
 MEMBERSHIP = make_network(7).membership
 ONE, TWO = b"\1" * 32, b"\2" * 32

@@ -15,9 +15,9 @@ from glasslog.errors import DecodeError, ProofError
 from glasslog.identity import VerifierKey
 from glasslog.note import Note, verify_note
 from glasslog.tiles import Edge, HashReader, Tile, TilePath, entries_path, parse_tile_path, tile_path
-from small_log import SmallLog
-from vector_files import find_vectors
-from wire_values import mutations
+from support.small_log import SmallLog
+from support.vector_files import find_vectors
+from support.wire_values import mutations
 
 SIZE = 70_000
 LEAF_HASHES = b"".join(sha256(str(number).encode()).digest() for number in range(SIZE))

@@ -16,7 +16,7 @@ from glasslog.cose import parse_signed_statement
 from glasslog.errors import DecodeError, ProtocolError
 from glasslog.scitt.transparent import RECEIPTS, TransparentStatement, check_claims
 from glasslog.wellformed import decode_wellformed
-from wire_values import signed_statements, texts
+from support.wire_values import signed_statements, texts
 
 HEADERS: codec.Map = {1: -7, 4: b"k", 15: {1: "i", 2: "s"}}
 PARTS = [codec.encode(label) + codec.encode(value) for label, value in HEADERS.items()]

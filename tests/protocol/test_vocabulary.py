@@ -13,7 +13,6 @@ from grammars import rule_name, to_cddl, to_json_schema
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-from example_counts import few
 from glasslog.codec import Map, Value
 from glasslog.errors import DecodeError, ProtocolError
 from glasslog.predicates.base import Predicate, Subject, list_subjects, statement_id
@@ -22,7 +21,8 @@ from glasslog.predicates.schema import dump_record, list_members, list_records, 
 from glasslog.predicates.values import Commitment, Organisation, Period, Resource, Text, is_date, is_lei
 from glasslog.predicates.vocabulary import BY_TYPE, PREDICATES, list_misspelt, read_statement
 from glasslog.statement import STATEMENT_TYPE, Statement, decode_statement, encode_statement, from_json, to_json
-from predicate_values import SPOILT, dates, list_paths, predicates, spoil, subjects
+from support.example_counts import few
+from support.predicate_values import SPOILT, dates, list_paths, predicates, spoil, subjects
 
 cddl = pytest.importorskip("cddl_verifier", reason="the CDDL tool `cddl-verifier` is not installed")
 jsonschema = pytest.importorskip("jsonschema", reason="the JSON Schema validator `jsonschema` is not installed")

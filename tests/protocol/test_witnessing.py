@@ -10,7 +10,6 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from example_counts import few
 from glasslog.checkpoint import (
     Checkpoint,
     cosignature_v1_message,
@@ -34,8 +33,9 @@ from glasslog.witnessing import (
     read_cosignatures,
     read_size,
 )
-from small_log import ORIGIN, TIME, SmallLog, make_checkpoint, make_policy, make_validators, seed
-from stranger_policy import judge
+from support.example_counts import few
+from support.independent_policy import judge
+from support.small_log import ORIGIN, TIME, SmallLog, make_checkpoint, make_policy, make_validators, seed
 
 CHECKPOINT = Checkpoint(ORIGIN, 700, seed("root"))
 ED, PQ = Ed25519Key(seed("w-ed")), MlDsa44Key(seed("w-pq"))

@@ -12,14 +12,14 @@ from xml.etree import ElementTree as ET
 import pytest
 
 import glasslog
-from audit_ledger import LAB, OTHER_LAB, World, make_author, write_tiles_folder
-from claims_ledger import Said, Step, Story, model, names, root, subject
 from glasslog.predicates.base import Subject
 from glasslog.predicates.values import STATEMENT, TENSORS, Resource
 from glasslog.predicates.withdrawal import Withdrawal
 from glasslog_api.assessing import read_claims
 from glasslog_reader.auditing.auditor import open_auditor
-from graded_findings import EXAMINER, OF_WEIGHTS, graded
+from support.audit_ledger import LAB, OTHER_LAB, World, make_author, write_tiles_folder
+from support.claims_ledger import Said, Step, Story, model, names, root, subject
+from support.graded_findings import EXAMINER, OF_WEIGHTS, graded
 from surface.outputs import run_command
 
 ORDER = "The log shows who entered these weights first, not who made them."

@@ -15,15 +15,15 @@ from typing import Any
 
 import pytest
 
-from audit_ledger import World, write_tiles_folder
-from forked_ledger import Branch, make_branches
 from glasslog.agreement.evidence import decode_evidence, verify_evidence
 from glasslog.audit import Fork, convict
 from glasslog.bundle.making import make_bundle
 from glasslog.identity import verify_ed25519
 from glasslog.merkle import hash_leaf
 from glasslog.proof import TlogProof
-from stored_ledger import write_store
+from support.audit_ledger import World, write_tiles_folder
+from support.forked_ledger import Branch, make_branches
+from support.stored_ledger import write_store
 
 COMMAND = [sys.executable, "-m", "glasslog_node", "audit"]
 

@@ -21,8 +21,6 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from audit_ledger import LAB, make_statement, write_tiles_folder
-from claims_ledger import Step, Story
 from glasslog.audit import Errand
 from glasslog.audit.source import read_founding
 from glasslog.bundle.verifying import read_policy
@@ -41,6 +39,8 @@ from glasslog_reader.auditing.scouting import Scouts, open_processes
 from glasslog_reader.auditing.shelf import SqliteShelf
 from glasslog_reader.sources import open_source
 from glasslog_trials.bench.replica import make_replica
+from support.audit_ledger import LAB, make_statement, write_tiles_folder
+from support.claims_ledger import Step, Story
 
 GLASSLOG = Path(sys.executable).with_name("glasslog")
 

@@ -17,7 +17,6 @@ from typing import Any
 
 import pytest
 
-from audit_ledger import LAB, OTHER_LAB, World, flip, make_world, write_tiles_folder
 from glasslog.audit import Report, audit
 from glasslog.bundle.making import make_bundle
 from glasslog.bundle.verifying import verify_bundle
@@ -26,8 +25,9 @@ from glasslog_node.store import Store, backup_replica, create_mark, default_mark
 from glasslog_node.store.environment import open_environment
 from glasslog_node.store.ledger import Ledger
 from glasslog_reader.sources import open_source
-from stored_ledger import write_store
+from support.audit_ledger import LAB, OTHER_LAB, World, flip, make_world, write_tiles_folder
 from support.paths import TESTS
+from support.stored_ledger import write_store
 
 CHILD = Path(__file__).with_name("audit_child.py")
 

@@ -6,7 +6,6 @@ from pathlib import Path
 
 import pytest
 
-from audit_ledger import LAB, World, make_validator
 from glasslog.audit import Verdict, audit
 from glasslog.bundle.making import make_bundle, make_dated_bundle
 from glasslog.light.epochs import follow_policy
@@ -16,6 +15,7 @@ from glasslog_node.store.store import Store
 from glasslog_reader.mirror.syncing import sync_mirror
 from glasslog_reader.sources import open_source
 from glasslog_reader.sources.reader import SourceReader
+from support.audit_ledger import LAB, World, make_validator
 
 
 @pytest.fixture(scope="module")

@@ -10,11 +10,11 @@ from pathlib import Path
 
 import pytest
 
-from audit_ledger import write_tiles_folder
-from claims_ledger import Story
 from glasslog.claims import CUSTODY_RULES
-from tamperings.clocks import gone_back
-from tamperings.clocks import honest as honest_clocks
+from support.audit_ledger import write_tiles_folder
+from support.claims_ledger import Story
+from system.tamperings.clocks import gone_back
+from system.tamperings.clocks import honest as honest_clocks
 
 
 def write_story(folder: Path, story: Story) -> list[str]:

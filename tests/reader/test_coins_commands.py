@@ -9,8 +9,6 @@ from pathlib import Path
 
 import pytest
 
-from audit_ledger import seed, write_tiles_folder
-from coins_ledger import EXAMINER, LIST, SUSPECT, Trial, answer, learn, measure, think
 from glasslog.detection.case import Case
 from glasslog.detection.coins import derive_key
 from glasslog.detection.table import Table, make_table
@@ -21,6 +19,8 @@ from glasslog.statement import from_json
 from glasslog_cli.__main__ import run
 from glasslog_lab.coins.key import ServingKey
 from glasslog_reader.throwing import throw
+from support.audit_ledger import seed, write_tiles_folder
+from support.watermark_ledger import EXAMINER, LIST, SUSPECT, Trial, answer, learn, measure, think
 
 SECRET = seed("a secret")
 

@@ -11,10 +11,10 @@ from typing import Any
 
 import pytest
 
-from audit_ledger import World, write_tiles_folder
-from forked_ledger import make_branches
 from glasslog.audit import Fork, convict
 from glasslog.bundle.making import make_bundle
+from support.audit_ledger import World, write_tiles_folder
+from support.forked_ledger import make_branches
 
 CULPRITS = ["institute-1.example", "institute-2.example"]
 

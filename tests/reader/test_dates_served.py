@@ -9,7 +9,6 @@ from pathlib import Path
 import pytest
 import trio
 
-from audit_ledger import LAB, World, make_dated_world, make_world, write_tiles_folder
 from glasslog.bundle.form import is_dated
 from glasslog.bundle.making import make_bundle
 from glasslog.bundle.verifying import Verified, verify_bundle
@@ -24,6 +23,7 @@ from glasslog_node.store.backup import backup_replica
 from glasslog_reader.mirror.syncing import sync_mirror
 from glasslog_reader.sources import open_source
 from node.api_world import bound
+from support.audit_ledger import LAB, World, make_dated_world, make_world, write_tiles_folder
 
 DAY = 86_400_000
 

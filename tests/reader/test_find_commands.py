@@ -16,8 +16,6 @@ from xml.etree import ElementTree as ET
 import pytest
 from prov.model import ProvDocument
 
-from audit_ledger import LAB, write_tiles_folder
-from claims_ledger import Step, Story, root
 from glasslog.audit import Report
 from glasslog.bundle.verifying import read_policy, verify_bundle
 from glasslog.claims import Lineage
@@ -29,6 +27,8 @@ from glasslog_lab.weights.measuring import measure
 from glasslog_lab.weights.sides import list_digests
 from glasslog_lab.weights.statement import make_model, state_model
 from glasslog_reader.lineage.svg import draw_svg
+from support.audit_ledger import LAB, write_tiles_folder
+from support.claims_ledger import Step, Story, root
 
 RTL = "\N{RIGHT-TO-LEFT OVERRIDE}"
 

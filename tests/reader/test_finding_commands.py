@@ -13,11 +13,11 @@ from xml.etree import ElementTree as ET
 import pytest
 from prov.model import ProvDocument
 
-from audit_ledger import write_tiles_folder
-from claims_ledger import Step, Story, root
 from glasslog_cli.__main__ import run
-from graded_findings import EXAMINER, OF_WEIGHTS, graded, make_case
-from reported import report_story
+from support.audit_ledger import write_tiles_folder
+from support.claims_ledger import Step, Story, root
+from support.graded_findings import EXAMINER, OF_WEIGHTS, graded, make_case
+from support.reports import report_story
 
 STUDENT = root("student").hex()
 LINK = f"Evidence by sealed coins, says {EXAMINER}: “student” is linked with answers of “tuned”."

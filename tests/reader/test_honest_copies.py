@@ -10,16 +10,16 @@ from time import sleep
 
 import pytest
 
-from audit_ledger import seed
 from glasslog.bundle.making import make_dated_bundle
 from glasslog.identity import Ed25519Key
 from glasslog.policy import Policy
 from glasslog_cli.__main__ import run
 from glasslog_host import web
 from glasslog_reader.sources.reader import SourceReader
-from small_log import SmallLog, make_checkpoint, make_validators
-from tamperings.published import Files, ServedFiles, grown
-from web_server import PAGE, Reply, Script, serve
+from support.audit_ledger import seed
+from support.small_log import SmallLog, make_checkpoint, make_validators
+from support.web_server import PAGE, Reply, Script, serve
+from system.tamperings.published import Files, ServedFiles, grown
 
 LAST = "/tile/entries/001.p/55"
 

@@ -19,8 +19,6 @@ from pathlib import Path
 import pytest
 import trio
 
-from audit_ledger import LAB, World, flip, write_tiles_folder
-from forked_ledger import make_branches
 from glasslog.bundle.making import make_bundle, make_dated_bundle
 from glasslog_host.errors import OperatingError
 from glasslog_host.genesis import found_network, print_genesis
@@ -28,9 +26,11 @@ from glasslog_node.api.app import public_app, serve
 from glasslog_node.reader import StoreReader
 from glasslog_node.store import Store, create_mark, default_mark_path
 from glasslog_reader.light import Claim, ForkError, LightClient, LightError, RollbackError, UnknowableError
-from light_logs import SecondEpoch
-from light_logs import serve as serve_leaves
 from node.api_world import bound
+from support.audit_ledger import LAB, World, flip, write_tiles_folder
+from support.forked_ledger import make_branches
+from support.light_logs import SecondEpoch
+from support.light_logs import serve as serve_leaves
 
 Answer = Callable[[BaseHTTPRequestHandler, bytes | None], None]
 

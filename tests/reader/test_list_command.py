@@ -17,7 +17,6 @@ from typing import Any
 
 import pytest
 
-from audit_ledger import LAB, OTHER_LAB, START, World, make_sealed_entry, write_tiles_folder
 from glasslog import codec
 from glasslog.audit import audit
 from glasslog.block import decode_header_leaf
@@ -33,6 +32,7 @@ from glasslog_node.store import Index, Store, create_mark, default_mark_path
 from glasslog_node.store.store import OWNER_FILE
 from glasslog_reader.listing import CheckedLog, Listed, Wanted, list_entries
 from glasslog_reader.sources import open_source
+from support.audit_ledger import LAB, OTHER_LAB, START, World, make_sealed_entry, write_tiles_folder
 
 DAY = 86_400_000
 FORMULA = '=HYPERLINK("http://x.example";"open")'

@@ -17,8 +17,8 @@ import pytest
 from glasslog.witnessing import demand_witnesses
 from node.api_world import bound
 from reader.test_witness_feed import Mirror, feed_once, served, settings
-from small_log import ORIGIN, make_policy, make_validators
-from stranger_policy import judge
+from support.independent_policy import judge
+from support.small_log import ORIGIN, make_policy, make_validators
 
 TOOLS = ("litewitness", "witnessctl", "ssh-agent", "ssh-add", "ssh-keygen")
 

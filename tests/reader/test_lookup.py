@@ -12,8 +12,6 @@ from pathlib import Path
 
 import pytest
 
-from audit_ledger import LAB, OTHER_LAB, World, flip, make_statement, make_validator
-from claims_ledger import Story, model, names, root, subject
 from explorer.indexed import bundles_of, export, grow, make_blocks, vouch
 from explorer.mirrors import write_mirror
 from glasslog.bundle.making import make_dated_bundle
@@ -35,9 +33,11 @@ from glasslog_host.errors import OperatingError
 from glasslog_reader import lookup as lookup_module
 from glasslog_reader.lookup import Lookup, open_lookup
 from glasslog_reader.searching import proved
-from long_log import Served, serve_folder
-from stored_ledger import write_store
-from web_server import Reply, serve
+from support.audit_ledger import LAB, OTHER_LAB, World, flip, make_statement, make_validator
+from support.claims_ledger import Story, model, names, root, subject
+from support.long_log import Served, serve_folder
+from support.stored_ledger import write_store
+from support.web_server import Reply, serve
 
 INDEXED = 3 * SMALL
 FIRST_RANGE = Range(0, SMALL)

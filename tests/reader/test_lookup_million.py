@@ -8,11 +8,11 @@ from pathlib import Path
 
 import pytest
 
-from audit_ledger import LAB
 from glasslog_lab.recorder import Memory, Recorder
-from long_log import bury, read_statements, serve_folder
-from running_testnet import COMMAND, run_testnet
-from weights_files import Given, make_safetensors
+from support.audit_ledger import LAB
+from support.long_log import bury, read_statements, serve_folder
+from support.running_testnet import COMMAND, run_testnet
+from support.weights_files import Given, make_safetensors
 
 SEGMENTS = 300
 

@@ -9,14 +9,14 @@ import tempfile
 from hashlib import sha256
 from pathlib import Path
 
-from audit_ledger import make_statement
 from glasslog.bundle.verifying import read_policy, verify_bundle
 from glasslog.searching.shards import SMALL
 from glasslog.statement import decode_statement, to_json
 from glasslog_host.node_address import ConfiguredNode
 from glasslog_reader.lookup import open_lookup
 from glasslog_trials import testnet as testnets
-from running_testnet import COMMAND, run_testnet, wait_until
+from support.audit_ledger import make_statement
+from support.running_testnet import COMMAND, run_testnet, wait_until
 
 DIGESTS = [sha256(f"subject {number}".encode()).digest() for number in (300, SMALL + 99)]
 

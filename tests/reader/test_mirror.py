@@ -19,9 +19,6 @@ from typing import Any, ClassVar
 
 import pytest
 
-from audit_ledger import LAB, World, flip, write_tiles_folder
-from claims_ledger import Story, root
-from forked_ledger import make_branches
 from glasslog import merkle
 from glasslog.audit.trusted import TrustedTiles
 from glasslog.bundle.making import make_dated_bundle
@@ -34,6 +31,9 @@ from glasslog_node.store import Store, create_mark, default_mark_path
 from glasslog_reader.mirror.syncing import sync_mirror
 from glasslog_reader.sources import open_source
 from glasslog_reader.sources.tlog import BUNDLE_BYTES_MAX, TilesFolder
+from support.audit_ledger import LAB, World, flip, write_tiles_folder
+from support.claims_ledger import Story, root
+from support.forked_ledger import make_branches
 
 
 def glasslog(*arguments: object) -> subprocess.CompletedProcess[str]:

@@ -11,8 +11,6 @@ from pathlib import Path
 import pytest
 import zstandard
 
-from audit_ledger import LAB, flip, make_dated_world, make_validator
-from audit_ledger import World as Log
 from explorer.mirrors import write_mirror
 from glasslog.dating import DATES, DateList
 from glasslog_cli.__main__ import run
@@ -21,6 +19,8 @@ from glasslog_reader.mirror.site import SiteWish
 from glasslog_reader.mirror.syncing import sync_mirror
 from glasslog_reader.sources.tlog import TilesFolder, find_compression
 from reader.test_mirror import Site
+from support.audit_ledger import LAB, flip, make_dated_world, make_validator
+from support.audit_ledger import World as Log
 
 DAY = "dates/2027-01-15"
 

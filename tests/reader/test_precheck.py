@@ -8,8 +8,6 @@ from pathlib import Path
 
 import pytest
 
-from audit_ledger import LAB, OTHER_LAB, World
-from claims_ledger import HONEST, Step, Story, cite_base, fixes, model, names, root, withdrawal, withdrawal_of
 from explorer.mirrors import write_mirror
 from glasslog.bundle.verifying import verify_bundle
 from glasslog.claims import Judgement, Outcome, Question, trace
@@ -18,6 +16,8 @@ from glasslog.statement import Statement
 from glasslog_api.releases import list_releases
 from glasslog_reader.lookup import Entry, open_lookup
 from glasslog_reader.precheck import Problem, find_problems, make_claims, precheck
+from support.audit_ledger import LAB, OTHER_LAB, World
+from support.claims_ledger import HONEST, Step, Story, cite_base, fixes, model, names, root, withdrawal, withdrawal_of
 
 PUBLICATION = ("tune-run", "tune-1", "tune-2", "tuned", "evaluation", "summary", "release")
 

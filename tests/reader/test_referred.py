@@ -9,13 +9,13 @@ from typing import Any
 import pytest
 from typer.testing import CliRunner
 
-from audit_ledger import LAB, World, write_tiles_folder
 from glasslog.entry import LeafKind, leaf_kind, number_entry
 from glasslog.statement import Statement, encode_statement
 from glasslog_api.statement_lookup import read_statements
 from glasslog_cli.app import build_app
 from glasslog_lab.recorder import Memory, Recorder
-from weights_files import Given, make_safetensors
+from support.audit_ledger import LAB, World, write_tiles_folder
+from support.weights_files import Given, make_safetensors
 
 APP = build_app()
 

@@ -14,15 +14,15 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-from audit_ledger import LAB, OTHER_LAB, MemorySource, flip
-from claims_ledger import HONEST, Story, root
-from example_counts import few
-from forked_ledger import Branch, make_branches
 from glasslog.audit import Side, audit, audit_against
 from glasslog.tiles import join_entries
 from glasslog_host.errors import OperatingError
 from glasslog_reader.reporting.bundle import MEMBERS_MAX, name_copies, write_bundle
-from reported import make_order, replay, report_on, save_bundle
+from support.audit_ledger import LAB, OTHER_LAB, MemorySource, flip
+from support.claims_ledger import HONEST, Story, root
+from support.example_counts import few
+from support.forked_ledger import Branch, make_branches
+from support.reports import make_order, replay, report_on, save_bundle
 
 
 @st.composite

@@ -11,11 +11,11 @@ from pathlib import Path
 
 import pytest
 
-from audit_ledger import flip, write_tiles_folder
-from claims_ledger import Story, root
 from glasslog.predicates.examining import AuditReport
 from glasslog.statement import from_json
 from glasslog_reader.auditing.auditor import measure_software
+from support.audit_ledger import flip, write_tiles_folder
+from support.claims_ledger import Story, root
 
 ASKED = (
     "--policy", "policy", "--policy-source", "by hand", "--question", "Was it?", "--model", root("tuned").hex(),

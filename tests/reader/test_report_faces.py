@@ -14,7 +14,6 @@ from xml.etree import ElementTree as ET
 
 import pytest
 
-from claims_ledger import Said, Step, Story, names
 from glasslog.predicates.values import TENSORS
 from glasslog.report import ReportDocument
 from glasslog.report.document import Clock, ShownLineage, ShownPart
@@ -22,7 +21,8 @@ from glasslog_reader.lineage.layout import lay_out
 from glasslog_reader.lineage.svg import draw_svg
 from glasslog_reader.reporting.legible import SHOWN_MAX, show, show_lines
 from glasslog_reader.reporting.words import DRAWN_MAX, describe_date, read_dates
-from reported import HOSTILE, report_story
+from support.claims_ledger import Said, Step, Story, names
+from support.reports import HOSTILE, report_story
 
 fpdf = pytest.importorskip("fpdf", reason="PDFs of reports need fpdf2, of the extra `report`")
 pytest.importorskip("jinja2", reason="pages of reports need jinja2, of the extra `report`")

@@ -14,14 +14,14 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from claims_ledger import Story
 from glasslog.report import ReportDocument
 from glasslog_host.errors import OperatingError
 from glasslog_reader.reporting.direction import find_direction, find_levels, order_runs, set_apart
 from glasslog_reader.reporting.legible import show
 from reader.test_report_command import ASKED, glasslog
 from reader.test_report_faces import Page
-from reported import report_story
+from support.claims_ledger import Story
+from support.reports import report_story
 
 pytest.importorskip("fpdf", reason="PDFs of reports need fpdf2, of the extra `report`")
 pytest.importorskip("jinja2", reason="pages of reports need jinja2, of the extra `report`")
@@ -228,7 +228,7 @@ def test_first_font_that_has_a_letter_prints_it(arabic: Path, tmp_path: Path) ->
 
 @pytest.fixture(scope="module")
 def bundle(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    from audit_ledger import write_tiles_folder
+    from support.audit_ledger import write_tiles_folder
 
     folder = tmp_path_factory.mktemp("scripts")
     story = Story()

@@ -16,8 +16,8 @@ import pytest
 from glasslog.tiles import entries_path, tile_path
 from glasslog_node.api.reads import IMMUTABLE
 from node.api_world import bound
-from small_log import SmallLog, make_checkpoint, make_validators
 from support.paths import ROOT
+from support.small_log import SmallLog, make_checkpoint, make_validators
 
 CONF = ROOT / "deploy" / "nginx-mirror.conf"
 NGINX = shutil.which("nginx", path=f"{os.environ.get('PATH', '')}:/usr/sbin")

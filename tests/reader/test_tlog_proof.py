@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from audit_ledger import LAB, World, write_tiles_folder
+from support.audit_ledger import LAB, World, write_tiles_folder
 from support.paths import TESTS
 
 SCRIPT = TESTS / "verify_tlog_proof.py"

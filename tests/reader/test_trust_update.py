@@ -10,11 +10,11 @@ from pathlib import Path
 import pytest
 from typer.testing import CliRunner, Result
 
-from audit_ledger import LAB, World, make_validator, seed, write_tiles_folder
 from glasslog.identity import TYPE_COSIGNATURE_V1, Ed25519Key, VerifierKey
 from glasslog.light.epochs import HandOver
 from glasslog.policy import Policy, select_validators, write_addresses
 from glasslog_cli.app import build_app
+from support.audit_ledger import LAB, World, make_validator, seed, write_tiles_folder
 
 
 @cache

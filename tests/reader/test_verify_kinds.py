@@ -8,7 +8,6 @@ from typing import Any
 
 import pytest
 
-from audit_ledger import make_world
 from glasslog import codec
 from glasslog.bundle.form import Bundle
 from glasslog.bundle.making import export_tlog_proof, make_bundle
@@ -16,7 +15,8 @@ from glasslog.identity import Ed25519Key, MlDsa44Key
 from glasslog.tensors import Tensor, content_root, prove_tensor
 from glasslog_cli.__main__ import run
 from glasslog_reader.reporting.signature import ExaminerKeys
-from small_log import seed
+from support.audit_ledger import make_world
+from support.small_log import seed
 
 TENSORS = [Tensor(name, "F32", (2,), seed(name)) for name in ("one", "other")]
 ENTRY = 8

@@ -13,8 +13,8 @@ from glasslog.identity import TYPE_COSIGNATURE_V1, Ed25519Key, VerifierKey
 from glasslog.note import Note, NoteLine
 from glasslog.witnessing import add_cosignatures
 from glasslog_cli.__main__ import run
-from small_log import TIME, SmallLog, make_checkpoint, make_policy, make_validators, seed
-from stranger_policy import judge
+from support.independent_policy import judge
+from support.small_log import TIME, SmallLog, make_checkpoint, make_policy, make_validators, seed
 
 SIZE = 300
 

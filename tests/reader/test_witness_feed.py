@@ -16,7 +16,6 @@ from typing import Any
 import pytest
 import trio
 
-from audit_ledger import make_world, write_tiles_folder
 from glasslog.checkpoint import Checkpoint
 from glasslog.identity import TYPE_COSIGNATURE_V1, Ed25519Key, VerifierKey
 from glasslog.note import Note
@@ -29,9 +28,10 @@ from glasslog_node.config import Witnessing
 from glasslog_reader.witnessing import feeding
 from glasslog_reader.witnessing.feeding import Feeder
 from glasslog_reader.witnessing.published import of_source
-from small_log import ORIGIN, SmallLog, make_checkpoint, make_policy, make_validators, seed
-from stranger_policy import holds, judge
+from support.audit_ledger import make_world, write_tiles_folder
+from support.independent_policy import holds, judge
 from support.paths import TESTS
+from support.small_log import ORIGIN, SmallLog, make_checkpoint, make_policy, make_validators, seed
 
 Table = dict[str, Any]
 

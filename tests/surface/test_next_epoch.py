@@ -10,7 +10,6 @@ from typing import Any
 
 import pytest
 
-from audit_ledger import Keys, World, make_keys, write_tiles_folder
 from glasslog.checkpoint import CosignerKeys
 from glasslog.entry import MEMBERSHIP_START, HeightEnd, decode_leaf
 from glasslog.identity import Ed25519Key, MlDsa44Key
@@ -21,6 +20,7 @@ from glasslog.tiles import Edge, split_entries
 from glasslog_host.keys import Purpose, key_path, read_key
 from glasslog_reader.light import LightClient
 from glasslog_reader.sources import open_source
+from support.audit_ledger import Keys, World, make_keys, write_tiles_folder
 from surface.outputs import TRUST, run_command
 from surface.stored import RELEASE, unpack_stored
 

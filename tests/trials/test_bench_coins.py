@@ -12,7 +12,6 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from typer.testing import CliRunner
 
-from example_counts import few
 from glasslog.detection.coins import TEXT_LAYERS, draw_row, measure_lean
 from glasslog.detection.table import make_table
 from glasslog_cli.app import build_app
@@ -29,6 +28,7 @@ from glasslog_trials.calibration.students import (
     Student,
     list_students,
 )
+from support.example_counts import few
 from support.paths import TESTS
 
 SIZE = 12

@@ -12,9 +12,9 @@ import pytest
 from glasslog_cli.__main__ import run
 from glasslog_lab.imprints import findings
 from glasslog_trials.calibration.imprints import begin, measure_accuracy, train
-from imprint_models import make_model, save
+from support.fingerprint_models import make_model, save
 from support.paths import TESTS
-from weights_files import torch_zip_of
+from support.weights_files import torch_zip_of
 
 MEASURED = TESTS / "vectors" / "imprints-found.json"
 

@@ -12,7 +12,6 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from example_counts import few
 from glasslog.checkpoint import Cosigner
 from glasslog.entry import Role
 from glasslog.errors import AdmissionError, DecodeError, ProtocolError
@@ -27,6 +26,7 @@ from glasslog_trials import testnet as testnets
 from glasslog_trials.fleet import THIS
 from glasslog_trials.testnet import JURISDICTIONS, load_testnet, new_testnet
 from node.store_world import genesis_leaves, genesis_members
+from support.example_counts import few
 
 
 @pytest.fixture(scope="module")

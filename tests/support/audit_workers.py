@@ -1,0 +1,50 @@
+"""Whoever walks ahead of an audit, in this process: what processes, clusters and state files do."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+from functools import cache
+
+import pytest
+
+from glasslog import checkpoint, note
+from glasslog.audit import Errand, Stretch, author_forks, finality, walk_stretch
+from glasslog.audit.stretch import is_of
+from glasslog.bundle import verifying
+from glasslog.identity import verify_ed25519, verify_mldsa44
+from support.audit_ledger import MemorySource
+
+
+@contextmanager
+def verify_once() -> Iterator[None]:
+    """Verify equal signatures once in this block: verification is a pure function."""
+    with pytest.MonkeyPatch.context() as patch:
+        for module in (author_forks, finality, checkpoint, note, verifying):
+            patch.setattr(module, "verify_ed25519", cache(verify_ed25519))
+        patch.setattr(checkpoint, "verify_mldsa44", cache(verify_mldsa44))
+        yield
+
+
+class Scouts:
+    """Walks stretches of the same source ahead of the audit, and keeps what is behind it."""
+
+    def __init__(self, source: MemorySource, cuts: Sequence[int], known: Stretch | None = None) -> None:
+        self.source, self.cuts, self.known = source, sorted({*cuts, source.size}), known
+        self.kept: list[Stretch] = []
+        self.taken = 0
+
+    def stretches(self, errand: Errand) -> Iterator[tuple[int, Stretch | None]]:
+        first = 0
+        if self.known is not None and is_of(self.source, self.known):
+            first = self.known.end.edge.size
+            yield first, self.known
+        for last in self.cuts:
+            if last > first:
+                stretch = walk_stretch(self.source, errand, first, last)
+                self.taken += stretch is not None
+                yield last, stretch
+            first = max(first, last)
+
+    def keep(self, walked: Stretch) -> None:
+        self.kept.append(walked)

@@ -1,0 +1,140 @@
+"""No clock moves a date: real nodes with clocks that are wrong by a month and an hour, and with the released software.
+
+specs/times.md: O1 to O5 and O7.
+"""
+
+from __future__ import annotations
+
+import io
+import json
+import subprocess
+import tarfile
+import time
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+from pathlib import Path
+
+import pytest
+
+from glasslog.dating import DATE_WITHIN_SECONDS, show_time
+from glasslog_node.store.store import Store
+from glasslog_trials import testnet as testnets
+from glasslog_trials.fleet import Fleet
+from surface.stored import RELEASE
+from system.chaos.rig import PATIENCE, Node, found, glasslog, report, run, until, until_declared
+from system.chaos.world import CLOCK_FILE, ROOT, MixedFleet, compile_sources, copy_sources, faketime, set_clock
+
+DAY, HOUR = 86_400, 3_600
+BOUND_SECONDS = 13.0  # O3, for these views' first timers: 10 s, the timer, and what honest clocks differ by here
+
+
+@pytest.mark.processes
+def test_a_clock_that_is_wrong_moves_no_date_and_is_named(tmp_path: Path) -> None:
+    if faketime() is None:
+        pytest.skip("libfaketime is not installed")
+
+    async def test() -> None:
+        testnet = found(tmp_path / "net")
+        slow, fast = testnet.validators[:2]
+        for node, seconds in ((slow, -30 * DAY), (fast, 0)):
+            (node.folder / CLOCK_FILE).write_text(f"{seconds:+d}")
+        async with running(MixedFleet(testnet, copy_sources(ROOT, tmp_path / "sources"))):
+            await until_declared(testnet)
+            await check_named(slow, "2592000 s behind")
+            await check_dates(testnet, slow, tmp_path)
+            set_clock(slow, 0)
+            set_clock(fast, HOUR)
+            await check_named(fast, "3600 s ahead of")
+            await check_dates(testnet, fast, tmp_path)
+
+    run(test)
+
+
+@pytest.mark.processes
+def test_a_network_half_of_released_nodes_goes_on_and_its_dates_are_claimed_by_leaders(tmp_path: Path) -> None:
+    released = unpack_release(tmp_path / "released")
+    if released is None:
+        pytest.skip(f"this checkout does not have commit {RELEASE}")
+
+    async def test() -> None:
+        testnet = found(tmp_path / "net")
+        old = {node.name: released for node in testnet.validators[:2]}
+        async with running(MixedFleet(testnet, copy_sources(ROOT, tmp_path / "sources"), old)):
+            for number in range(5):  # whoever leads
+                index = await submit(testnet, tmp_path, f"mixed {number}")
+            assert (await date_of(testnet, index, tmp_path))[1] == "claimed by the leader"
+
+    run(test)
+
+
+@asynccontextmanager
+async def running(fleet: Fleet) -> AsyncIterator[Fleet]:
+    """The fleet's nodes, connected, while the block lasts; none of them may end by itself."""
+    try:
+        for node in fleet.testnet.nodes:
+            await fleet.start(node)
+        await fleet.wait_until_connected(PATIENCE)
+        yield fleet
+        assert fleet.ended() == {}
+    finally:
+        await fleet.stop()
+
+
+def unpack_release(folder: Path) -> Path | None:
+    """Return the released sources, None where the checkout has no history."""
+    command = ["git", "-C", str(ROOT), "archive", RELEASE, "protocol", "node"]
+    done = subprocess.run(command, capture_output=True, check=False)
+    if done.returncode != 0:
+        return None
+    with tarfile.open(fileobj=io.BytesIO(done.stdout)) as archive:
+        archive.extractall(folder, filter="data")
+    return compile_sources(folder)
+
+
+async def submit(testnet: testnets.Testnet, folder: Path, what: str) -> int:
+    """Enter a statement and return its index in the log."""
+    statement = folder / "statement.json"
+    statement.write_text(json.dumps({
+        "_type": "https://in-toto.io/Statement/v1", "subject": [{"name": what, "digest": {"sha256": "00" * 32}}],
+        "predicateType": "https://example.org/test", "predicate": {},
+    }))  # fmt: skip
+    sent = await glasslog("submit", statement, "--wait", "--json", "--config", testnet.labs[0].config_path)
+    assert sent.status == 0, sent.err
+    return int(json.loads(sent.out)["runs"][0]["index"])
+
+
+async def date_of(testnet: testnets.Testnet, index: int, folder: Path) -> tuple[str, str]:
+    """Return the date of an entry and what it rests on, as `verify` says of its bundle."""
+    bundle = folder / f"{index}.bundle"
+    proved = await glasslog("prove", index, "-o", bundle, "--config", testnet.labs[0].config_path)
+    assert proved.status == 0, proved.err
+    verified = await glasslog("verify", bundle, "--policy", testnet.folder / "policy", "--json")
+    assert verified.status == 0, verified.err
+    value = json.loads(verified.out)
+    return value["date"], value["date_basis"]
+
+
+async def check_named(node: Node, how: str) -> None:
+    async def is_named() -> bool:
+        told = await glasslog("status", "--why", "--config", node.config_path)
+        return "CLOCK-01" in told.out and how in told.out
+
+    await until(f"status of {node.name} names its clock", is_named)
+
+
+async def check_dates(testnet: testnets.Testnet, wrong: Node, folder: Path) -> None:
+    """Enter statements until the one whose clock is wrong has led twice; each date is right within the bound."""
+    led, most, index, at = 0, 0.0, 0, 0.0
+    while led < 2:
+        begun = time.time()
+        index = await submit(testnet, folder, wrong.name)
+        ended = time.time()
+        with Store.open(testnet.labs[0].config.data, readonly=True) as store:
+            height = store.finalized_height(store.height_of_index(index) or 0)
+        assert height is not None
+        at = height.proposal.time / 1000
+        most = max(most, begun - at, at - ended)
+        assert begun - BOUND_SECONDS <= at <= ended + BOUND_SECONDS, f"dated {at}, entered {begun} to {ended}"
+        led += testnet.validators[height.proposal.view % len(testnet.validators)] is wrong
+    assert await date_of(testnet, index, folder) == (show_time(int(at * 1000)), f"within {DATE_WITHIN_SECONDS} s")
+    report(f"the farthest date lies {most:.1f} s outside the time of its submission")

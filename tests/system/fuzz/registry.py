@@ -1,0 +1,49 @@
+"""Every target by name.
+
+Importing this imports the product whole: under atheris that has to come after instrumenting.
+"""
+
+from __future__ import annotations
+
+from system.fuzz.target import Target
+from system.fuzz.targets import (
+    agreement,
+    coins,
+    connection,
+    custody,
+    formats,
+    http,
+    light,
+    network,
+    node,
+    proofs,
+    records,
+    scitt,
+    secrecy,
+    values,
+    weights,
+    witnesses,
+)
+
+TARGETS: dict[str, Target] = {
+    target.name: target
+    for group in (
+        values,
+        agreement,
+        coins,
+        proofs,
+        records,
+        secrecy,
+        network,
+        node,
+        http,
+        connection,
+        weights,
+        custody,
+        formats,
+        witnesses,
+        light,
+        scitt,
+    )
+    for target in group.TARGETS
+}

@@ -1,0 +1,40 @@
+"""Measured tables and cases: what an examiner and a secret's owner hand to each other."""
+
+from __future__ import annotations
+
+from glasslog.detection.case import Case
+from glasslog.detection.coins import measure_lean, reach
+from glasslog.detection.table import Table, make_table
+from system.fuzz.mutators import mutate_bytes, mutate_cbor
+from system.fuzz.target import Target, accepted
+
+
+def run_table(data: bytes) -> None:
+    table = Table.decode(data)
+    with accepted():
+        assert Table.decode(table.encode()) == table, "written, and read otherwise"
+        assert abs(measure_lean(table, bytes(32)).z) <= reach(table) + 1e-6, "it leans farther than it can"
+
+
+def run_case(data: bytes) -> None:
+    case = Case.decode(data)
+    with accepted():
+        assert case.encode() == data, "accepted, and encoded otherwise"
+
+
+def _list_tables() -> list[bytes]:
+    entries = [(1, 2, 0.5), (1, 9, -1.0), (7, 0, 0.25)]
+    return [make_table({"access": "text"}, 6, entries, [(1, 2, 1.0)]).encode(), make_table({}, 1, []).encode()]
+
+
+def _list_cases() -> list[bytes]:
+    return [
+        Case(b"plan", b"coins", b"secret", (b"drawn", b"before"), (b"logged",)).encode(),
+        Case(b"", b"", b"").encode(),
+    ]
+
+
+TARGETS = (
+    Target("coins-table", run_table, _list_tables, mutators=(mutate_bytes,), weight=0.5),
+    Target("coins-case", run_case, _list_cases, mutators=(mutate_cbor,), size_max=1_024, weight=0.5),
+)

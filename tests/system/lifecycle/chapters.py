@@ -1,0 +1,200 @@
+"""What happens to the network, one thing after another. Each chapter begins where the one before it ended."""
+
+from __future__ import annotations
+
+import shutil
+from collections import Counter
+from collections.abc import Awaitable, Callable
+
+from glasslog.entry import Role
+from glasslog_host.candidates import MEMBER_KEYS
+from glasslog_node.store.store import Store
+from glasslog_trials.testnet import load_testnet
+from system.chaos.rig import Load, kill
+from system.chaos.world import MixedFleet
+from system.lifecycle.door import CHANGE, LAB, carry_out, let_follow, read_lightly, settle_in, take_copy
+from system.lifecycle.life import Life, side_by_side
+from system.lifecycle.outsiders import check_old_key_is_void, publish_as_guest
+
+BR, DE, FR, JP = (f"institute-{code}.example" for code in ("br", "de", "fr", "jp"))
+CA, KE, DE_2, JP_2 = (f"institute-{code}.example" for code in ("ca", "ke", "de-2", "jp-2"))
+NEW_LABS = tuple(f"lab-{number}.example" for number in range(3, 13))
+LATE_LAB = "lab-2.example"
+QUOTA_ENTRIES = 3
+
+
+async def found(life: Life) -> None:
+    """The released software makes the network."""
+    life.auditor.mkdir(parents=True)
+    await life.type(life.folder, "testnet new net --validators 4 --labs 2", released=True)
+    testnet = load_testnet(life.net)
+    life.members = {node.name: node for node in testnet.nodes}
+    life.validators = [node.name for node in testnet.validators]
+    life.fleet = MixedFleet(testnet, life.present, dict.fromkeys(life.members, life.released))
+
+
+async def begin(life: Life) -> None:
+    """The released software runs it. An auditor keeps a bundle, a policy and a light client's memory."""
+    await side_by_side(life.start, life.members)
+    index = await life.publish(LAB, released=True)
+    await life.type(LAB, f"prove {index} -o {life.auditor}/released.bundle --config config.toml", released=True)
+    for name, copy in (("genesis", "genesis"), ("policy", "policy"), ("policy", "released.policy")):
+        shutil.copy(life.net / name, life.auditor / copy)
+    await life.type(life.auditor, "verify released.bundle --policy policy", released=True)
+    await read_lightly(life, f"seen policy released.policy {life.address(LAB)} released.bundle", released=True)
+    life.loads = [Load(life.members[name], clients=1, batch=2, pause=2.0) for name in (LAB, FR)]
+
+
+async def upgrade(life: Life) -> None:
+    """Nodes are upgraded one by one, and then a change brings version 2 of the rules."""
+    file, old = "../rules.change", dict.fromkeys(life.members, life.released)
+    life.fleet._sources_of = old
+
+    async def install(name: str) -> None:
+        del old[name]
+        await life.restart(name)
+        await life.publish(LAB)
+
+    for name in (BR, DE, FR):
+        await install(name)
+    await life.type(BR, f"{CHANGE} propose --rules 2 -o {file}")
+    await _check_versions(life, dict.fromkeys((DE, FR), "rules versions 1 to 2") | {JP: "rules version 1"})
+    await life.type_in_vain(BR, f"{CHANGE} check {file}", says=f"the software of {JP} does not know version 2")
+    await install(JP)
+    await install(LAB)
+    await _check_versions(life, dict.fromkeys((DE, FR, JP, LAB), "rules versions 1 to 2") | {LATE_LAB: "version 1"})
+    await life.type(BR, f"{CHANGE} check {file}", says=f"The software of {LATE_LAB} does not know version 2")
+    await life.type_in_vain(BR, "node check --config config.toml", says="node move-governance-key")
+    for name in (BR, DE, FR):  # one institute leaves its key where the released software put it
+        await life.type(name, f"node move-governance-key ../{name}.governance --config config.toml")
+    nameless = f"submit {life.write_statement(LAB, named=False)} --config config.toml"
+    await life.type_in_vain(LAB, nameless, says="name")
+    await carry_out(life, "version 2 of the rules", file)
+    await life.type(LAB, f"{nameless} --wait", says="published")
+    late = f"submit {life.write_statement(LATE_LAB)} --key late --config config.toml"
+    await life.type(LATE_LAB, late, says="durably taken", released=True)
+    await life.type(LATE_LAB, "status --why --config config.toml", released=True)
+    await install(LATE_LAB)
+    await life.type(LATE_LAB, f"{late} --wait", says="published")
+    await life.stop(LATE_LAB)  # until the end
+
+
+async def _check_versions(life: Life, expected: dict[str, str]) -> None:
+    await life.until_all("it is linked", lambda status: all(peer["connected"] for peer in status["peers"]), [BR])
+    lines = (await life.type(BR, "status --config config.toml")).splitlines()
+    for name, versions in expected.items():
+        assert any(line.startswith(f"  {name} ") and line.endswith(versions) for line in lines), lines
+
+
+async def grow(life: Life) -> None:
+    """A fifth, sixth and seventh validator join at once. One is in the country of a founder, which six do not bear."""
+    file = "../seven.change"
+    await let_follow(life, {KE: "KE", CA: "CA", DE_2: "DE"})
+    six = f"{CHANGE} propose --put ../{KE}.candidate --put ../{DE_2}.candidate"
+    await life.type_in_vain(BR, f"{six} -o {file}", says="DE holds 2 of 6 validators and could halt the network")
+    assert not (life.net / BR / file).exists()
+    await life.type(BR, f"{six} --put ../{CA}.candidate -o {file}", says="a quorum of 5, two faults tolerated")
+    await carry_out(life, "three validators join", file)
+
+
+async def replace_the_dead(life: Life) -> None:
+    """A validator's machine and keys are gone for good. Another institute of its country takes its place."""
+    file = "../heir.change"
+    await kill(life.fleet, life.members[JP])
+    await life.publish(LAB)
+    await let_follow(life, {JP_2: "JP"})
+    await life.type(BR, f"{CHANGE} propose --put ../{JP_2}.candidate --drop {JP} -o {file}", says="leaves")
+    await carry_out(life, "a dead validator is replaced", file)
+    del life.members[JP]
+
+
+async def rotate(life: Life) -> None:
+    """An institute renews all its keys, destroys the old ones, and goes on without them."""
+    file, keys = "../keys.change", [purpose.value for purpose in MEMBER_KEYS]
+    renewed = " ".join(f"--new-key {key}" for key in keys)
+    await life.type(FR, f"{CHANGE} propose --self {renewed} -o ../{FR}.candidate")
+    await life.type(BR, f"{CHANGE} propose --put ../{FR}.candidate -o {file}", says=", ".join(keys))
+    await carry_out(life, "all keys of a validator are renewed", file)
+    await life.type(FR, f"{CHANGE} status", says=f"Your governance key of epoch {life.epoch - 1} counts no more")
+    old = [life.net / FR / path for path in (await life.ask(FR, f"{CHANGE} status"))["destroy"]]
+    assert sorted(path.stem for path in old) == sorted(key for key in keys if key != "governance")
+    for path in (*old, life.governance(FR) / "governance.key"):
+        path.unlink()
+    await life.restart(FR)
+    await life.publish(FR)
+
+
+async def admit_labs(life: Life) -> None:
+    """Ten labs join, and the keys of another are replaced, since somebody has a copy of its machine."""
+    file, first = "../labs.change", NEW_LABS[0]
+    await publish_as_guest(life, first, DE)
+    stolen = life.net / "stolen"
+    shutil.copytree(life.net / LAB / "keys", stolen)
+    await life.type(LAB, f"{CHANGE} propose --self -o ../{LAB}.candidate", says="gets new keys: network, author")
+    await life.type(BR, f"{CHANGE} propose -o {file}")
+    for name in NEW_LABS:
+        settle_in(life, name, Role.AUTHOR, "SE")
+    ask = f"{CHANGE} propose {file} --self --role author --jurisdiction SE"
+    await side_by_side(lambda name: life.type(name, f"{ask} -o ../{name}.candidate"), NEW_LABS)
+    for name in NEW_LABS[1:]:
+        del life.members[name]  # they set up their nodes some other day
+    puts = " ".join(f"--put ../{name}.candidate" for name in (LAB, *NEW_LABS))
+    await life.type(BR, f"{CHANGE} propose {file} {puts}")
+    await carry_out(life, "ten labs join, and a lab's stolen keys are replaced", file)
+    await check_old_key_is_void(life, stolen)
+    await take_copy(life, first)
+    await life.start(first)
+    await life.publish(first)
+    await life.stop(first)
+    del life.members[first]
+
+
+async def lower_quota(life: Life) -> None:
+    """A lab's quota is lowered, and heights keep to it."""
+    file = "../quota.change"
+    await life.type(BR, f"{CHANGE} propose --quota {LAB}={QUOTA_ENTRIES},70000 -o {file}", says="may submit 3 entries")
+    await carry_out(life, "a lab's quota is lowered", file)
+    folder = life.net / LAB
+    many = [(folder / life.write_statement(LAB)).read_text() for _ in range(4 * QUOTA_ENTRIES)]
+    (folder / "many.jsonl").write_text("\n".join(many))
+    runs = (await life.ask(LAB, "submit many.jsonl --wait --config config.toml"))["runs"]
+    with Store.open(life.members[LAB].config.data, readonly=True) as store:
+        heights = Counter(store.height_of_index(run["index"] + at) for run in runs for at in range(run["count"]))
+    assert (heights.total(), max(heights.values())) == (len(many), QUOTA_ENTRIES), heights
+
+
+async def lose_a_jurisdiction(life: Life) -> None:
+    """Both validators of one country are gone at once, and the log goes on. No network is founded that would not."""
+    await kill(life.fleet, life.members[DE], life.members[DE_2])
+    for _ in life.validators:  # whoever leads
+        await life.publish(LAB)
+    await life.type(BR, "status --why --config config.toml", says=f"{DE_2} (validator, DE): absent")
+    await side_by_side(life.start, (DE, DE_2))
+    await life.until_all("it votes", lambda status: status["voting"] and status["ready"], (DE, DE_2))
+    others = life.folder / "others"
+    others.mkdir()
+    for number, place in enumerate(("DE", "DE", "FR", "JP"), 1):
+        await life.type(others, f"member new i{number}.example --jurisdiction {place} --address 127.0.0.1:700{number}")
+    cards = " ".join(path.name for path in others.glob("*.card"))
+    await life.type_in_vain(others, f"network found other.example {cards}", says="DE holds 2 of 4 validators and could")
+
+
+async def come_back(life: Life) -> None:
+    """A lab whose node was off since epoch 2 starts it, crosses every change by itself, and publishes."""
+    await life.start(LATE_LAB)
+    await life.until_all("it is in the last epoch", lambda status: status["epoch"] == life.epoch, [LATE_LAB])
+    await life.publish(LATE_LAB)
+
+
+async def look_back(life: Life) -> None:
+    """Somebody who has only the first day's policy and bundle verifies that, follows all changes, and audits a copy."""
+    await life.type(life.auditor, "verify released.bundle --policy released.policy", says="VERIFIED")
+    await life.type(life.auditor, f"trust update released.policy {life.address(JP_2)} -o anew.policy")
+    assert (life.auditor / "anew.policy").read_bytes() == (life.auditor / "policy").read_bytes()
+    await life.type(LATE_LAB, f"backup {life.auditor}/copy --config config.toml")
+    await life.type(life.auditor, "audit copy --policy anew.policy --since released.bundle", says="INTACT")
+
+
+CHAPTERS: tuple[Callable[[Life], Awaitable[None]], ...] = (
+    upgrade, grow, replace_the_dead, rotate, admit_labs, lower_quota, lose_a_jurisdiction, come_back, look_back,
+)  # fmt: skip

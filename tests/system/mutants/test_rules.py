@@ -1,0 +1,43 @@
+"""Rules that no seed can see broken, for the network makes up for it: each tried on one replica."""
+
+from __future__ import annotations
+
+from glasslog.agreement.config import ReplicaConfig, Timing
+from glasslog.agreement.durable import Durable
+from glasslog.agreement.effects import Effect, Now, Received, Send
+from glasslog.agreement.messages import Message, RecoveryReply, RecoveryRequest
+from glasslog.agreement.replica import Replica
+from system.simulation.suite import CheapNotes, make_network, signer, verify
+
+NETWORK = make_network(4)
+
+
+def boot(*, lost: bool = False) -> Replica:
+    durable = Durable.fresh(NETWORK.genesis)
+    durable.lost = lost
+    config = ReplicaConfig("v0", verify, CheapNotes(NETWORK.validators), signer("v0", "vote"), b"n" * 16)
+    replica = Replica(config, durable)
+    replica.start(Now(0, 10_000_000))
+    return replica
+
+
+def hear(replica: Replica, message: Message) -> list[Effect]:
+    return replica.step(Now(1, 10_000_001), Received("v1", message))
+
+
+def test_timer_is_capped() -> None:
+    """A6: however many views were lost, the next timer ends."""
+    timing = Timing()
+    timers = [timing.timeout_at(depth) for depth in range(100)]
+    assert timers == sorted(timers)
+    assert timers[-1] == timing.timeout_max < 2 * timers[6]
+
+
+def test_who_lost_its_state_answers_nobody_who_asks() -> None:
+    """A10: else more than f that lost theirs would help one another to forget, instead of halting."""
+    question = RecoveryRequest(b"q" * 16, None)
+    answers = [
+        [effect for effect in hear(boot(lost=lost), question) if isinstance(effect, Send)] for lost in (False, True)
+    ]
+    assert [isinstance(answer.message, RecoveryReply) for answer in answers[0]] == [True]
+    assert answers[1] == []

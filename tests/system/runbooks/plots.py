@@ -1,0 +1,238 @@
+"""What happens around a runbook's commands: who acts, what time and a thief do meanwhile, and what has to hold."""
+
+from __future__ import annotations
+
+import re
+import shutil
+import time
+from base64 import b64decode
+from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
+from contextlib import asynccontextmanager
+from dataclasses import replace
+from pathlib import Path
+from typing import Any
+
+import pytest
+import trio
+
+from glasslog.light.refusals import LightError
+from glasslog.merkle import hash_leaves, root
+from glasslog_node.config import load_config
+from glasslog_node.store.environment import DATA_FILE
+from glasslog_node.store.store import Store
+from glasslog_reader.light import LightClient
+from glasslog_trials.testnet import _free_ports
+from system.chaos.rig import Node, stop, until, wait_for_growth
+from system.chaos.test_clocks import DAY
+from system.chaos.world import MixedFleet, set_clock
+from system.runbooks.machine import Machine
+from system.runbooks.runbook import read_script, read_steps
+from system.runbooks.stage import Cast, Stage
+
+DAYS_AWAY, ENTRIES_MEANWHILE = 30, 100_000
+TRY, MEND = "Try it", "Mend it"
+
+Figures = Mapping[str, object]
+
+
+async def follow_alone(stage: Stage, drill: Path) -> Figures:
+    """A page for one machine: all of it in one shell."""
+    await stage.run(stage.machines[0], read_script(drill))
+    return {}
+
+
+async def status_of(fleet: MixedFleet, node: Node) -> dict[str, Any]:
+    """What a node says of itself, once it answers."""
+    said = dict[str, Any]()
+
+    async def answers() -> bool:
+        said.update(await fleet.status(node) or {})
+        return bool(said)
+
+    await until(f"{node.name} answers", answers)
+    return said
+
+
+# --- two of four disks ----------------------------------------------------------------------------------
+
+
+async def lose_two_disks(stage: Stage, drill: Path) -> Figures:
+    """Nothing that was published is orphaned: not what a reader holds, nor what only the lost disks knew of."""
+    first, kept, _, last = stage.machines
+    cast = {
+        **stage.cast(stage.machines),
+        "each institute that lost its disk": [first, last],
+        "an institute that needs new keys": [last],
+        "one institute that kept its disk": [kept],
+    }
+    log, reader = stage.variables["LOG"], stage.reader.home
+    client = LightClient.open(reader / "seen", policy=reader / "policy")
+    await trio.to_thread.run_sync(client.update, log)
+    remains = [_keep_sight_of(machine) for machine in (first, last)]
+    await stage.follow(drill, TRY, cast)
+    stage.load.slow_down()
+    held = [_read_checkpoint(reader / "checkpoint"), *map(_read_published, remains)]
+
+    begun = time.monotonic()
+    await stage.follow(drill, MEND, cast)
+    seconds = time.monotonic() - begun
+    assert "closes once a quorum" not in stage.transcript.read_text(), "`close --now` says that it waits for others"
+
+    for node in stage.testnet.nodes:
+        with Store.open(node.config.data, readonly=True) as store:
+            for size, hashed in held:
+                assert root(hash_leaves(list(store.leaves(0, size)))) == hashed, f"{node.name} orphans size {size}"
+    assert (reader / "policy").read_bytes() != (reader / "policy.before").read_bytes()
+    with pytest.raises(LightError, match=r"^LIGHT-(04|08) "):  # U5
+        await trio.to_thread.run_sync(client.update, log)
+    anew = LightClient.open(reader / "anew", policy=reader / "policy", checkpoint=reader / "checkpoint")
+    await trio.to_thread.run_sync(anew.update, log)
+    return {"leaves published before the loss": max(held)[0], "seconds to mend it": round(seconds)}
+
+
+def _keep_sight_of(machine: Machine) -> Path:
+    """Return where the trial alone still sees a store as it was at its last moment."""
+    remains = machine.folder / "remains"
+    remains.mkdir()
+    (remains / DATA_FILE).hardlink_to(machine.node.config.data / DATA_FILE)
+    return remains
+
+
+def _read_published(folder: Path) -> tuple[int, bytes]:
+    with Store.open(folder, readonly=True) as store:
+        return store.published_size, root(hash_leaves(list(store.leaves(0, store.published_size))))
+
+
+def _read_checkpoint(path: Path) -> tuple[int, bytes]:
+    _, size, hashed, *_ = path.read_text().split("\n")
+    return int(size), b64decode(hashed)
+
+
+# --- stolen keys ----------------------------------------------------------------------------------------
+
+
+async def steal_keys(stage: Stage, drill: Path) -> Figures:
+    """A second process has the keys all through the change. Afterwards none gets in, even where the place is free."""
+    robbed, other, *_ = stage.machines
+    stage.load.slow_down()
+    during, after = (_copy_node(robbed.node, stage.folder / name) for name in ("thief", "thief-again"))
+    old = _read_keys(robbed.node)
+    cast = _cast_theft(stage, stage.machines, robbed)
+    await stage.follow(drill, TRY, cast)
+    async with _running_beside(stage, during) as thieves:
+
+        async def is_refused() -> bool:
+            return bool((await status_of(thieves, during))["state"] == "refused")
+
+        await until("the second process is refused as a twin", is_refused)
+        begun = time.monotonic()
+        await stage.follow(drill, MEND, cast)
+        seconds = time.monotonic() - begun
+    assert "Multiselect" not in stage.transcript.read_text(), "`node check` lets a library talk"
+    assert not old & _read_keys(robbed.node), "an old key lies on the node"
+    with Store.open(stage.testnet.labs[0].config.data, readonly=True) as store:
+        assert sum(b"compromise-notice" in leaf for leaf in store.leaves(0, store.size)) == 2
+
+    await stop(stage.fleet, robbed.node)
+    await stop(stage.fleet, other.node)  # what it knows of the keys has to outlive its process
+    await other.start()
+    await status_of(stage.fleet, other.node)
+    async with _running_beside(stage, after) as thieves:
+
+        async def is_turned_away() -> bool:
+            assert not thieves.ended(), "the old keys were let in, and led it to the next epoch"
+            status = await thieves.status(after)
+            if status is None:
+                return False
+            assert not [peer for peer in status["peers"] if peer["link"] is not None], "the old keys are let in"
+            return all(peer["last_error"] and "cannot reach" not in peer["last_error"] for peer in status["peers"])
+
+        await until("every member has turned the old keys away", is_turned_away)
+    await robbed.start()
+    return {"seconds to mend it": round(seconds)}
+
+
+def _cast_theft(stage: Stage, institutes: list[Machine], robbed: Machine) -> Cast:
+    stage.variables["SINCE"] = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(time.time() - DAY))
+    return {**stage.cast(institutes), "the robbed institute": [robbed]}
+
+
+def _read_keys(node: Node) -> set[bytes]:
+    return {path.read_bytes() for path in (*node.config.keys.rglob("*.key"), node.config.token_path)}
+
+
+def _copy_node(node: Node, folder: Path) -> Node:
+    """Return a node with the same keys, no store, and ports of its own."""
+    shutil.copytree(node.config.keys, folder / "keys")
+    for name in ("genesis", "token"):
+        shutil.copy2(node.folder / name, folder)
+    text = node.config_path.read_text()
+    for setting, port in zip(("listen", "bind"), _free_ports(2, None), strict=True):
+        text = re.sub(rf"(?m)^{setting} = .*", f'{setting} = "127.0.0.1:{port}"', text)
+    (folder / "config.toml").write_text(text)
+    return replace(node, config_path=folder / "config.toml", config=load_config(folder / "config.toml"))
+
+
+@asynccontextmanager
+async def _running_beside(stage: Stage, node: Node) -> AsyncIterator[MixedFleet]:
+    fleet = MixedFleet(replace(stage.testnet, nodes=(node,)), stage.fleet.sources)
+    try:
+        await fleet.start(node)
+        yield fleet
+    finally:
+        await fleet.stop()
+
+
+# --- a month away ---------------------------------------------------------------------------------------
+
+
+async def stay_away(stage: Stage, drill: Path) -> Figures:
+    """All clocks began a month ago. The others' go on day by day; half way, one of them has its keys renewed."""
+    away, *others = stage.machines
+    witness, cast = others[0].node, {"": [away]}
+    await stage.follow(drill, TRY, cast)
+    left = await status_of(stage.fleet, witness)
+    for day in range(1, DAYS_AWAY + 1):
+        stage.load.speed_up()
+        await stage.load.wait_for(-(-ENTRIES_MEANWHILE // DAYS_AWAY))
+        stage.load.slow_down()
+        if day == DAYS_AWAY // 2:
+            await _renew_keys(stage, drill.with_stem("stolen-keys"), others)
+        for node in stage.testnet.nodes:
+            if node.name != away.name:
+                set_clock(node, (day - DAYS_AWAY) * DAY)
+        await wait_for_growth(stage.fleet, [witness], 8)
+
+    async def is_all_in() -> bool:
+        return bool((await status_of(stage.fleet, witness))["size"] - left["size"] >= ENTRIES_MEANWHILE)
+
+    await until("a month's entries are in the log", is_all_in)
+    now = await status_of(stage.fleet, witness)
+    assert (now["final_time_ms"] - left["final_time_ms"]) // (1000 * DAY) == DAYS_AWAY
+    assert now["epoch"] == 2
+
+    start, *rest = read_steps(drill, MEND)
+    begun = time.monotonic()
+    await stage.take(drill, start, cast)
+    await stage.take(drill, rest[0], cast)
+    seconds, back = time.monotonic() - begun, await status_of(stage.fleet, away.node)
+    assert (back["epoch"], back["voting"]) == (2, True), "`status --wait` ended before the node votes"
+    for step in rest[1:]:
+        await stage.take(drill, step, cast)
+    missed = {"heights missed": now["height"] - left["height"], "leaves missed": now["size"] - left["size"]}
+    return {**missed, "seconds until it is ready": round(seconds)}
+
+
+async def _renew_keys(stage: Stage, drill: Path, institutes: list[Machine]) -> None:
+    """The change of that other drill, by three of four: from asking for new keys to applying it."""
+    cast = _cast_theft(stage, institutes, institutes[-1])
+    for step in read_steps(drill, MEND):
+        if "/srv/exchange" in step.commands:
+            await stage.take(drill, step, cast)
+
+
+PLOTS: Mapping[str, Callable[[Stage, Path], Awaitable[Figures]]] = {
+    "away": stay_away,
+    "stolen-keys": steal_keys,
+    "two-disks": lose_two_disks,
+}

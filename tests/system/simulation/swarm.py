@@ -1,0 +1,260 @@
+"""What one seed is: every seed draws its whole configuration, so that rare mixes of faults are met too."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass, field, replace
+from functools import partial
+from random import Random
+
+from glasslog.agreement.config import Timing
+from system.simulation.byzantine import registry
+from system.simulation.links import DISTRIBUTIONS, SPLITS
+
+BEHAVIOURS = tuple(registry.BEHAVIOURS)
+FORKERS = ("forking", "one-copy", "misnumbering")
+LOSSES = ("wiped", "rolled back", "without its mark")
+IMAGE = "rolled back with its mark"
+REST = 25_000  # ms without a height: a leader that dates back has all of it before it
+RESTFUL = ("silent", "withholding", "replaying", "flooding", "dating", "asking")  # leave no evidence to be entered
+
+CLOSING_LIARS = ("silent", "double-voting", "nullify-and-finalize", "withholding", "replaying")  # go on in any epoch
+
+
+@dataclass(frozen=True)
+class Swarm:
+    """One run's configuration. Times in milliseconds of simulated time, probabilities in 0..1."""
+
+    validators: int
+    seed: int
+    chance: int = 0  # which of many runs with this configuration
+    heal_at: int = 6_000
+    deadline: int = 45_000  # after healing, until all is final and published; see longest_way
+    # Links. Each directed one has these, or, where uneven, multiples of its own.
+    uneven: bool = False
+    loss: float = 0.0
+    duplicate: float = 0.0
+    late: float = 0.0  # of a message being held back for up to 3 s
+    reorder: float = 0.0  # of a message being overtaken by the next few
+    delay: float = 30.0  # mean
+    distribution: str = "exponential"  # of delays; mixed: every link another
+    bandwidth: float = 0.0  # bytes a millisecond; 0: no limit
+    partition: float = 0.0  # of a new partition, a second
+    split: str = "any"  # which kind of partition
+    moving: bool = False  # partitions move on by one member now and then
+    cut_off: int = 0  # the first validator is heard by nobody and hears nobody for so long before healing
+    # Nodes.
+    busy: int = 0  # what arrives waits up to this, and all that came meanwhile is one step
+    crash: float = 0.0  # of a node, a second
+    crash_at_boundary: float = 0.0  # between two effects of a step that persists something
+    storm: float = 0.0  # of a crash taking every honest node with it
+    pause: float = 0.0  # of a node being stopped for up to 8 s, a second
+    sync: int = 0  # a synced write takes up to this; 0: at once, and a crash may fall between any two effects
+    slow_disk: float = 0.0  # of a node's synced writes taking up to 3 s for a while, a second
+    full_disk: float = 0.0  # of a node's writes failing for a while, a second
+    clock_skew: int = 0  # wall clocks are off by up to this
+    clock_jump: bool = False  # before healing wall clocks jump by up to an hour
+    drift: int = 0  # monotonic clocks are off by up to this, per thousand
+    astray: int = 0  # the first so many validators' clocks are wrong by up to weeks, jump, and stay so after healing
+    lost: str | None = None  # how a validator loses its state, see LOSSES
+    losers: int = 1  # the first so many validators may be the one
+    losses: int = 1  # so many times
+    disks: int = 0  # when all is final and nobody submits, so many validators lose theirs, one after another
+    absent: int = 0  # and another validator is down meanwhile, for up to this
+    # Members.
+    behaviours: tuple[str, ...] = ()  # of the faulty validators, which are the last ones
+    forker: str | None = None  # a faulty author's behaviour
+    blocks: int = 3  # an author publishes before healing
+    tail: int = 1  # and after
+    tail_gap: int = 400
+    authoring_validator: bool = False
+    observer: bool = False
+    changes: int = 0  # so many epochs end before healing (changes.py)
+    newcomers: int = 0  # observers that may become validators
+    repair: bool = False  # one of the changes mends a network of which more than f validators lost their disks
+    hesitation: int = 10_000  # people take up to this to close or to apply
+    aimed: float = 0.0  # of a fault right after a node closed, crossed or first voted in an epoch
+    wary: bool = False  # honest validators look for own votes that their disks lack, as nodes do (A20, A21)
+    quorum_judged: int = 0  # certificates are judged by this quorum instead; only a planted fault changes it
+    timing: Timing = field(default_factory=Timing)
+
+    @property
+    def stream(self) -> str:
+        """What all chance in a run comes from."""
+        return f"{self.validators} {self.seed} {self.chance}"
+
+    @property
+    def faults(self) -> int:
+        """f, by the simulation's own arithmetic."""
+        return (self.validators - 1) // 3
+
+    @property
+    def liars(self) -> int:
+        """How many validators may say what is not so. Who is silent lies to nobody."""
+        return sum(behaviour != "silent" for behaviour in self.behaviours)
+
+    @property
+    def quorum(self) -> int:
+        """n - f, by the simulation's own arithmetic."""
+        return self.quorum_judged or self.validators - self.faults
+
+
+def longest_way(faults: int, timing: Timing) -> int:
+    """Return the milliseconds in which a healed network has to come to an end.
+
+    Views may have grown to the longest timeout while nothing worked. The one that healing finds runs out, then the
+    leaders that cannot propose (faulty or lost, f of them) may come one after another, and one view more catches up.
+    """
+    return (faults + 2) * timing.timeout_max
+
+
+def draw(validators: int, seed: int, *, lost: bool = False) -> Swarm:
+    """Draw a configuration with at most f faulty validators; who loses its state counts among them (A10)."""
+    rng = Random(f"{validators} {seed} {lost}")
+    tolerated = (validators - 1) // 3
+    losers = rng.randint(1, tolerated) if lost else 1
+    faulty = min(tolerated - losers * lost, rng.choice((0, 1, 1, 2, tolerated)))
+    # A few runs are long and quiet: clocks drift apart, members rest, and statuses keep coming.
+    is_long = rng.random() < 0.05
+    return Swarm(
+        validators,
+        seed,
+        heal_at=rng.randrange(60_000, 240_000) if is_long else rng.randrange(1_500, 9_000),
+        deadline=longest_way(tolerated, Timing()),
+        uneven=rng.random() < 0.4,
+        loss=rng.choice((0.0, 0.02, 0.1, 0.25)),
+        duplicate=rng.choice((0.0, 0.0, 0.05)),
+        late=rng.choice((0.0, 0.0, 0.02, 0.1)),
+        reorder=rng.choice((0.0, 0.0, 0.1)),
+        delay=rng.choice((5.0, 20.0, 40.0, 120.0)),
+        distribution=rng.choice((*DISTRIBUTIONS, "mixed")),
+        bandwidth=rng.choice((0.0, 0.0, 0.0, 2.0, 20.0)),
+        partition=rng.choice((0.0, 0.1, 0.5)),
+        split=rng.choice(("any", *SPLITS)),
+        moving=rng.random() < 0.3,
+        crash=rng.choice((0.0, 0.02, 0.1)),
+        crash_at_boundary=rng.choice((0.0, 0.005, 0.03, 0.1)),
+        storm=rng.choice((0.0, 0.1, 0.7)),
+        pause=rng.choice((0.0, 0.0, 0.02, 0.2)),
+        sync=rng.choice((0, 0, 2, 15, 100)),
+        slow_disk=rng.choice((0.0, 0.0, 0.05)),
+        full_disk=rng.choice((0.0, 0.0, 0.05)),
+        clock_skew=rng.choice((0, 100, 4_000)),
+        clock_jump=rng.random() < 0.1,
+        drift=rng.choice((0, 0, 1, 50)),
+        lost=rng.choice(LOSSES) if lost else None,
+        losers=losers,
+        losses=rng.choice((1, 1, 2, 3)),
+        behaviours=tuple(rng.choice(BEHAVIOURS) for _ in range(faulty)),
+        forker=rng.choice((None, None, *FORKERS)),
+        blocks=rng.randrange(1, 5),
+        tail=rng.choice((0, 1, 1, 2)),
+        authoring_validator=rng.random() < 0.2,
+        observer=rng.random() < 0.3,
+        wary=rng.random() < 0.7,
+        busy=rng.choice((0, 0, 3, 30)),
+    )
+
+
+def draw_clocks(validators: int, seed: int) -> Swarm:
+    """Draw clocks that are wrong for good and leaders that date their heights: at most f together (O3).
+
+    Others may be dead, and f in all be faulty: then the log needs those whose clocks are wrong (O2).
+    """
+    swarm, rng = draw(validators, seed), Random(f"clocks {validators} {seed}")
+    astray = rng.randint(0, swarm.faults)
+    liars = rng.randint(0 if astray else 1, swarm.faults - astray)
+    dead = rng.randint(0, swarm.faults - liars)
+    return replace(
+        swarm,
+        heal_at=min(swarm.heal_at, 9_000),
+        deadline=swarm.deadline + 4 * REST,
+        clock_jump=False,  # else more than f may be wrong
+        astray=astray,
+        behaviours=(
+            *(rng.choice(("dating", "dating", "dating", rng.choice(BEHAVIOURS))) for _ in range(liars)),
+            *("silent",) * dead,
+        ),
+        tail=4,
+        tail_gap=rng.choice((400, REST, REST)),
+    )
+
+
+def draw_quiet(validators: int, seed: int) -> Swarm:
+    """Draw lost state on a log on which nobody submits anything any more (A10, A12)."""
+    swarm, rng = draw(validators, seed, lost=True), Random(f"quiet {validators} {seed}")
+    return replace(
+        swarm,
+        heal_at=min(swarm.heal_at, 9_000),
+        behaviours=tuple(rng.choice(RESTFUL) for _ in swarm.behaviours),
+        tail=0,
+        disks=rng.choice((0, 1, 2, validators)),
+        absent=rng.choice((0, 0, 10_000, 60_000)),
+    )
+
+
+def draw_behind(validators: int, seed: int) -> Swarm:
+    """Draw one validator that is cut off under load, while f others finalize nothing and later fall silent (A18)."""
+    swarm, rng = draw(validators, seed), Random(f"behind {validators} {seed}")
+    cut_off = rng.randrange(4_000, 12_000)
+    return Swarm(
+        validators,
+        seed,
+        heal_at=cut_off + 1_000,
+        deadline=swarm.deadline,
+        uneven=swarm.uneven,
+        loss=min(swarm.loss, 0.02),
+        delay=rng.choice((3.0, 10.0)),
+        distribution=swarm.distribution,
+        cut_off=cut_off,
+        sync=min(swarm.sync, 2),
+        clock_skew=swarm.clock_skew,
+        behaviours=("never-final",) * swarm.faults,
+        blocks=cut_off // 100,
+        tail=2,
+        tail_gap=8_000,
+        wary=swarm.wary,
+    )
+
+
+def draw_changes(validators: int, seed: int) -> Swarm:
+    """Draw a network whose members change under load (specs/epochs.md).
+
+    Its faulty validators close and go on voting, or one loses its disk, comes late or has a wrong clock, or a change
+    has to mend more than f lost disks. In most seeds people are brisk: then the weather meets the epoch's end, and a
+    seed costs little else. In every tenth they are slow, and there are more changes, members and blocks.
+    """
+    swarm, rng = draw(validators, seed), Random(f"changes {validators} {seed}")
+    trouble = rng.choice(("liars", "liars", "disks", "repair", "late", "clocks", "none"))
+    is_slow = seed % 10 == 9
+    heal_at = rng.randrange(8_000, 40_000) if is_slow else rng.randrange(2_000, 6_000)
+    return replace(
+        swarm,
+        heal_at=heal_at,
+        clock_jump=False,
+        astray=swarm.faults if trouble == "clocks" else 0,
+        changes=rng.choice((1, 2, 2, 3) if is_slow else (1, 1, 1, 2)),
+        hesitation=10_000 if is_slow else rng.choice((20, 300, 1_000)),
+        aimed=rng.choice((0.0, 0.1, 0.35)),
+        newcomers=rng.randrange(4) if is_slow else rng.choice((0, 0, 1)),
+        observer=swarm.observer and is_slow,
+        repair=trouble == "repair",
+        disks=rng.randint(1, 3) if trouble == "disks" else 0,
+        absent=(60_000 if is_slow else 8_000) * (trouble == "late"),
+        behaviours=tuple(rng.choice(CLOSING_LIARS) for _ in range(swarm.faults)) if trouble == "liars" else (),
+        forker=None,
+        blocks=heal_at // rng.choice((500, 2_000, 8_000)) if is_slow else rng.randint(1, 3),
+        tail=3 if is_slow else 1,
+        tail_gap=rng.choice((400, 4_000)),
+        authoring_validator=False,
+    )
+
+
+DRAWS: dict[str, Callable[[int, int], Swarm]] = {  # what a seed may be about
+    "any": draw,
+    "lost": partial(draw, lost=True),
+    "clocks": draw_clocks,
+    "quiet": draw_quiet,
+    "behind": draw_behind,
+    "changes": draw_changes,
+}

@@ -1,0 +1,329 @@
+"""Dishonest histories: real statements in a real ledger that the audit finds intact. Only custody rules can tell."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass, replace
+
+from glasslog.audit import Verdict
+from glasslog.claims import ClaimsVerdict, Judgement, Outcome, Question, SignerVerdict
+from glasslog.predicates.base import Subject, statement_id
+from glasslog.predicates.dataset import Reservation
+from glasslog.predicates.examining import ReplayedSegment
+from glasslog.predicates.release import Source
+from glasslog.predicates.rights import Constraint
+from glasslog.predicates.rights import Rule as Term
+from glasslog.predicates.training_run import BuildDefinition
+from glasslog.predicates.training_segment import Seam
+from glasslog.predicates.values import HEAD, ORDER, RECORDS, STATEMENT, TENSORS, Period, Quantity, Resource
+from glasslog.statement import Statement, decode_statement
+from support import claims_ledger as told
+from support.audit_ledger import LAB, OTHER_LAB, make_statement
+from support.claims_ledger import DAY, LAB_ORG, Step, Story, fixes, names, root, subject
+from support.published_attestations import derivation
+from system.tamperings.row import Found, Original, Tampering
+
+Edit = Callable[[Story], object]
+FIRST, EACH = 7, 3  # every step has a height of its own: its statement, the block's header, the seal
+
+
+@dataclass(frozen=True)
+class History:
+    """A dishonest history: the rule it breaks, and the steps, by name, on whose statements the finding rests."""
+
+    what: str
+    rule: str
+    edit: Edit
+    at: str
+    also: str = ""
+    is_gap: bool = False  # it leaves information missing, so the rule is undetermined and does not fail
+
+    def __str__(self) -> str:
+        return f"{self.rule}: {self.what}"
+
+    def row(self) -> Tampering[Story]:
+        story = self.alter(Story())
+        order = list(story.steps)
+        steps = sorted(self.at.split(), key=order.index)
+        leaves = [f"leaf {FIRST + EACH * order.index(step)}" for step in steps]
+        shown = ", ".join(f"{leaf} ({step})" for leaf, step in zip(leaves, steps, strict=True))
+        return Tampering(self.what, self.rule, ", ".join(leaves), self.alter, tuple(self.also.split()), shown)
+
+    def alter(self, story: Story) -> Story:
+        self.edit(story)
+        story.gap = self.rule if self.is_gap else ""
+        return story
+
+
+def other_terms(story: Story, *, by: str = LAB, action: str = "train", **members: object) -> Story:
+    """Lab terms that prohibit something with the corpus, logged before the runs."""
+    term = Term(action=action)  # type: ignore[arg-type]  # one of its words
+    story.add("no", replace(story.steps["corpus-terms"], author=by), after="corpus-terms")
+    return story.change("no", permissions=(), prohibitions=(term,), **members)
+
+
+def mining_reserved(story: Story) -> Story:
+    other_terms(story, action="mine", target=(Resource(uri="https://news.example"),))
+    state = Reservation(reserved="none-found")
+    return story.change("corpus", reservation=state, sources=(Resource(uri="https://news.example"),))
+
+
+def second_bar(story: Story) -> Story:
+    story.about("bar", subject(TENSORS, "tuned"))
+    return story.add("again", replace(story.steps["bar"], members={"threshold": "0.80"}), after="bar")
+
+
+def foreign_base(story: Story, licence: str, made: str) -> Story:
+    return story.change("base", license=licence).change("tuned", license=made).change("release", license=made)
+
+
+def undated(*kinds: object) -> Resource:
+    return Resource(name="something", digest={"sha256": root(*kinds)})
+
+
+def exact(outcome: str) -> ReplayedSegment:
+    segment = fixes(HEAD, "tune-2")
+    return ReplayedSegment(segment=segment, outcome=outcome, diverged_at=7)  # type: ignore[arg-type]  # one of its words
+
+
+def make_source(category: str) -> Source:
+    return Source(category=category, datasets=(names(RECORDS, "corpus"),))  # type: ignore[arg-type]  # one of its words
+
+
+SEAM_GAP = Seam(kind="gap", step=6, lost=3)
+OTHER_BUILD = BuildDefinition(
+    build_type="urn:glasslog:buildtype:training:v1",
+    external_parameters={},
+    resolved_dependencies=(names(RECORDS, "holdout"),),
+)
+MEMBER = "institute-1.example"
+
+
+def bar_id() -> bytes:
+    return statement_id(told.BAR.statement(Subject("bar of tuned", {"sha256": root("bar")})))
+
+
+def opened_late(story: Story) -> told.Said:
+    order = [name for name, step in story.steps.items() if step.author == LAB]
+    return told.reveal(story, later=order.index("opening") - order.index("seal"))
+
+
+def early_beacon(story: Story) -> Resource:
+    return Resource(digest={"sha256": story.roots["tune-1"]})
+
+
+def odd_statement() -> Statement:
+    statement = decode_statement(make_statement(1))
+    return {**statement, "predicateType": "urn:glasslog:predicate:model:v1"}
+
+
+DISHONEST: tuple[History, ...] = (
+    # --- critical
+    History("an author signed two different blocks with one number", "author-fork",
+            lambda s: s.add("fork", Step(LAB, told.fork)), "fork"),
+    History("a run said to continue a model begins with other weights", "parent-mismatch",
+              lambda s: s.change("tune-run", initial_weights=fixes(TENSORS, "another")), "tune-run"),
+    History("a run names a model as its parent whose weights it did not begin with", "parent-mismatch",
+              lambda s: s.change("tune-run", parent=names(TENSORS, "another")), "tune-run"),
+    History("only a third party attests that a run's first weights derive from its parent", "parent-mismatch",
+            lambda s: s.change("tune-run", initial_weights=fixes(TENSORS, "first")).add(
+                "first", Step(OTHER_LAB, told.model("first", derivation=derivation("base")))), "tune-run"),
+    History("one segment of a training run is never logged", "step-gap", lambda s: s.drop("tune-1"), "tune-run tune-2",
+            is_gap=True),
+    History("a segment does not go on from the one before", "step-gap",
+              lambda s: s.change("tune-2", previous_head=fixes(HEAD, "other")), "tune-run tune-2"),
+    History("a segment begins some steps behind the end of the one before", "step-gap",
+            lambda s: s.change("tune-2", first_step=8), "tune-run tune-2"),
+    History("a segment declares that updates were not recorded", "step-gap",
+            lambda s: s.change("tune-2", seams=(SEAM_GAP,)), "tune-run tune-2", is_gap=True),
+    History("a segment is logged twice, in two ways", "step-gap", lambda s: s.copy("again", "tune-2", flop="7"),
+            "tune-run again", "beacon-early"),
+    History("a segment does steps again that the one before had done", "step-gap",
+            lambda s: s.change("tune-2", first_step=3), "tune-run tune-2"),
+    History("other weights are released than the run gave", "output-mismatch",
+              lambda s: s.about("release", subject(TENSORS, "better")), "tune-run tune-2 release",
+              "release-unevaluated"),
+    History("a release names a run that gave other weights", "output-mismatch",
+              lambda s: s.change("release", runs=(names(HEAD, "base-run"),)).change("tuned", base_model=()),
+              "base-run base-1 release"),
+    History("a run depends on a data set that is not among those it declares", "undeclared-data",
+              lambda s: s.change("tune-run", build_definition=OTHER_BUILD), "corpus tune-run"),
+    History("a run committed to the order of a data set that it does not declare", "undeclared-data",
+              lambda s: s.change("tune-run", data_order=fixes(ORDER, "holdout", "order")), "holdout tune-run"),
+    History("an examiner carried a segment out again and it came out otherwise", "replay-diverged",
+              lambda s: s.change("replay", outcome="diverged", sampled=(exact("diverged"),)), "tune-run replay"),
+    History("a replay is called exact though a segment in it diverged", "replay-diverged",
+              lambda s: s.change("replay", sampled=(exact("diverged"),)), "tune-run replay"),
+    History("the bar for an evaluation is logged after the result", "bar-after-result",
+              lambda s: s.move("bar", after="secret-result").change(
+                  "evaluation", bar=Resource(digest={STATEMENT: bar_id()})), "evaluation bar"),
+    History("a result was measured before its bar was set", "bar-after-result",
+              lambda s: s.change("evaluation", measured="2027-01-01T00:00:00Z"), "bar evaluation"),
+    History("a result is held against a lower threshold than was set", "bar-changed",
+              lambda s: s.change("evaluation", threshold="0.80"), "bar evaluation"),
+    History("a result is of another metric than its bar", "bar-changed",
+            lambda s: s.change("evaluation", metric="recall"), "bar evaluation"),
+    History("a result is on another data set than its bar asks for", "bar-changed",
+              lambda s: s.change("evaluation", dataset=names(RECORDS, "easy")), "bar evaluation"),
+    History("a result was measured by another program than its bar names", "bar-changed",
+              lambda s: s.change("evaluation", harness=undated("other")), "bar evaluation"),
+    History("a result is on fewer samples than its bar asks for", "bar-changed",
+            lambda s: s.change("evaluation", sample_size="5"), "bar evaluation"),
+    History("a bar is set a second time, lower", "bar-changed", second_bar, "bar again"),
+    History("a sealed bar is announced and was never sealed", "seal-mismatch", lambda s: s.drop("seal", "opening"),
+            "announcement", is_gap=True),
+    History("a sealed bar is opened as another one", "seal-mismatch",
+              lambda s: s.add("opening", Step(LAB, lambda t: told.reveal(t, threshold="0.5")), after="announcement"),
+              "opening", "bar-changed unopened-seals"),
+    # --- major
+    History("an author relies on entries it signed after the key was reported stolen", "signed-after-compromise",
+              lambda s: s.change("notice", last_trusted_entry=1), "finding notice overlap"),
+    History("an entry was signed after the day from which its key is in doubt", "signed-after-compromise",
+              lambda s: s.change("notice", last_trusted_entry=None, since="2027-02-02T00:00:00Z"),
+              "usage-there finding notice overlap"),
+    History("two members doubt a key whose author goes on", "signed-after-compromise",
+              lambda s: s.by("notice", LAB).change("notice", last_trusted_entry=18)
+              .copy("second", "notice").by("second", OTHER_LAB).change("second", key=told.key_of(LAB))
+              .change("notice", key=told.key_of(LAB)), "usage notice withdrawal second"),
+    History("a release names a result that was never logged", "dangling-reference",
+              lambda s: s.drop("evaluation"), "release", is_gap=True),
+    History("a replay is of a run that was never logged", "dangling-reference",
+              lambda s: s.change("replay", run=fixes(HEAD, "no run")), "replay", is_gap=True),
+    History("weights are released that no run and no model in the log leads to", "orphan-weights",
+              lambda s: s.about("release", subject(TENSORS, "found")).change("release", runs=()), "release",
+              "release-unevaluated"),
+    History("an examiner finds a model derived from another, and nobody declared it", "undeclared-derivation",
+              lambda s: s.add("foreign", Step(OTHER_LAB, told.model("foreign")), after="tuned").add(
+                  "finding", Step(OTHER_LAB, told.evidence("tuned", "foreign"))), "tuned finding"),
+    History("a data set is committed to after the run on it began", "data-committed-late",
+              lambda s: s.move("corpus", after="tuned"), "base-run tune-run corpus"),
+    History("a model is trained on data whose terms forbid it", "licence-forbids", other_terms, "no base-run tune-run"),
+    History("a model is fine-tuned by a lab to which its terms forbid it", "licence-forbids",
+              lambda s: other_terms(s, action="finetune", target=(names(TENSORS, "base"),),
+                                    assignee=LAB_ORG).about("no", subject(TENSORS, "base")), "no tune-run tuned"),
+    History("a model is distilled from one whose terms forbid it", "licence-forbids",
+              lambda s: other_terms(s, action="distil", target=(names(TENSORS, "base"),)).about(
+                  "no", subject(TENSORS, "base")).change("tuned", base_model_relation="distilled"), "no tuned"),
+    History("a model is made from one whose licence allows no derivatives", "licence-forbids",
+              lambda s: foreign_base(s, "CC-BY-ND-4.0", "CC-BY-ND-4.0"), "base tune-run tuned"),
+    History("a model made from a non-commercial one is licensed for all uses", "licence-widened",
+              lambda s: foreign_base(s, "CC-BY-NC-4.0", "Apache-2.0"), "base tuned"),
+    History("a model made from a share-alike one is licensed freely", "licence-widened",
+            lambda s: foreign_base(s, "GPL-3.0-only", "MIT"), "base tuned"),
+    History("a model is released under a wider licence than its own", "licence-widened",
+              lambda s: foreign_base(s, "CC-BY-NC-SA-4.0", "CC-BY-NC-SA-4.0").change("release", license="MIT"),
+              "tuned release"),
+    History("a data set made from share-alike data drops that condition", "licence-widened",
+              lambda s: s.change("corpus", license="CC-BY-SA-4.0").change(
+                  "holdout", derived_from=(names(RECORDS, "corpus"),)), "corpus holdout"),
+    History("a model is used for more requests than were agreed", "terms-breached",
+              lambda s: s.change("agreement", permissions=(
+                  Term(action="infer", constraints=(Constraint(left="requests", operator="lt", right="500"),)),)),
+              "agreement usage usage-there"),
+    History("a model is used after the agreement had ended", "terms-breached",
+              lambda s: s.change("agreement", valid=Period(start="2027-01-01", end="2027-02-03")),
+              "agreement usage usage-there"),
+    History("the two sides of an agreement account for different use", "terms-breached",
+              lambda s: s.change("usage-there", volumes=(Quantity(unit="requests", amount="400"),)),
+              "usage usage-there"),
+    History("crawled data is trained on and nobody looked for reservations of rights", "reservation-ignored",
+              lambda s: s.change("corpus", reservation=Reservation(reserved="not-checked")),
+              "corpus base-run tune-run", is_gap=True),
+    History("data is crawled from a source that had reserved it", "reservation-ignored", mining_reserved,
+            "corpus no base-run tune-run"),
+    History("a run begins on a data set that had been withdrawn", "withdrawn-used",
+              lambda s: s.add("gone", Step(LAB, told.withdrawal("corpus")), after="base"), "gone tune-run"),
+    History("a run begins on a model that had been withdrawn", "withdrawn-used",
+              lambda s: s.add("gone", Step(LAB, told.withdrawal("base", TENSORS)), after="base"), "gone tune-run"),
+    History("a model is evaluated on its training data", "contamination",
+              lambda s: s.change("bar", dataset=names(RECORDS, "corpus")).change(
+                  "evaluation", dataset=names(RECORDS, "corpus")), "base-run tune-run evaluation"),
+    History("a model is evaluated on what its training data was made from", "contamination",
+              lambda s: s.move("holdout", after="corpus").change(
+                  "corpus", derived_from=(names(RECORDS, "holdout"),), license="CC0-1.0"),
+                  "base-run tune-run evaluation secret-result", "summary-mismatch"),
+    History("a model is evaluated on data that its base model was trained on", "contamination",
+              lambda s: s.change("base-run", datasets=(names(RECORDS, "corpus"), names(RECORDS, "holdout"))),
+              "base-run tune-run evaluation secret-result", "summary-mismatch"),
+    History("a model is released though its result is below the bar", "released-below-bar",
+              lambda s: s.change("evaluation", value="0.85"), "evaluation release"),
+    History("a result says that it failed, by values that passed", "released-below-bar",
+              lambda s: s.change("evaluation", passed=False), "evaluation release"),
+    History("a bar's day has come and no result is logged", "file-drawer", lambda s: s.drop("secret-result"),
+            "opening", is_gap=True),
+    History("a sealed bar is not opened by the day it was promised for", "file-drawer", lambda s: s.drop("opening"),
+            "announcement", "unopened-seals", is_gap=True),
+    History("a sealed bar is opened after the day it was promised for", "file-drawer",
+              lambda s: s.add("opening", Step(LAB, opened_late, DAY * 40), after="withdrawal"), "announcement opening"),
+    History("a release that missed its pre-registered threshold is withdrawn as an error", "released-below-bar",
+            lambda s: s.change("evaluation", value="0.50", passed=False).add(
+                "gone", Step(LAB, told.withdrawal_of("release"))), "evaluation release"),
+    History("a model is released on a result of other weights", "release-unevaluated",
+              lambda s: s.about("evaluation", subject(TENSORS, "base")), "evaluation release"),
+    History("less training compute is declared than the segments add up to", "compute-mismatch",
+            lambda s: s.change("summary", compute="1500"), "base-run tune-run summary"),
+    History("more training compute is declared than the segments add up to", "compute-mismatch",
+            lambda s: s.change("summary", compute="9000"), "base-run tune-run summary"),
+    History("training passes a threshold of the law and no compute is declared", "compute-mismatch",
+              lambda s: s.change("tune-1", flop=str(10**23)).change("summary", compute=None),
+              "base-run tune-run summary", is_gap=True),
+    History("compute is declared just below a threshold that the segments reach", "compute-mismatch",
+              lambda s: s.change("tune-1", flop=str(10**25)).change("summary", compute=str(10**25 - 1)),
+              "base-run tune-run summary"),
+    History("the summary of training content lists crawled data as licensed", "summary-mismatch",
+              lambda s: s.change("summary", sources=(make_source("licensed-private"),)), "corpus summary"),
+    History("the summary of training content leaves out a language", "summary-mismatch",
+              lambda s: s.change("corpus", languages=("en", "de")), "corpus summary"),
+    History("the summary of training content states an older end of the data", "summary-mismatch",
+              lambda s: s.change("corpus", collected=Period(start="2026-01-01", end="2026-12-31")), "corpus summary"),
+    History("what chose the segments to replay was known before the last of them", "beacon-early",
+              lambda s: s.change("replay", beacon=early_beacon), "tune-2 replay"),
+    # --- minor and notes
+    History("an examiner calls evidence what its own numbers do not bear", "overstated-finding",
+              lambda s: s.change("overlap", outcome="linked", grade="evidence"), "overlap"),
+    History("a sealed entry is never opened", "unopened-seals",
+            lambda s: s.drop("announcement", "opening", "secret-result"), "seal"),
+    History("a model is stated without a licence", "licence-unknown", lambda s: s.change("tuned", license=None),
+            "tuned", is_gap=True),
+    History("two labs state the very same weights", "same-tensors-elsewhere",
+              lambda s: s.copy("taken", "tuned").by("taken", OTHER_LAB), "tuned taken", is_gap=True),
+    History("a statement is not of the form that its type declares", "unreadable-statement",
+              lambda s: s.add("odd", Step(LAB, lambda _: odd_statement())), "odd"),
+)  # fmt: skip
+
+
+def list_failures(judgement: Judgement, gap: str = "") -> list[Found]:
+    """Every rule that fails, with all leaves that it rests on. Of ``gap`` and two others, the gaps are listed."""
+    found: list[Found] = []
+    for result in judgement.results:
+        worst = Outcome.UNABLE if result.rule.name in (gap, "unopened-seals", "orphan-weights") else Outcome.FAIL
+        if result.outcome is worst:
+            failed = [one for one in result.kept if one.outcome is worst]
+            leaves = sorted({index for one in failed for index in one.indices})
+            at = ", ".join(f"leaf {leaf}" for leaf in leaves)
+            found.append(Found(result.rule.name, at, "; ".join(one.fact for one in failed)))
+    return found
+
+
+def judge_story(story: Story) -> list[Found]:
+    """Tell it, and see that the verdicts are what the failures make them: only those that weigh count (Q3)."""
+    judgement = story.tell()
+    assert judgement.ledger is Verdict.INTACT
+    failed = [one.rule for one in judgement.results if one.outcome is Outcome.FAIL]
+    false = any(rule.question is Question.CLAIMS and rule.severity.weighs for rule in failed)
+    assert (judgement.consistency is ClaimsVerdict.INCONSISTENT) == false
+    assert (judgement.signer is SignerVerdict.UNKNOWN) == any(rule.question is Question.SIGNER for rule in failed)
+    return list_failures(judgement, story.gap)
+
+
+HISTORIES = (
+    Original(
+        "Histories that do not fit together",
+        "Every signature and every proof holds, but what the authors state cannot all be so. Two labs train, "
+        "evaluate, release, license and examine models. Where a history only leaves information missing, its rule "
+        "is undetermined and does not fail.",
+        Story,
+        judge_story,
+        tuple(history.row() for history in DISHONEST),
+    ),
+)

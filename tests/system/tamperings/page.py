@@ -1,0 +1,67 @@
+"""The table as a page for people, ``specs/tamperings.md``: written by ``python -m system.tamperings``, held by a test."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from support.paths import SPECS
+from system.tamperings.catalogue import ORIGINALS
+from system.tamperings.row import Original, Tampering
+
+PAGE = SPECS / "tamperings.md"
+HEAD = """# What an audit catches
+
+This page lists {count} ways to alter a log, or what is made of one, and how each is found.
+You need it to judge what a clean audit means.
+Read [auditing](auditing.md) first for the verdicts.
+
+The test suite does each of these things to something honest, which passes as long as nobody touches it.
+It asks that exactly this rule names exactly this place.
+What is found as a consequence is left out here: another leaf makes another tile, another root, another checkpoint.
+
+An audit ends with status 1, *broken*, unless the row says otherwise.
+Status 2 means that something is missing or cannot be read, and 3 that the log is whole but nobody vouches for it.
+
+*Found by* is the rule or code that is printed.
+`replay` says that a report, made again, is another one.
+
+| rule or code | page about it |
+|---|---|
+| AUDIT, CLOCK | [auditing](auditing.md) |
+| rules with a name, such as `step-gap` | [claims](claims.md) |
+| BUNDLE, PROOF, NOTE, POLICY | [the log](log.md), *Checkpoints* and *Proofs* |
+| SEAL | [secrecy](secrecy.md) |
+| STEP, RECORD | [custody](custody.md) |
+| RECEIPT | [receipts](receipts.md) |
+| MIRROR | [mirror](mirror.md) |
+| REPORT | [report](report.md) |
+| LIGHT | [light client](light-client.md) |
+
+*At* is a leaf's index in the log of the test, or the words by which the message names the place.
+In a history it is what is stated there.
+
+## What is not here, because no audit can find it
+
+- A statement that is untrue and contradicts nothing in the log.
+- What was never stated, such as a training that nobody logged.
+- An older copy of a log, whole and rightly signed.
+  It is what it says, as of then: compare its time with today's.
+- Another history that was shown to somebody else, as long as nobody compares the two (`audit --against`).
+- Who held a key that signed.
+"""
+
+
+def render() -> str:
+    """Return the page."""
+    count = sum(len(original.rows) for original in ORIGINALS)
+    return "\n".join([HEAD.format(count=count), *map(_section, ORIGINALS)])
+
+
+def _section(original: Original[Any]) -> str:
+    rows = "\n".join(map(_row, original.rows))
+    return f"## {original.title}\n\n{original.about}\n\n| what is done | found by | at |\n|---|---|---|\n{rows}\n"
+
+
+def _row(row: Tampering[Any]) -> str:
+    ends = "" if row.status == 1 else f"; status {row.status}"
+    return f"| {row.what} | `{row.code}` | {row.shown or row.at}{ends} |"
