@@ -1,12 +1,16 @@
-"""What commands print: one JSON object, or lines for people; and how an error becomes one line and a status."""
+"""Print command results as JSON or text, and map errors to messages and exit statuses.
+
+Text is wrapped and coloured on a terminal only. In a pipe or a file each message stays on one line, for grep and logs.
+"""
 
 from __future__ import annotations
 
 import json
 import os
+import re
 import sys
-from collections.abc import Mapping
-from typing import cast
+from collections.abc import Iterable, Mapping
+from typing import Literal, TextIO, TypeAlias, cast
 
 from glasslog.errors import MissingError, ProtocolError, UnconfirmedError
 from glasslog_host.errors import ForkedError, OperatingError
@@ -21,7 +25,13 @@ EXIT_AGAIN = 75  # EX_TEMPFAIL: `glasslog node` only, where starting it again ma
 EXIT_INTERRUPTED = 130
 EXIT_UNREAD = 141  # whoever read our output has closed it, as ``| head`` does: what a shell makes of SIGPIPE
 
-_COLUMNS = 100
+Verdict: TypeAlias = Literal["pass", "fail", "warn"]
+
+COLUMNS = 100
+_STYLES = {"pass": "1;32", "fail": "1;31", "warn": "1;33", "bold": "1"}
+_ERROR_CODE = r"\b(?!SHA-|UTF-)[A-Z][A-Z0-9]+-\d\d(?= )"
+# A word with its leading spaces. Quoted text counts as one word, and so does a command up to the end of its clause.
+_WORD = r""" *(?:\S*(?:glasslog|deploy/run)'? [a-z-](?:'[^']*'|[^,;`]|[,;](?! ))*\S*|(?:`[^`]*`|(?<!\w)'[^']*'|\S)+)"""
 _UNIX_MODULES = ("fcntl", "grp", "pwd", "resource", "termios")
 
 
@@ -30,9 +40,69 @@ def print_json(value: Mapping[str, object]) -> None:
     print_text(json.dumps(value, ensure_ascii=True) + "\n")
 
 
-def print_line(text: str = "") -> None:
-    """Print a line for people."""
-    print_text(printable(text) + "\n")
+def print_result(value: Mapping[str, object], lines: Iterable[str], *, json: bool) -> None:
+    """Print ``value`` as JSON if ``json`` is set, and ``lines`` otherwise."""
+    if json:
+        print_json(value)
+    else:
+        print_lines(lines)
+
+
+def print_lines(lines: Iterable[str]) -> None:
+    """Print lines of text for people."""
+    for line in lines:
+        print_line(line)
+
+
+def print_line(text: str = "", *, verdict: Verdict | None = None) -> None:
+    """Print a line of text for people. ``verdict`` colours it up to its first colon."""
+    print_text(_render(text, sys.stdout, verdict))
+
+
+def colour(text: str, style: Verdict | Literal["bold"], stream: TextIO) -> str:
+    """Return text with ANSI colour if ``stream`` is a terminal that shows it and NO_COLOR is not set."""
+    is_plain = os.environ.get("NO_COLOR") or os.environ.get("TERM") == "dumb" or not stream.isatty()
+    if is_plain or (os.name == "nt" and "WT_SESSION" not in os.environ):  # the old Windows console prints escapes
+        return text
+    return f"\x1b[{_STYLES[style]}m{text}\x1b[0m"
+
+
+def count_columns(stream: TextIO) -> int:
+    """Return the width to wrap to: 100 columns, or fewer on a narrower terminal."""
+    try:
+        return max(40, min(COLUMNS, os.get_terminal_size(stream.fileno()).columns or COLUMNS))
+    except (OSError, ValueError):
+        return COLUMNS
+
+
+def _render(text: str, stream: TextIO, verdict: Verdict | None = None) -> str:
+    text = printable(text)
+    if not stream.isatty():
+        return text + "\n"
+    text = "\n".join(fold(text, count_columns(stream)))
+    if verdict is not None:
+        head, colon, rest = text.partition(": ")
+        return f"{colour(head, verdict, stream)}{colon}{rest}\n"
+    for pattern, style in ((_ERROR_CODE, "fail"), ("^warning:", "warn"), (r"\bNext:", "bold")):
+        text = re.sub(pattern, colour(r"\g<0>", cast("Verdict", style), stream), text)
+    return text + "\n"
+
+
+def fold(line: str, width: int) -> list[str]:
+    """Break a line between words, but never inside a path, a digest, a command, JSON or a Markdown table row."""
+    if len(line) <= width or line.lstrip().startswith(("{", "[", "|")):
+        return [line]
+    if " Next: " in line:
+        fact, _, step = line.partition(" Next: ")
+        return [*fold(fact, width), *fold(f"{' ' * (len(fact) - len(fact.lstrip()))}Next: {step}", width)]
+    columns = line[: width // 3].rfind("  ")  # continue below the last aligned column
+    indent, lines = " " * (max(columns, 0) + 2), [""]
+    for word in re.findall(_WORD, line):
+        if lines[-1].strip() not in ("", "Next:") and len(lines[-1] + word) > width:
+            lines.append(indent + word.lstrip())
+        else:
+            lines[-1] += word
+    return lines
 
 
 def wrap(text: str, first: str, rest: str | None = None) -> list[str]:
@@ -41,7 +111,7 @@ def wrap(text: str, first: str, rest: str | None = None) -> list[str]:
 
     indent = " " * len(first) if rest is None else rest
     return textwrap.wrap(
-        text, _COLUMNS, initial_indent=first, subsequent_indent=indent, break_long_words=False, break_on_hyphens=False
+        text, COLUMNS, initial_indent=first, subsequent_indent=indent, break_long_words=False, break_on_hyphens=False
     )
 
 
@@ -68,7 +138,7 @@ def print_document(text: str) -> None:
 
 def print_error(line: str) -> None:
     """Print a line on standard error."""
-    sys.stderr.write(printable(line) + "\n")
+    sys.stderr.write(_render(line, sys.stderr))
     sys.stderr.flush()
 
 
