@@ -31,7 +31,7 @@ os.environ["XDG_CONFIG_HOME"] = CONFIGURATION.name
 for variable in ("CONTEXT", "NODE", "LOG", "POLICY", "TOKEN_FILE", "SPOOL"):
     os.environ.pop(f"GLASSLOG_{variable}", None)
 
-CHAOS = Path(__file__).parent / "chaos"
+CHAOS = Path(__file__).parent / "system" / "chaos"
 YOUNG_OBJECTS = 10_000  # between two runs of the garbage collector; Python's own number is 700
 
 

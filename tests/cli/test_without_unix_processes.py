@@ -20,7 +20,7 @@ from support.audit_ledger import World, write_tiles_folder
 from support.claims_ledger import Story, root
 from support.paths import TESTS
 
-PROGRAM = TESTS / "without_unix.py"
+PROGRAM = TESTS / "support/without_unix.py"
 LIGHT = """
 from glasslog_reader.light import LightClient
 log = LightClient.open("seen", policy="policy")

@@ -89,7 +89,13 @@ def witness(folder: Path, policy: Path) -> Generator[Path]:
     """A stranger's witness of this log; gives the configuration that names it."""
     bft = Policy.parse(policy.read_bytes()).bft()
     keys = [cosigner.log.format() for cosigner in bft.cosigners]
-    command = [sys.executable, str(TESTS / "stranger_witness.py"), str(folder / "witness"), "w.example", bft.origin]
+    command = [
+        sys.executable,
+        str(TESTS / "support/independent_witness.py"),
+        str(folder / "witness"),
+        "w.example",
+        bft.origin,
+    ]
     process = subprocess.Popen([*command, *keys], stdout=subprocess.PIPE)
     try:
         assert process.stdout is not None
@@ -133,7 +139,7 @@ def test_log_passes_a_stranger_s_audit_wherever_it_is_served(
         demanding.write_text(glasslog("witness", "policy", "--policy", network.policy_path, "--config", config))
         assert "WITNESSED" in glasslog("witness", "check", url, "--policy", demanding)
         (tmp_path / "note").write_bytes(read(f"{url}/witnessed/checkpoint"))
-        command = [sys.executable, str(TESTS / "stranger_policy.py"), str(demanding), str(tmp_path / "note")]
+        command = [sys.executable, str(TESTS / "support/independent_policy.py"), str(demanding), str(tmp_path / "note")]
         judged = subprocess.run(command, capture_output=True, text=True, timeout=60, check=False)
         assert (judged.returncode, "w.example/06" in judged.stdout) == (0, True), judged.stdout + judged.stderr
     check_every_published_size(url, sizes)

@@ -40,7 +40,7 @@ from glasslog.statement import STATEMENT_TYPE, encode_statement
 from support.change_files import PRESENT, decide
 from support.example_counts import few
 from support.golden_log import vary
-from support.paths import ROOT, SPECS
+from support.paths import SPECS
 from support.reconfigurations import candidate_of
 from support.wire_values import (
     certificates,

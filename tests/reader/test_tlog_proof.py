@@ -12,7 +12,7 @@ import pytest
 from support.audit_ledger import LAB, World, write_tiles_folder
 from support.paths import TESTS
 
-SCRIPT = TESTS / "verify_tlog_proof.py"
+SCRIPT = TESTS / "support/verify_tlog_proof.py"
 INDEX = 40
 
 

@@ -61,7 +61,7 @@ def mirror(tmp_path: Path) -> Mirror:
 def stranger(folder: Path, name: str) -> Generator[Table]:
     """A witness's process; gives its entry for the configuration."""
     keys = [validator.cosigner.log.format() for validator in make_validators(4)]
-    command = [sys.executable, str(TESTS / "stranger_witness.py"), str(folder), name, ORIGIN, *keys]
+    command = [sys.executable, str(TESTS / "support/independent_witness.py"), str(folder), name, ORIGIN, *keys]
     process = subprocess.Popen(command, stdout=subprocess.PIPE)
     try:
         assert process.stdout is not None

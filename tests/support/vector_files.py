@@ -7,7 +7,9 @@ from pathlib import Path
 
 import pytest
 
-VECTORS = Path(os.environ.get("GLASSLOG_VECTORS") or Path(__file__).parents[2] / "shared" / "vectors")
+from support.paths import ROOT
+
+VECTORS = Path(os.environ.get("GLASSLOG_VECTORS") or ROOT.parent / "shared" / "vectors")
 
 
 def find_vectors(name: str) -> Path:

@@ -277,7 +277,7 @@ def keep_logs(folder: Path) -> None:
 
 
 def main() -> int:
-    parser = argparse.ArgumentParser(prog="chaos.campaign", description=__doc__)
+    parser = argparse.ArgumentParser(prog="system.chaos.campaign", description=__doc__)
     parser.add_argument("--minutes", type=float, default=FULL_MINUTES)
     parser.add_argument("--validators", type=int, default=4, choices=range(4, 8))
     parser.add_argument("--kills", type=int, help="about so many, whatever the minutes say")

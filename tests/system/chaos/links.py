@@ -29,7 +29,6 @@ from system.chaos.hosts import MIDDLE, PORT, Hosts, Pair, address_of, address_se
 CHUNK_BYTES = 1 << 16
 HELD_CHUNKS = 64  # on their way at once in each direction of a connection
 RESEND_SECONDS = (0.2, 0.8)  # what a lost packet costs a TCP connection
-_TESTS = TESTS
 
 
 @dataclass(frozen=True)
@@ -217,11 +216,11 @@ class Links:
 @asynccontextmanager
 async def open_links(hosts: Hosts, log: Path) -> AsyncIterator[Links]:
     """The proxy, while the block lasts."""
-    command = [*hosts.inside(MIDDLE), sys.executable, "-m", "chaos.links", str(hosts.count)]
+    command = [*hosts.inside(MIDDLE), sys.executable, "-m", "system.chaos.links", str(hosts.count)]
     with log.open("ab") as errors:
         process = await trio.lowlevel.open_process(
             command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=errors, start_new_session=True,
-            env={**os.environ, "PYTHONPATH": str(_TESTS)},
+            env={**os.environ, "PYTHONPATH": str(TESTS)},
         )  # fmt: skip
     try:
         links = Links(process)

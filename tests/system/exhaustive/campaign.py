@@ -154,7 +154,7 @@ def explain(script: Script, number: int) -> str:
 
 def main(arguments: Sequence[str] | None = None) -> int:
     """Run from the command line; return the exit status."""
-    parser = argparse.ArgumentParser(prog="exhaustive.campaign", description=__doc__)
+    parser = argparse.ArgumentParser(prog="system.exhaustive.campaign", description=__doc__)
     parser.add_argument("--minutes", type=float, default=0, help="stop after so long (0: when all is done)")
     parser.add_argument("--seeds", type=int, default=0, help="stop after so many scripts (0: all)")
     parser.add_argument("--first-seed", type=int, default=0, help="number of the first script")

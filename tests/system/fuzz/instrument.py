@@ -20,4 +20,4 @@ def import_instrumented() -> None:
     """Import all targets so that atheris sees which way the product takes."""
     atheris: Any = importlib.import_module("atheris")
     with redirect_stderr(io.StringIO()), atheris.instrument_imports(include=[*PRODUCT]):  # a line for each module
-        importlib.import_module("fuzz.registry")
+        importlib.import_module("system.fuzz.registry")

@@ -24,11 +24,11 @@ from system.fuzz.target import Target
 PLANTED = """
 import json, sys
 from pathlib import Path
-from fuzz.instrument import import_instrumented
+from system.fuzz.instrument import import_instrumented
 if sys.argv[1] == "atheris":
     import_instrumented()
-from fuzz.slices import start
-from fuzz.target import Target
+from system.fuzz.slices import start
+from system.fuzz.target import Target
 from glasslog import codec
 from glasslog.errors import ProtocolError
 
@@ -107,7 +107,18 @@ def test_a_slice_finds_what_is_planted(engine: str, tmp_path: Path) -> None:
 @pytest.mark.processes
 def test_campaign_writes_its_report_and_adds_to_an_earlier_one(tmp_path: Path) -> None:
     report = tmp_path / "fuzz.json"
-    line = ["-m", "fuzz.campaign", "--seeds", "1", "--target", "varint", "--target", "tile-path", "--json", str(report)]
+    line = [
+        "-m",
+        "system.fuzz.campaign",
+        "--seeds",
+        "1",
+        "--target",
+        "varint",
+        "--target",
+        "tile-path",
+        "--json",
+        str(report),
+    ]
     runs: list[int] = []
     for more in ([], ["--resume", str(report)]):
         done = run_python(*line, *more)
@@ -122,7 +133,7 @@ def test_campaign_writes_its_report_and_adds_to_an_earlier_one(tmp_path: Path) -
 @pytest.mark.processes
 def test_interrupted_campaign_tells_what_it_has(tmp_path: Path) -> None:
     report = tmp_path / "fuzz.json"
-    line = [sys.executable, "-m", "fuzz.campaign", "--minutes", "9", "--engine", "own", "--target", "varint"]
+    line = [sys.executable, "-m", "system.fuzz.campaign", "--minutes", "9", "--engine", "own", "--target", "varint"]
     environment = {**os.environ, "PYTHONPATH": str(ROOT / "tests")}
     with subprocess.Popen([*line, "--json", str(report)], cwd=ROOT, env=environment, stderr=subprocess.PIPE) as process:
         assert process.stderr is not None
@@ -133,7 +144,9 @@ def test_interrupted_campaign_tells_what_it_has(tmp_path: Path) -> None:
 
 
 def test_unknown_target_is_told(tmp_path: Path) -> None:
-    done = run_python("-m", "fuzz.campaign", "--seeds", "1", "--target", "nothing", "--json", str(tmp_path / "f"))
+    done = run_python(
+        "-m", "system.fuzz.campaign", "--seeds", "1", "--target", "nothing", "--json", str(tmp_path / "f")
+    )
     assert done.returncode == 2
     assert "no target nothing" in done.stderr
 

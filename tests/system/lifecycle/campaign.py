@@ -80,7 +80,7 @@ def run_all(folder: Path, transcript: Path) -> dict[str, object]:
     figures = {"changes": len(life.changes), "commands typed": life.commands, **life.figures}
     head = ["epoch", "change", "validators", "seconds without a new entry", "load of the machine"]
     return {
-        "part": "years", "passed": not failures, "seconds": time.monotonic() - begun, "figures": figures,
+        "part": "lifecycle", "passed": not failures, "seconds": time.monotonic() - begun, "figures": figures,
         "tables": {"changes": [head, *map(list, life.changes)]}, "failures": failures,
     }  # fmt: skip
 
@@ -92,7 +92,7 @@ def _tell(error: BaseException) -> str:
 
 
 def main() -> int:
-    parser = argparse.ArgumentParser(prog="years.campaign", description=__doc__)
+    parser = argparse.ArgumentParser(prog="system.lifecycle.campaign", description=__doc__)
     parser.add_argument("--minutes", type=float, help="taken and ignored: a life takes as long as it takes")
     parser.add_argument("--json", type=Path, required=True)
     arguments = parser.parse_args()

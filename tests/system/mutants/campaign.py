@@ -53,10 +53,10 @@ HEADER = ["rule", "the core ...", "world or test", "seeds", "finding"]
 
 
 def run_search(copy: Path, *arguments: str) -> dict[str, object]:
-    """Run ``mutants.search`` on a copy, in a process of its own."""
+    """Run ``system.mutants.search`` on a copy, in a process of its own."""
     path = os.pathsep.join((str(copy), str(ROOT / "tests")))
     environment = {"PATH": os.environ.get("PATH", ""), "PYTHONPATH": path, "PYTHONHASHSEED": "0", "CI": "1"}
-    command = [sys.executable, "-m", "mutants.search", str(copy), *arguments]
+    command = [sys.executable, "-m", "system.mutants.search", str(copy), *arguments]
     try:
         done = subprocess.run(
             command, env=environment, cwd=ROOT, capture_output=True, text=True, check=False, timeout=PATIENCE_S

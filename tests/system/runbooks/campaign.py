@@ -140,7 +140,7 @@ def run_all(folder: Path, only: str | None) -> dict[str, object]:
         rows.append([drill.stem, f"{time.monotonic() - at:.0f}", outcome])
     figures = {"drills that held": sum(row[2] == "held" for row in rows), **figures}
     return {
-        "part": "drills", "passed": not failures, "seconds": time.monotonic() - begun, "figures": figures,
+        "part": "runbooks", "passed": not failures, "seconds": time.monotonic() - begun, "figures": figures,
         "tables": {"drills": rows}, "failures": failures,
     }  # fmt: skip
 
@@ -152,7 +152,7 @@ def _tell(error: BaseException) -> str:
 
 
 def main() -> int:
-    parser = argparse.ArgumentParser(prog="drills.campaign", description=__doc__)
+    parser = argparse.ArgumentParser(prog="system.runbooks.campaign", description=__doc__)
     parser.add_argument("--minutes", type=float, help="taken and ignored: a drill takes as long as it takes")
     parser.add_argument("--only", help="one drill, by its file's name without .md")
     parser.add_argument("--keep", action="store_true", help="keep each drill's transcript and folders, also if it held")

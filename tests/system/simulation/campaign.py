@@ -87,7 +87,7 @@ class Results:
         self.cpu: defaultdict[Group, float] = defaultdict(float)
         self.failures: list[Failure] = []
         self.seconds = 0.0
-        self.sources = digest_sources("simulation.replay", "simulation.swarm")
+        self.sources = digest_sources("system.simulation.replay", "system.simulation.swarm")
 
     def add(self, chunk: Chunk) -> None:
         """Enter what came of a chunk."""

@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from hashlib import sha256
 from pathlib import Path
 
-PACKAGES = ("glasslog", "simulation")
+PACKAGES = ("glasslog", "system")
 
 
 def find_sources(*modules: str) -> dict[str, Path]:

@@ -204,7 +204,7 @@ def test_repeated_signer_counts_once_because_the_decoder_refuses_it() -> None:
         with patch.object(wire, "pairwise", lambda _indices: ()):
             return wire.decode_message(data)
 
-    with patch("simulation.byzantine.behaviour.decode_message", decode):
+    with patch("system.simulation.byzantine.behaviour.decode_message", decode):
         found = first_violation(lambda seed: calm("forging", seed=seed))
     assert found.startswith("A15")
 

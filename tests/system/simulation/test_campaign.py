@@ -20,7 +20,7 @@ ENVIRONMENT = {**os.environ, "PYTHONPATH": os.pathsep.join((str(ROOT / "tests"),
 
 
 def start(*options: str) -> subprocess.Popen[str]:
-    command = [sys.executable, "-m", "simulation.campaign", "--workers", "1", *options]
+    command = [sys.executable, "-m", "system.simulation.campaign", "--workers", "1", *options]
     return subprocess.Popen(command, env=ENVIRONMENT, stderr=subprocess.PIPE, text=True)
 
 
@@ -121,7 +121,7 @@ def test_violation_is_cut_down_and_told_with_its_command(monkeypatch: pytest.Mon
     def draw(validators: int, seed: int) -> Swarm:
         return Swarm(validators, seed, behaviours=("silent", "silent"), deadline=20_000, loss=0.1)
 
-    monkeypatch.setattr("simulation.campaign.DRAWS", {"any": draw})
+    monkeypatch.setattr("system.simulation.campaign.DRAWS", {"any": draw})
     results = Results()
     results.add(run_chunk((4, "any"), (0, 1)))
     report: Any = json.loads(json.dumps(results.to_json(1)))

@@ -20,18 +20,19 @@ COMPILED = (
     "glasslog/agreement/*.py",
     *(f"glasslog/{name}.py" for name in ("block", "codec", "cose", "entry", "ledger", "merkle")),
     *(
-        f"simulation/{name}.py"
+        f"system/simulation/{name}.py"
         for name in ("authors", "changes", "cluster", "links", "node", "suite", "weather", "transcript")
     ),
 )
+_CACHES = shutil.ignore_patterns("__pycache__")
 SAME_SEEDS = 12
 SAME_VALIDATORS = (4, 7)
 SEEDS_COMPARED = SAME_SEEDS * len(SAME_VALIDATORS)
-_WHICH = ("glasslog.agreement.replica", "simulation.cluster")
+_WHICH = ("glasslog.agreement.replica", "system.simulation.cluster")
 _ENDS = """
 import sys
-from simulation.changes import make_cluster
-from simulation.swarm import DRAWS
+from system.simulation.changes import make_cluster
+from system.simulation.swarm import DRAWS
 for name in {which}:
     sys.stdout.write(sys.modules[name].__file__ + chr(10))
 for seed in range({seeds}):
@@ -53,7 +54,7 @@ def compiled_core(cache: Path) -> Path:
         CompilationError: no mypyc or C compiler here, or the compiled core ends a seed in another state.
     """
     digest = sha256(sys.version.encode() + Path(__file__).read_bytes())
-    for path in sorted([*CORE.rglob("*.py"), *(TESTS / "simulation").rglob("*.py")]):
+    for path in sorted([*CORE.rglob("*.py"), *(TESTS / "system/simulation").rglob("*.py")]):
         digest.update(path.relative_to(ROOT).as_posix().encode() + b"\0" + path.read_bytes())
     folder = cache / digest.hexdigest()[:16]
     if not (folder / "done").exists():
@@ -65,8 +66,8 @@ def compiled_core(cache: Path) -> Path:
 
 
 def _compile(folder: Path) -> None:
-    shutil.copytree(CORE, folder, ignore=shutil.ignore_patterns("__pycache__"))
-    shutil.copytree(TESTS / "simulation", folder / "simulation", ignore=shutil.ignore_patterns("__pycache__"))
+    shutil.copytree(CORE, folder, ignore=_CACHES)
+    shutil.copytree(TESTS / "system/simulation", folder / "system/simulation", ignore=_CACHES)
     modules = [str(path.relative_to(folder)) for what in COMPILED for path in sorted(folder.glob(what))]
     program = Path(sys.executable).with_name("mypyc")
     try:

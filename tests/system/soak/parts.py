@@ -13,9 +13,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from support.paths import ROOT
-
-TESTS = ROOT / "tests"
+from support.paths import ROOT, TESTS
 
 
 @dataclass(frozen=True)
@@ -36,7 +34,7 @@ class Part:
     @property
     def command(self) -> list[str]:
         """How its campaign is run."""
-        return ["simulation.campaign", "--about", self.about] if self.about else [f"{self.name}.campaign"]
+        return ["system.simulation.campaign", "--about", self.about] if self.about else [f"system.{self.name}.campaign"]
 
 
 PARTS = (
@@ -48,8 +46,8 @@ PARTS = (
     Part("changes", "the same, with members that change", 0.05, True, True, True, "changes"),
     Part("exhaustive", "every interleaving of a small world with a twin", 0.05),
     Part("chaos", "real nodes as processes in network namespaces", 0.25),
-    Part("drills", "the operators' runbooks, each as it stands, on a node of a real network", 0.0),
-    Part("years", "one real network through its life: upgraded, then changed in every way, by typed commands", 0.0),
+    Part("runbooks", "the operators' runbooks, each as it stands, on a node of a real network", 0.0),
+    Part("lifecycle", "one real network over years: upgraded, then changed in every way, by typed commands", 0.0),
     Part("fuzz", "every parser that a stranger's bytes reach", 0.15, resumes=True),
     Part("properties", "the suite's tests of Hypothesis, with fifty times the examples", 0.1),
 )

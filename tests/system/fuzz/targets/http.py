@@ -149,7 +149,7 @@ class _Node:
 
 @cache
 def make_app() -> Any:
-    writes = Writes(_Desk("lab"), _Node().status, Metrics(), TOKEN, BodyLimits(65_536, 5.0), 1.0)
+    writes = Writes(_Desk("lab"), _Node().status, Metrics(), TOKEN, BodyLimits(65_536, 5.0), 1.0, lambda: 0)
     return trio.run(_build_app, writes)
 
 
