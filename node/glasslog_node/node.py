@@ -270,7 +270,9 @@ async def _run_replica(
         desk = runtime.author or Desk(config.name)
         view = RuntimeView(runtime)
         metrics.show(view.status)
-        writes = Writes(desk, view.status, metrics, token, limits, wait_max)
+        writes = Writes(
+            desk, view.status, metrics, token, limits, wait_max, lambda: runtime.published_size, view.refresh
+        )
         service = TransparencyService(config.name)
         if signers := read_signers(config.keys, config.name):
             service = SigningService(store, network.genesis.origin, config.name, signers, desk, runtime.index)

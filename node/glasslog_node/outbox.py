@@ -37,7 +37,7 @@ from glasslog.agreement.effects import (
     Serve,
 )
 from glasslog.agreement.wire import encode_message
-from glasslog_node.durably import durably
+from glasslog_node.durably import await_commit
 from glasslog_node.network.transport import Transport
 from glasslog_node.serving import send_message
 from glasslog_node.store.spool import AdoptTip, SpoolRecord
@@ -146,7 +146,7 @@ class Outbox:
                 if records and isinstance(effect, Persist | AuthorRecovered):
                     self._transport.flush()
                     begun = time.perf_counter()
-                    await durably(self._store.submit, records)
+                    await await_commit(self._store.submit(records))
                     self._metrics.commit_seconds.observe(time.perf_counter() - begun)
                     records = []
                 self._carry_out(effect)

@@ -181,7 +181,7 @@ class Runtime:
         metrics.sent_bytes.set_function(lambda: sum(peer.sent_bytes for peer in transport.peers().values()))
         metrics.received_bytes.set_function(lambda: sum(peer.received_bytes for peer in transport.peers().values()))
         # What is published and durable here; the replica's own figure may be ahead of the disk.
-        self._published = 0 if durable.published is None else durable.published.size
+        self.published_size = 0 if durable.published is None else durable.published.size
         self._alarm = trio.CancelScope()
         self._nursery: trio.Nursery | None = None
         self._log: structlog.typing.FilteringBoundLogger = structlog.get_logger("node")
@@ -210,7 +210,7 @@ class Runtime:
             if self.index is not None:
                 nursery.start_soon(self._index_when_idle, self.index)
             if self.author is not None:
-                self.author.on_progress(self._published)
+                self.author.on_progress(self.published_size)
                 nursery.start_soon(self._run_author, self.author)
             task_status.started()
 
@@ -366,7 +366,7 @@ class Runtime:
     async def _check_readers(self) -> None:
         while True:
             await trio.sleep(300)
-            freed = self.store.check_readers()
+            freed = await trio.to_thread.run_sync(self.store.check_readers)
             if freed:
                 self._log.info("freed reader slots of processes that died", count=freed)
 
@@ -399,11 +399,11 @@ class Runtime:
         self._log.debug("finalized", height=height.height, size=height.size)
         self._grown.set()
         if self.author is not None:
-            self.author.on_progress(self._published)
+            self.author.on_progress(self.published_size)
 
     def published(self, checkpoint: CheckpointPublished) -> None:
         """Tell readers and the author."""
-        self._published = checkpoint.size
+        self.published_size = checkpoint.size
         if self.author is not None:
             self.author.on_progress(checkpoint.size)
 

@@ -32,7 +32,7 @@ from glasslog.shapes import SHAPES, Shapes
 from glasslog_host.errors import RequestError, StoreError
 from glasslog_node.batches import Batch, HeldBackError, StatementRefusedError
 from glasslog_node.desk import Acknowledgement, Desk, Run, SubmissionState
-from glasslog_node.durably import durably
+from glasslog_node.durably import await_commit
 from glasslog_node.store.spool import AdoptTip, CloseBlock, SpoolBatch, Stage
 from glasslog_node.store.store import Store
 from glasslog_node.telemetry import Metrics
@@ -138,7 +138,7 @@ class Author(Desk):
         weight = self._weigh(items)
         self._waiting_bytes += weight  # before it is spooled: the press may take it before this task runs again
         try:
-            spooled = await durably(self._store.spool_submit, SpoolBatch(name.encode(), batch.digest, items))
+            spooled = await await_commit(self._store.spool_submit(SpoolBatch(name.encode(), batch.digest, items)))
         except (StoreError, RequestError) as error:
             self._waiting_bytes -= weight
             if isinstance(error, StoreError):
@@ -219,7 +219,7 @@ class Author(Desk):
         final = self._store.tip(self._signer.name)
         if not self._lost and final is not None and final.seq > self._store.own_tip().seq:
             # A change gave this store the author's place, and none of its blocks was closed here (Y10, Y14).
-            await durably(self._store.submit, (AdoptTip(self._signer.name, final),))
+            await await_commit(self._store.submit((AdoptTip(self._signer.name, final),)))
         while True:
             changed = self._changed
             self._is_gathering, due = False, inf
@@ -276,7 +276,7 @@ class Author(Desk):
             structlog.get_logger("author").error(fact, author=self._signer.name, entries=self._entries_max)
             return
         record = CloseBlock(block.ref, last.hash, last.next_entry, len(items), block.leaf, block.entries)
-        await durably(self._store.submit, (record,))
+        await await_commit(self._store.submit((record,)))
         self._closed_at, self._took = begun, inf
         self._unpublished[last.next_entry + len(items) - 1] = trio.current_time()
         self._waiting_bytes = max(0, self._waiting_bytes - self._weigh(items))

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
 from math import inf
 from pathlib import Path
 
@@ -27,6 +28,8 @@ from glasslog_node.store.environment import FULL_BYTES, LOW_BYTES, free_bytes, u
 
 STALLED_SECONDS = 3.0  # there is work, and no height became final: then people want to know why
 STANDSTILL_SECONDS = 60.0  # then clients, too: more than the longest timers of several views
+DISK_STALL_SECONDS = 5.0  # a write or read that is blocked for this long makes the node not ready
+_DISK_WAIT_SECONDS = 0.5  # a request waits this long for fresh disk readings, then uses the previous ones
 LAGGING_HEIGHTS = 64
 STUCK_SECONDS = 10.0  # fewer heights are missing, but they do not come
 TWIN_SECONDS = 600.0  # told for so long after a second process with a member's keys was refused
@@ -37,14 +40,60 @@ _STARTING_SECONDS = 5.0  # others are usually heard within one
 _APART = ("LINK-02", "LINK-03", "LINK-04", "LINK-05", "does not speak ")
 
 
+@dataclass(frozen=True, slots=True)
+class _DiskReadings:
+    """The parts of a node's status that need disk access."""
+
+    spooled: int
+    store_bytes: int | None
+    free_bytes: int | None
+    growth_bytes: int | None
+    lost_reason: str | None
+    published_height: int | None  # the height at which the published checkpoint ends
+
+
 class RuntimeView:
-    """Judges a runtime. ``watch`` has to run, or a rest cannot be told from a standstill."""
+    """A running node's health. ``watch`` must run to distinguish an idle log from a stalled one.
+
+    ``status`` reads only memory, so it works while the disk hangs; ``refresh`` reads the disk in a thread.
+    """
 
     def __init__(self, runtime: Runtime) -> None:
         self._runtime = runtime
         self._version = read_version()
         self._began_at = trio.current_time()
         self._moved_at = inf  # while there is nothing to do
+        self._disk_thread = trio.CapacityLimiter(1)
+        self._read_started_at = inf
+        self._readings = self._read_disk()
+
+    async def refresh(self) -> None:
+        """Update the disk readings, waiting only briefly. A hung disk holds at most one thread."""
+        if self._read_seconds() < _DISK_WAIT_SECONDS:
+            with trio.move_on_after(_DISK_WAIT_SECONDS):
+                await trio.to_thread.run_sync(self._update_readings, abandon_on_cancel=True, limiter=self._disk_thread)
+
+    def _update_readings(self) -> None:
+        self._read_started_at = time.monotonic()
+        try:
+            self._readings = self._read_disk()
+        finally:
+            self._read_started_at = inf
+
+    def _read_seconds(self) -> float:
+        return max(0.0, time.monotonic() - self._read_started_at)
+
+    def _read_disk(self) -> _DiskReadings:
+        store = self._runtime.store
+        store_bytes, published = used_bytes(store.environment.path), store.published_size
+        return _DiskReadings(
+            spooled=0 if self._runtime.author is None else store.spool_depth().unfinal,
+            store_bytes=store_bytes,
+            free_bytes=free_bytes(store.environment.path),
+            growth_bytes=measure_growth(store, store_bytes, time.time_ns() // 1_000_000),
+            lost_reason=store.lost_reason,
+            published_height=store.height_of_index(published - 1) if published else 0,
+        )
 
     async def watch(self) -> None:
         """Note once a second whether the node moves on, while it has something to do."""
@@ -67,16 +116,13 @@ class RuntimeView:
 
     def status(self) -> NodeStatus:
         """Return how the node is: what is durable here, and what the replica knows of the others."""
-        replica, runtime = self._replica, self._runtime
+        replica, runtime, disk = self._replica, self._runtime, self._readings
         member = replica.membership.member(runtime.name)
         state, folder = replica.branches.state, runtime.store.environment.path
-        spooled = runtime.store.spool_depth().unfinal if runtime.author is not None else 0
         causes = tuple(self._causes(folder))
         moment, links = now(), runtime.transport.peers()
-        store_bytes, disk_free_bytes = used_bytes(folder), free_bytes(folder)
-        growth = measure_growth(runtime.store, store_bytes, moment.wall)
         clocks = {self._validators[index].name: ms for index, ms in replica.clocks.offsets(moment).items()}
-        is_busy = replica.has_work() or spooled > 0  # an author's work is at first known to it alone
+        is_busy = replica.has_work() or disk.spooled > 0  # an author's work is at first known to it alone
         return NodeStatus(
             name=runtime.name,
             role=NO_MEMBER if member is None else member.role.name.lower(),
@@ -90,7 +136,7 @@ class RuntimeView:
             size=state.size,
             root=state.root,
             published=replica.publication.published_size,
-            spooled=spooled,
+            spooled=disk.spooled,
             peers=tuple(
                 self._peer(name, replica.membership.member(name), links.get(name), clocks.get(name))
                 for name in sorted({member.name for member in replica.membership.members} | {*links})
@@ -104,12 +150,12 @@ class RuntimeView:
             standstill_seconds=round(self._standstill(), 1),
             lag=self._lag(),
             evidence=tuple(Accusation(*accused) for accused in sorted(replica.accused)),
-            store_bytes=store_bytes,
-            disk_free_bytes=disk_free_bytes,
+            store_bytes=disk.store_bytes,
+            disk_free_bytes=disk.free_bytes,
             clock_ms=moment.wall - replica.clocks.common(moment) if replica.clocks.is_known(moment) else None,
             recovery=self._recovering(),
-            store_growth_bytes=growth,
-            disk_full_ms=forecast_full(disk_free_bytes, growth, moment.wall),
+            store_growth_bytes=disk.growth_bytes,
+            disk_full_ms=forecast_full(disk.free_bytes, disk.growth_bytes, moment.wall),
             validators_spare=self._count_voting() - replica.membership.quorum,
         )
 
@@ -118,7 +164,7 @@ class RuntimeView:
         if recovery is None:
             return None
         return RecoveryStatus(
-            why=self._runtime.store.lost_reason,
+            why=self._readings.lost_reason,
             needed=recovery.needed,
             answered=tuple(self._validators[index].name for index in sorted(recovery.replies)),
             goal=recovery.goal,
@@ -165,7 +211,11 @@ class RuntimeView:
         yield from self._twins_of_others()
 
     def _disk(self, folder: Path) -> Iterator[Cause]:
-        free = free_bytes(folder)
+        seconds, access = max((self._runtime.store.write_seconds, "write to"), (self._read_seconds(), "read from"))
+        if seconds > DISK_STALL_SECONDS:
+            fact = f"the disk is stalled: a {access} {folder} has been blocked for {seconds:.0f} s"
+            yield Cause("DISK-02", fact, find_next_step("DISK-02"), State.FAILED)
+        free = self._readings.free_bytes
         if free is None or free >= LOW_BYTES:
             return
         is_full = free < FULL_BYTES
@@ -293,7 +343,7 @@ class RuntimeView:
         replica, own = self._replica, self._replica.publication.published_size
         statuses = replica.catchup.statuses
         larger = sum(member.name in statuses and statuses[member.name].published > own for member in self._validators)
-        covered = self._runtime.store.height_of_index(own - 1) if own else 0
+        covered = self._readings.published_height if own else 0
         if larger <= replica.membership.faults or covered is None:
             return 0
         return replica.branches.state.height - covered

@@ -143,7 +143,15 @@ async def open_api(
 ) -> AsyncGenerator[Api]:
     log, node, metrics = ListLog(office.world.leaves), StillNode(rules=office.term.rules.version), Metrics()
     metrics.show(node.status)
-    writes = Writes(office.author, node.status, metrics, TOKEN, BodyLimits(BODY_MAX, body_seconds), 5.0)
+    writes = Writes(
+        office.author,
+        node.status,
+        metrics,
+        TOKEN,
+        BodyLimits(BODY_MAX, body_seconds),
+        5.0,
+        lambda: office.store.published_size,
+    )
     app = public_app(log) if public else node_app(log, writes)
     listener = open_listener(bind) if bind else bound()
     address = listener.getsockname()

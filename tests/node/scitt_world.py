@@ -69,7 +69,7 @@ async def open_scitt(
         service = TransparencyService(AUTHOR)
         if signers:
             service = SigningService(store, ORIGIN, AUTHOR, signers, office.author, index)
-        writes = Writes(office.author, StillNode().status, metrics, TOKEN, BodyLimits(1 << 20, 5.0), 5.0)
+        writes = Writes(office.author, StillNode().status, metrics, TOKEN, BodyLimits(1 << 20, 5.0), 5.0, lambda: 0)
         routes = [*scitt_read_routes(store, service), *scitt_write_routes(writes, store, service, door or Door())]
         reader = StoreReader(store)
         async with trio.open_nursery() as nursery:

@@ -216,7 +216,7 @@ class HeldStore:
     def __init__(self) -> None:
         self.commits: list[tuple[tuple[object, ...], Future[int]]] = []
 
-    def submit(self, records: Iterable[Record], *, may_block: bool) -> Future[int]:
+    def submit(self, records: Iterable[Record]) -> Future[int]:
         future: Future[int] = Future()
         self.commits.append((tuple(records), future))
         return future

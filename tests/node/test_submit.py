@@ -385,7 +385,7 @@ def test_statement_over_the_quota_is_refused(tmp_path: Path) -> None:
 def test_write_that_fails_is_not_acknowledged(
     office: Office, monkeypatch: pytest.MonkeyPatch, cause: OSError, code: str, status: int
 ) -> None:
-    def fail(_batch: object, *, may_block: bool) -> Future[Any]:
+    def fail(_batch: object) -> Future[Any]:
         error = StoreError("STORE-05", "writing failed", "free disk space")
         error.__cause__ = cause
         future: Future[Any] = Future()
@@ -517,7 +517,7 @@ def hold_back(office: Office, monkeypatch: pytest.MonkeyPatch, write: str) -> tu
     """Let the store's write happen, but not its future: return what it came to, and the future to complete."""
     real, results, future = getattr(office.store, write), list[Any](), Future[Any]()
 
-    def held_back(argument: Any, *, may_block: bool = False) -> Future[Any]:
+    def held_back(argument: Any) -> Future[Any]:
         results.append(real(argument).result())
         return future
 

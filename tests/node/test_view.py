@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import threading
 import time
 from dataclasses import replace
 from pathlib import Path
@@ -40,6 +41,7 @@ async def until(view: RuntimeView, state: State) -> NodeStatus:
     with trio.fail_after(PATIENCE):
         while (status := view.status()).state is not state:
             await trio.sleep(0.01)
+            await view.refresh()
     return status
 
 
@@ -138,9 +140,11 @@ async def test_every_cause_is_named_and_says_whether_clients_should_go_elsewhere
 
         for free, blocks in ((500 << 20, False), (1 << 20, True)):
             monkeypatch.setattr(views, "free_bytes", lambda _, free=free: free)
+            await view.refresh()
             status = view.status()
             assert (codes(status), status.unready is not None) == (["DISK-01"], blocks)
         monkeypatch.undo()
+        await view.refresh()
 
         runtime.replica.halt("AGREE-01", "two certificates")
         status = view.status()
@@ -166,6 +170,29 @@ async def test_misbehaviour_is_told_by_name_when_it_is_found_and_not_again_after
     told = [(line["accused"], line["fault"]) for line in logs if line["log_level"] == "error"]
     assert told == [(accused, "double-finalize")]
     assert {each.fault for each in known} == {"double-notarize", "double-finalize"}
+
+
+async def test_status_uses_the_last_readings_while_a_disk_read_hangs(
+    testnet: testnets.Testnet, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    name, released, calls = testnet.validators[0].name, threading.Event(), list[Path]()
+
+    def hang(folder: Path) -> int:
+        calls.append(folder)
+        released.wait(PATIENCE)
+        return 1 << 50
+
+    async with running(testnet, [name], MemoryHub()) as nodes:
+        view = RuntimeView(nodes[name])
+        before = view.status().disk_free_bytes
+        monkeypatch.setattr(views, "free_bytes", hang)
+        monkeypatch.setattr(views, "DISK_STALL_SECONDS", 0.1)
+        status = await until(view, State.FAILED)
+        await view.refresh()
+        assert (codes(status)[0], status.disk_free_bytes, len(calls)) == ("DISK-02", before, 1)
+        assert status.causes[0].fact.startswith("the disk is stalled: a read from ")
+        released.set()
+        assert (await until(view, State.FOUNDING)).disk_free_bytes == 1 << 50
 
 
 async def test_clocks_and_twins_are_named(testnet: testnets.Testnet) -> None:

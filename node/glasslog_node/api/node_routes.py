@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Callable, Mapping
+from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass, field, replace
 
 import trio
@@ -39,7 +39,10 @@ _STAGES = {stage.name.lower(): stage for stage in Stage}
 
 @dataclass(frozen=True)
 class Writes:
-    """The running node, and what its clients are allowed. ``wait_seconds_max`` bounds a long poll."""
+    """The node's services and limits, as the private routes need them. ``wait_seconds_max`` bounds a long poll.
+
+    ``status`` and ``published_size`` never touch the disk; ``refresh`` first updates the readings that need it.
+    """
 
     desk: Desk
     status: Callable[[], NodeStatus]
@@ -47,6 +50,8 @@ class Writes:
     token: str = field(repr=False)
     limits: BodyLimits
     wait_seconds_max: float
+    published_size: Callable[[], int]
+    refresh: Callable[[], Awaitable[None]] = trio.lowlevel.checkpoint
 
 
 def node_routes(writes: Writes, reader: StoreReader) -> list[Route]:
@@ -92,17 +97,20 @@ def node_routes(writes: Writes, reader: StoreReader) -> list[Route]:
         return await bundle_response(request, reader, state.index(position))
 
     async def status(_request: Request) -> Response:
+        await writes.refresh()
         return _json(status_value(writes.status()))
 
     async def ready(_request: Request) -> Response:
+        await writes.refresh()
         node = writes.status()
         if (cause := node.unready) is not None:
             fact = f"the node is {node.state}: {cause.code} {cause.fact}"
             members = {"state": node.state, "causes": [cause_value(each) for each in node.causes]}
             raise RequestError("HTTP-08", fact, cause.next_step, status=503, members=members)
-        return _json({"ready": True, "published": reader.published_size()})
+        return _json({"ready": True, "published": writes.published_size()})
 
     async def metrics(_request: Request) -> Response:
+        await writes.refresh()
         return Response(writes.metrics.text(), headers={"content-type": METRICS_CONTENT_TYPE})
 
     return [

@@ -167,36 +167,38 @@ class Store(Ledger):
         """
         return self.submit(records).result()
 
-    def submit(self, records: Iterable[Record | SpoolRecord], *, may_block: bool = False) -> Future[int]:
-        """Queue records for the next group commit; the future is what ``commit`` returns or raises.
-
-        A caller that ``may_block`` makes the commit itself, where none waits and the disk has been quick.
-        """
+    def submit(self, records: Iterable[Record | SpoolRecord]) -> Future[int]:
+        """Queue records for the next group commit; the future holds the result or error of ``commit``."""
         batch = tuple(records)
 
         def work(txn: WriteTxn) -> int:
             apply_records(txn, self._db, batch)
             return schema.read_u64(txn.get(schema.META_GENERATION, schema.u64(0), db=self._db.meta)) + 1
 
-        return self._submit(work, may_block=may_block)
+        return self._submit(work)
 
-    def spool_submit(self, batch: SpoolBatch, *, may_block: bool = False) -> Future[Submission]:
+    def spool_submit(self, batch: SpoolBatch) -> Future[Submission]:
         """Queue a client's batch for the next group commit (S10).
 
         The future raises ``RequestError``, SUBMIT-09 (409), where the idempotency key was used for other bytes, and
         ``StoreError`` as ``commit``.
         """
-        return self._submit(lambda txn: closing.append(txn, self._db, batch), may_block=may_block)
+        return self._submit(lambda txn: closing.append(txn, self._db, batch))
 
-    def _submit(self, work: Callable[[WriteTxn], _T], *, may_block: bool = False) -> Future[_T]:
+    def _submit(self, work: Callable[[WriteTxn], _T]) -> Future[_T]:
         if self._writer is None:
             raise StoreError("STORE-06", f"{self.environment.path} was opened for reading")
-        return self._writer.submit(work, may_block=may_block)
+        return self._writer.submit(work)
 
     @property
     def failure(self) -> StoreError | None:
         """Return why nothing more is written, if so."""
         return None if self._writer is None else self._writer.failure
+
+    @property
+    def write_seconds(self) -> float:
+        """Seconds that the commit in progress has taken so far; 0 if there is none. Never touches the disk."""
+        return 0.0 if self._writer is None else self._writer.write_seconds
 
     # --- the spool (S10 to S12): what waits to go into a block, and what became of a submission ------
 

@@ -1,7 +1,7 @@
 """The one writer: jobs of many callers, one transaction, one sync (specs/storage.md, S4 and S5).
 
 A thread of its own writes the groups. While one is being synced the next one gathers: the busier the node, the larger
-the groups. A job that is alone may be written by its caller instead.
+the groups.
 """
 
 from __future__ import annotations
@@ -11,7 +11,7 @@ import time
 from collections.abc import Callable
 from concurrent.futures import Future
 from queue import Empty, SimpleQueue
-from threading import Lock, Thread
+from threading import Thread
 from typing import Any, TypeAlias, TypeVar
 
 import lmdb
@@ -26,7 +26,6 @@ WriteTxn: TypeAlias = "lmdb.Transaction[bytes]"
 Job: TypeAlias = tuple[Callable[[WriteTxn], Any], "Future[Any]"]
 
 GROUP_JOBS_MAX = 256
-QUICK_SECONDS = 0.01  # after a commit that took longer, no caller is held up by the next
 _ROOM_BYTES = 1 << 20  # with less, LMDB's I/O error is a write that the full disk cut short
 
 
@@ -39,9 +38,7 @@ class Writer:
         self._queue: SimpleQueue[Job | None] = SimpleQueue()
         self._failure: StoreError | None = None
         self._closed = False
-        self._writing = Lock()
-        self._queued: Future[Any] | None = None  # the last job that was given to the thread
-        self._is_quick = True
+        self._write_started_at: float | None = None
         self._pid = os.getpid()
         self._thread = Thread(target=self._run, name="store-writer", daemon=True)
         self._thread.start()
@@ -51,7 +48,13 @@ class Writer:
         """Why nothing more is written, if so."""
         return self._failure
 
-    def submit(self, work: Callable[[WriteTxn], T], *, may_block: bool = False) -> Future[T]:
+    @property
+    def write_seconds(self) -> float:
+        """Seconds that the commit in progress has taken so far; 0 if there is none."""
+        started_at = self._write_started_at
+        return 0.0 if started_at is None else time.monotonic() - started_at
+
+    def submit(self, work: Callable[[WriteTxn], T]) -> Future[T]:
         """Queue *work*; the future is done when its transaction and the mark are on stable storage.
 
         The work may raise ``RequestError``, before it has written anything: it fails alone. Whatever else it
@@ -62,10 +65,7 @@ class Writer:
         future: Future[T] = Future()
         if self._closed:
             future.set_exception(StoreError("STORE-06", "the store is closed", "open it again"))
-        elif may_block and self._is_quick and (self._queued is None or self._queued.done()):  # it overtakes nobody
-            self._commit([(work, future)])
         else:
-            self._queued = future
             self._queue.put((work, future))
         return future
 
@@ -98,10 +98,6 @@ class Writer:
         return False
 
     def _commit(self, jobs: list[Job]) -> None:
-        with self._writing:
-            self._commit_alone(jobs)
-
-    def _commit_alone(self, jobs: list[Job]) -> None:
         error: StoreError | None = None
         done: list[tuple[Future[Any], Any]] = []
         if self._failure is not None:
@@ -109,12 +105,12 @@ class Writer:
             error = StoreError("STORE-06", f"refused after {earlier.code} {earlier.fact}", earlier.next_step)
             error.__cause__ = earlier
         else:
+            self._write_started_at = time.monotonic()
             try:
-                begun = time.monotonic()
                 done = self._write(jobs)
-                self._is_quick = time.monotonic() - begun < QUICK_SECONDS
             except BaseException as e:  # noqa: BLE001 - handed to every waiting caller, never swallowed
                 error = self._failure = self._as_store_error(e)
+            self._write_started_at = None
         if error is not None:
             for _, future in jobs:
                 if not future.done():
