@@ -13,14 +13,13 @@ CALLED_AS = "GLASSLOG_COMMAND"
 """The environment variable by which ``deploy/run`` says how ``glasslog`` is called where nothing is installed."""
 
 
-def spell_command(*words: object, log: object = None, **options: object) -> str:
+def spell_command(*words: object, **options: object) -> str:
     """Return a ``glasslog`` command: its words, then its options with their values, those left out that are None.
 
     True is an option without a value, False none; a tuple is the option once for each. ``log`` is ``--in``. What only
     the reader can know is a word in capitals, which the sentence around it explains.
     """
-    given = {"in": log, **options}
-    named = [part for name, value in given.items() for part in _spell_option(name, value)]
+    named = [part for name, value in options.items() for part in _spell_option(name, value)]
     program = os.environ.get(CALLED_AS) or "glasslog"
     return shlex.join([program, *map(_plain, [*words, *named])])
 

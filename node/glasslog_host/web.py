@@ -14,9 +14,10 @@ import socket
 import ssl
 import time
 import zlib
+from base64 import b64encode
 from collections.abc import Callable, Generator, Iterable, Mapping
-from contextlib import contextmanager, suppress
-from dataclasses import dataclass
+from contextlib import closing, contextmanager, suppress
+from dataclasses import dataclass, field
 from datetime import datetime
 from email.utils import parsedate_to_datetime
 from functools import cached_property
@@ -26,7 +27,7 @@ from threading import Lock, Timer
 from types import MappingProxyType
 from typing import cast
 from urllib.error import HTTPError
-from urllib.parse import urlsplit
+from urllib.parse import quote, unquote, urlsplit
 from urllib.request import (
     AbstractHTTPHandler,
     BaseHandler,
@@ -48,6 +49,7 @@ ANSWER_SECONDS = 600.0  # the longest for one answer, where whoever asks sets no
 PAUSE_SECONDS = 0.5  # before the second try; doubles
 WAIT_SECONDS_MAX = 60.0  # a server that asks for more is left alone, and that is said
 _ACCEPTED = "gzip, identity"
+_UNQUOTED = "%/?:@!$&'()*+,;=[]"
 _PART_BYTES = 64 << 10
 _REDIRECTS = (301, 302, 303, 307, 308)
 _LATER = frozenset((429, 502, 503, 504))
@@ -71,6 +73,7 @@ class Answer:
     retry_after: float | None = None
     proxy: str | None = None
     received: int = 0
+    headers: Mapping[str, str] = field(default_factory=dict[str, str])  # lower-case names; set by ``ask_node`` only
 
     @property
     def page(self) -> str | None:
@@ -90,7 +93,7 @@ class UnansweredError(Exception):
         self.proxy = proxy
 
 
-class _BrokenOffError(UnansweredError):
+class BrokenOffError(UnansweredError):
     """The connection broke: the next one may hold."""
 
 
@@ -137,7 +140,7 @@ def _retry(ask_once: Callable[[float], Answer], ends: float | None, tries: int) 
         answer: Answer | UnansweredError
         try:
             answer = ask_once(until)
-        except _BrokenOffError as error:
+        except BrokenOffError as error:
             answer = error
         else:
             if answer.status not in _LATER:
@@ -173,7 +176,7 @@ def _explain(error: Exception, ends: float, proxy: str | None) -> UnansweredErro
     if isinstance(reason, TimeoutError):
         return UnansweredError(f"silence for {SILENCE_SECONDS:g} seconds", proxy)
     if isinstance(reason, _BROKEN):
-        return _BrokenOffError("the connection broke off", proxy)
+        return BrokenOffError("the connection broke off", proxy)
     return UnansweredError(str(reason).lower() or type(reason).__name__, proxy)
 
 
@@ -334,14 +337,19 @@ class _Watched(http.client.HTTPConnection):
         self.watch.add(self.sock)
 
 
-class _WatchedUnix(_Watched):
-    path: str
+class _UnixConnection(http.client.HTTPConnection):
+    def __init__(self, address: str, timeout: float) -> None:
+        super().__init__("node", timeout=timeout)
+        self._path = address.removeprefix(UNIX_PREFIX)
 
     def connect(self) -> None:
         self.sock = socket.socket(socket.AF_UNIX)
         self.sock.settimeout(self.timeout)
-        self.sock.connect(self.path)
-        self.watch.add(self.sock)
+        self.sock.connect(self._path)
+
+
+class _WatchedUnix(_Watched, _UnixConnection):
+    """A Unix socket connection with a deadline."""
 
 
 class _WatchedTls(http.client.HTTPSConnection, _Watched):
@@ -400,6 +408,59 @@ def _open_until(
         watch.close()
 
 
+# --- one request to your own node ---------------------------------------------------------------
+
+
+def ask_node(address: str, path: str, *, body: bytes | None, headers: Mapping[str, str], timeout: float) -> Answer:
+    """Send one GET, or a POST of ``body``, without retries, redirects or a proxy, which would see the token.
+
+    ``address`` is ``unix:PATH`` or a URL, which may have a path prefix and a login. ``timeout`` is the longest silence.
+
+    Raises:
+        UnansweredError: the address is invalid or there is no response; ``BrokenOffError`` if the connection broke.
+    """
+    try:
+        connection, prefix, login = _open_node(address, timeout)
+        with closing(connection):
+            connection.connect()
+            status, fields, data = _send(connection, quote(prefix + path, safe=_UNQUOTED), body, {**headers, **login})
+    except (OSError, ValueError, http.client.HTTPException) as error:
+        raise UnansweredError(str(error) or type(error).__name__) from error
+    return Answer(address + path, status, data, headers=fields)
+
+
+def _open_node(address: str, timeout: float) -> tuple[http.client.HTTPConnection, str, dict[str, str]]:
+    """Return an unconnected connection to a node, its path prefix, and the header for its login, if any."""
+    if address.startswith(UNIX_PREFIX):
+        return _UnixConnection(address, timeout), "", {}
+    url = urlsplit(address)
+    if url.scheme not in ("http", "https") or not url.hostname:
+        raise ValueError("the address does not start with http:// or https:// and a host")
+    user = f"{unquote(url.username or '')}:{unquote(url.password or '')}"
+    login = {} if user == ":" else {"authorization": f"Basic {b64encode(user.encode()).decode()}"}
+    prefix, port = url.path.rstrip("/"), url.port
+    if url.scheme == "http":
+        return http.client.HTTPConnection(url.hostname, 80 if port is None else port, timeout), prefix, login
+    import certifi  # the certificate authorities that httpx, and so the lab's client, trusts
+
+    context, port = ssl.create_default_context(cafile=certifi.where()), 443 if port is None else port
+    return http.client.HTTPSConnection(url.hostname, port, timeout=timeout, context=context), prefix, login
+
+
+def _send(
+    connection: http.client.HTTPConnection, target: str, body: bytes | None, headers: Mapping[str, str]
+) -> tuple[int, dict[str, str], bytes]:
+    try:
+        with suppress(ConnectionError, ssl.SSLEOFError):  # a node may reject a body, and close before reading it all
+            connection.request("GET" if body is None else "POST", target, body, headers)
+        with connection.getresponse() as response:
+            return response.status, {name.lower(): value for name, value in response.getheaders()}, response.read()
+    except TimeoutError:
+        raise
+    except (OSError, http.client.HTTPException) as error:
+        raise BrokenOffError(str(error) or type(error).__name__) from error
+
+
 # --- many requests to one server ----------------------------------------------------------------
 
 
@@ -454,9 +515,7 @@ class KeptConnections:
 
     def _connect(self) -> _Watched:
         if self._address.startswith(UNIX_PREFIX):
-            connection = _WatchedUnix("node", timeout=SILENCE_SECONDS)
-            connection.path = self._address.removeprefix(UNIX_PREFIX)
-            return connection
+            return _WatchedUnix(self._address, SILENCE_SECONDS)
         url = urlsplit(self._address)
         if not url.hostname:
             raise ValueError("no host given")

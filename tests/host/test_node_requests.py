@@ -1,4 +1,4 @@
-"""How commands speak with a node: addresses, and answers that come early, late or in part."""
+"""Single requests to a node: addresses, and responses that come early, late or in part."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from glasslog_cli.node.exchange import BrokenOffError, NoAnswerError, exchange
+from glasslog_host.web import BrokenOffError, UnansweredError, ask_node
 
 WHOLE = b"HTTP/1.1 413 Large\r\nRetry-After: 3\r\ncontent-length: 2\r\n\r\n{}"
 
@@ -33,31 +33,33 @@ def answering(answer: bytes, path: Path | None = None) -> Generator[tuple[str, F
 
 def test_address_may_have_a_path_and_a_login() -> None:
     with answering(WHOLE) as (address, asked):
-        answer = exchange(address.replace("//", "//me:p%40ss@") + "/below/", "/v1/é x?a=%41", None, {}, 60)
+        answer = ask_node(
+            address.replace("//", "//me:p%40ss@") + "/below/", "/v1/é x?a=%41", body=None, headers={}, timeout=60
+        )
         assert asked.result().startswith(b"GET /below/v1/%C3%A9%20x?a=%41 HTTP/1.1\r\n")
         assert b"authorization: Basic bWU6cEBzcw==\r\n" in asked.result()
-    assert (answer.status_code, answer.headers["retry-after"], answer.json()) == (413, "3", {})
+    assert (answer.status, answer.headers["retry-after"], answer.body) == (413, "3", b"{}")
 
 
 def test_refusal_is_heard_though_the_body_was_not_read(tmp_path_factory: pytest.TempPathFactory) -> None:
     with answering(WHOLE, tmp_path_factory.mktemp("u") / "s") as (address, _):
-        assert exchange(address, "/", bytes(16 << 20), {}, 60).status_code == 413
+        assert ask_node(address, "/", body=bytes(16 << 20), headers={}, timeout=60).status == 413
 
 
 @pytest.mark.parametrize("answer", [b"", WHOLE[:-1], b"SSH-2.0\r\n"])
 def test_part_of_an_answer_is_none(answer: bytes) -> None:
     with answering(answer) as (address, _), pytest.raises(BrokenOffError):
-        exchange(address, "/", None, {}, 60)
+        ask_node(address, "/", body=None, headers={}, timeout=60)
 
 
 @pytest.mark.parametrize("scheme", ["http", "https"])
 def test_silence_is_not_taken_for_a_broken_connection(scheme: str) -> None:
-    with socket.create_server(("127.0.0.1", 0)) as listener, pytest.raises(NoAnswerError, match="timed out") as error:
-        exchange(f"{scheme}://127.0.0.1:{listener.getsockname()[1]}", "/", None, {}, 0.05)
-    assert type(error.value) is NoAnswerError
+    with socket.create_server(("127.0.0.1", 0)) as listener, pytest.raises(UnansweredError, match="timed out") as error:
+        ask_node(f"{scheme}://127.0.0.1:{listener.getsockname()[1]}", "/", body=None, headers={}, timeout=0.05)
+    assert type(error.value) is UnansweredError
 
 
 @pytest.mark.parametrize("address", ["", "nonsense", "ftp://127.0.0.1", "http://", "http://127.0.0.1:x", "http://[::1"])
 def test_what_is_no_address_is_said(address: str) -> None:
-    with pytest.raises(NoAnswerError):
-        exchange(address, "/", None, {}, 1)
+    with pytest.raises(UnansweredError):
+        ask_node(address, "/", body=None, headers={}, timeout=1)
