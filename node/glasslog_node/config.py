@@ -11,22 +11,16 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from difflib import get_close_matches
 from pathlib import Path
-from typing import Annotated, Any, Literal, Self
-from urllib.parse import urlsplit
+from typing import Annotated, Any, Literal
 
-from pydantic import AfterValidator, BaseModel, ConfigDict, Field, ValidationError, model_validator
+from pydantic import AfterValidator, BaseModel, ConfigDict, Field, ValidationError
 from pydantic_core import ErrorDetails
 
-from glasslog.codec import is_name
-from glasslog.errors import DecodeError
-from glasslog.identity import VerifierKey
-from glasslog.policy import WITNESS_TYPES
 from glasslog_host.errors import OperatingError
 from glasslog_host.node_address import UNIX_PREFIX, anchor_bind, is_loopback, read_config, split_address
+from glasslog_node.store.witness_config import Name, Section, Witnessing
 
 UNIX_PATH_BYTES_MAX = 100  # sun_path holds 108 bytes on Linux, 104 on the BSDs, with its final zero
-WITNESSES_MAX = 16  # with two keys each, and a quorum of the largest network, they fit a note that stock clients read
-KEYS_MAX = 2
 
 
 @dataclass(frozen=True, slots=True)
@@ -52,13 +46,6 @@ class InvalidConfigError(OperatingError):
         self.problems = tuple(problems)
 
 
-def check_name(value: str) -> str:
-    """Return a member's name unchanged, or refuse it (specs/log.md, names)."""
-    if not is_name(value):
-        raise ValueError("a member name is 1 to 63 of a-z, 0-9, '.', '-', not at either end")
-    return value
-
-
 def _check_address(value: str) -> str:
     split_address(value)
     return value
@@ -73,48 +60,19 @@ def _check_bind(value: str) -> str:
     return value
 
 
-def _check_url(value: str) -> str:
-    try:
-        parts = urlsplit(value)
-        whole = parts.scheme in ("http", "https") and parts.hostname and not parts.query and not parts.fragment
-        whole = whole and (parts.port is None or parts.port > 0)
-    except ValueError:
-        whole = False
-    if not whole or not value.isascii() or not value.isprintable() or " " in value:
-        raise ValueError("not an http or https address, without query or fragment")
-    return value.rstrip("/")
-
-
 def _check_public(value: str) -> str:
     if not re.fullmatch(r"[0-9a-f]{64}", value):
         raise ValueError("a network key has 64 hexadecimal digits")
     return value
 
 
-def _check_key(value: str) -> str:
-    try:
-        key = VerifierKey.parse(value)
-    except DecodeError as error:
-        raise ValueError(error.fact) from None
-    if key.type not in WITNESS_TYPES:
-        raise ValueError("a key for notes, not for cosignatures (0x04 or 0x06)")
-    return value
-
-
-Name = Annotated[str, AfterValidator(check_name)]
 Address = Annotated[str, AfterValidator(_check_address)]
 Bind = Annotated[str, AfterValidator(_check_bind)]
-Prefix = Annotated[str, AfterValidator(_check_url)]
 PublicKey = Annotated[str, AfterValidator(_check_public)]
-Vkey = Annotated[str, AfterValidator(_check_key)]
 Millis = Annotated[int, Field(ge=1, le=600_000)]
 
 
-class _Section(BaseModel):
-    model_config = ConfigDict(extra="forbid", frozen=True, strict=True)
-
-
-class Network(_Section):
+class Network(Section):
     """How members reach one another."""
 
     listen: Address = Field(description="where peers reach this node, host:port")
@@ -125,7 +83,7 @@ class Network(_Section):
     )
 
 
-class Http(_Section):
+class Http(Section):
     """The interface for this institute's own clients, and the public's read-only one."""
 
     bind: Bind = Field(description="host:port on loopback, or unix:/path/to/socket")
@@ -148,21 +106,21 @@ class Http(_Section):
     )
 
 
-class Explorer(_Section):
+class Explorer(Section):
     """The page by which browsers read the log from this node."""
 
     copies: str | None = Field(default=None, description="file of other copies of the log, which the page compares")
     index: bool = Field(default=False, description="keep the page's search index; a validator states it in the log")
 
 
-class Log(_Section):
+class Log(Section):
     """What the node says about itself on standard error."""
 
     level: Literal["debug", "info", "warning", "error"] = "info"
     format: Literal["auto", "json", "console"] = Field(default="auto", description="auto: console on a terminal")
 
 
-class Pacing(_Section):
+class Pacing(Section):
     """How eagerly a leader proposes and an author closes blocks. Safe at any value; these trade latency for CPU."""
 
     height_interval_ms: Millis = Field(default=125, description="under load, at least this between own proposals")
@@ -173,7 +131,7 @@ class Pacing(_Section):
     republish_ms: Millis = Field(default=2_000, description="announce an unfinalized own block again after this")
 
 
-class Timers(_Section):
+class Timers(Section):
     """When to give up waiting (specs/agreement.md, A6). Safe at any value; too short costs views."""
 
     delay_ms: Millis = Field(default=300, description="one message delay between members; a view waits three")
@@ -183,50 +141,7 @@ class Timers(_Section):
     cosign_idle_ms: Millis = Field(default=10_000, description="idle: cosign the same checkpoint again after this")
 
 
-class WitnessSettings(_Section):
-    """One witness."""
-
-    url: Prefix = Field(description="its submission prefix: add-checkpoint lies below it")
-    keys: Annotated[list[Vkey], Field(min_length=1, max_length=KEYS_MAX)] = Field(
-        description="its verifier keys (C2SP vkeys), as its operator publishes them"
-    )
-    monitoring_url: Prefix | None = Field(default=None, description="its monitoring prefix, where it is another")
-
-    @property
-    def verifier_keys(self) -> tuple[VerifierKey, ...]:
-        """The keys, read."""
-        return tuple([VerifierKey.parse(key) for key in self.keys])
-
-
-class Witnessing(_Section):
-    """Public witnesses that this log's checkpoints are offered to by ``glasslog witness feed``."""
-
-    witnesses: dict[Name, WitnessSettings] = Field(
-        default_factory=dict, max_length=WITNESSES_MAX, description="by a name of your choice"
-    )
-    quorum: Annotated[int, Field(ge=1, le=WITNESSES_MAX)] | None = Field(
-        default=None, description="a witnessed checkpoint is served once so many cosigned it; default: most of them"
-    )
-    interval_ms: Annotated[int, Field(ge=100, le=86_400_000)] = Field(
-        default=10_000, description="at least this between two checkpoints that one witness is asked for"
-    )
-
-    @property
-    def needed(self) -> int:
-        """How many distinct witnesses make a witnessed checkpoint."""
-        return self.quorum or len(self.witnesses) // 2 + 1
-
-    @model_validator(mode="after")
-    def _counts_each_once(self) -> Self:
-        keys = [key.key for witness in self.witnesses.values() for key in witness.verifier_keys]
-        if len(set(keys)) < len(keys):
-            raise ValueError("one key is listed twice: its witness would count twice")
-        if self.witnesses and self.needed > len(self.witnesses):
-            raise ValueError("the quorum is more than there are witnesses")
-        return self
-
-
-class NodeConfig(_Section):
+class NodeConfig(Section):
     """One node's settings, with every path made absolute."""
 
     name: Name = Field(description="this member's name in the genesis membership")

@@ -24,7 +24,7 @@ from glasslog_cli.reading.compare import judge as judge_comparisons
 from glasslog_cli.reading.compare import run_comparison
 from glasslog_host.errors import StoreError
 from glasslog_host.log_folder import LogFolder
-from glasslog_node.config import Witnessing
+from glasslog_node.store.witness_config import Witnessing
 from glasslog_reader.witnessing import feeding
 from glasslog_reader.witnessing.feeding import Feeder
 from glasslog_reader.witnessing.published import of_source

@@ -26,7 +26,7 @@ from glasslog_reader.sources import Upstream, open_source
 from glasslog_reader.sources.reader import SourceReader, read_published
 
 if TYPE_CHECKING:
-    from glasslog_node.config import Witnessing
+    from glasslog_node.store.witness_config import Witnessing
 
 _CONFIG_HELP = "A file with a [witnessing] table: the node's configuration, or one of its own."
 _JSON_HELP = "Print one JSON object."

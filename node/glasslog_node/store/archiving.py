@@ -29,13 +29,14 @@ from glasslog_node.store.environment import (
     FULL_BYTES,
     Database,
     Environment,
+    ReadTxn,
     check_room,
     free_bytes,
     hold_unopened,
     open_environment,
     store_errors,
 )
-from glasslog_node.store.ledger import CHUNK_BYTES, Ledger, ReadTxn, find_final
+from glasslog_node.store.ledger import CHUNK_BYTES, Ledger, find_final
 from glasslog_node.store.store import own_store
 
 _STAGING = ".archiving"

@@ -25,13 +25,14 @@ from glasslog_node.store.environment import (
     DATA_FILE,
     Database,
     Environment,
+    ReadTxn,
+    WriteTxn,
     open_environment,
     store_errors,
     store_exists,
 )
 from glasslog_node.store.epochs import read_epochs
-from glasslog_node.store.ledger import CHUNK_BYTES, Ledger, ReadTxn
-from glasslog_node.store.writer import WriteTxn
+from glasslog_node.store.ledger import CHUNK_BYTES, Ledger
 
 _META_COPIED = (
     schema.META_SCHEMA,

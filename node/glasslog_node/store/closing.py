@@ -9,8 +9,7 @@ from glasslog.block import Ref, decode_header_leaf
 from glasslog.ledger import Tip
 from glasslog_host.errors import RequestError
 from glasslog_node.store import schema
-from glasslog_node.store.environment import Databases
-from glasslog_node.store.ledger import ReadTxn
+from glasslog_node.store.environment import Databases, ReadTxn, WriteTxn
 from glasslog_node.store.spool import (
     KEY_BYTES_MAX,
     AdoptTip,
@@ -25,7 +24,6 @@ from glasslog_node.store.spool import (
     read_submission,
     submission_value,
 )
-from glasslog_node.store.writer import WriteTxn
 
 
 def append(txn: WriteTxn, db: Databases, batch: SpoolBatch) -> Submission:

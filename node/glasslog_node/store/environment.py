@@ -24,6 +24,8 @@ from glasslog_node.store import schema
 MAP_BYTES = 1 << 40  # address space, not disk: the file grows as it is filled
 READERS_MAX = 510
 Database: TypeAlias = Handle
+ReadTxn: TypeAlias = "lmdb.Transaction[memoryview]"
+WriteTxn: TypeAlias = "lmdb.Transaction[bytes]"
 
 DATA_FILE = "data.mdb"
 LOCK_FILE = "lock.mdb"

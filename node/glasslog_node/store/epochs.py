@@ -6,8 +6,6 @@ that change, the approvals of it (Y8), and the hand-over.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
-
 from glasslog.agreement.durable import Epoch
 from glasslog.agreement.messages import Decision, EndingRun, NextMembers, decode_decision
 from glasslog.agreement.wire import decode_proposal
@@ -15,10 +13,7 @@ from glasslog.limits import RUN_HEIGHTS_MAX
 from glasslog.membership import Membership, read_genesis, read_members
 from glasslog.tiles import split_entries
 from glasslog_node.store import schema
-
-if TYPE_CHECKING:
-    from glasslog_node.store.environment import LedgerDatabases
-    from glasslog_node.store.ledger import ReadTxn
+from glasslog_node.store.environment import LedgerDatabases, ReadTxn
 
 
 def read_epochs(txn: ReadTxn, db: LedgerDatabases) -> tuple[Epoch, ...]:

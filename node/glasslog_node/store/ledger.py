@@ -12,7 +12,6 @@ from bisect import bisect_left
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property
-from typing import TypeAlias
 
 import lmdb
 
@@ -41,15 +40,13 @@ from glasslog.tiles import TILE_WIDTH, Edge, HashReader, join_entries, split_ent
 from glasslog_host.errors import StoreError
 from glasslog_node.store import schema
 from glasslog_node.store.archive import Archive
-from glasslog_node.store.environment import Database, Environment, LedgerDatabases
+from glasslog_node.store.environment import Database, Environment, LedgerDatabases, ReadTxn
 from glasslog_node.store.epochs import find_ending, read_decision, read_epochs, read_handover
 
 CHUNK_BYTES = 4 << 20  # copied out in one read transaction: a few milliseconds
 _PLACES_MAX = 1_000  # of blocks, read in one transaction
 _ENTRIES_MAX = (1 << 64) - 1
 _RUN_BYTES = MESSAGE_BYTES_MAX - (16 << 10)  # leaves room for the certificate: 64 signers' is 5 KB
-
-ReadTxn: TypeAlias = "lmdb.Transaction[memoryview]"
 
 
 @dataclass(frozen=True, slots=True)

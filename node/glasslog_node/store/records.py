@@ -43,10 +43,8 @@ from glasslog.ledger import Tip
 from glasslog.membership import read_genesis
 from glasslog.tiles import Edge, Tile, join_entries, split_entries
 from glasslog_node.store import closing, epochs, schema
-from glasslog_node.store.environment import Database, Databases, Environment
-from glasslog_node.store.ledger import ReadTxn
+from glasslog_node.store.environment import Database, Databases, Environment, ReadTxn, WriteTxn
 from glasslog_node.store.spool import AdoptTip, CloseBlock, SpoolRecord
-from glasslog_node.store.writer import WriteTxn
 
 _WROTE_BODY = b"\1"
 _FOUND_BODY = b"\0"

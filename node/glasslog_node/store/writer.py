@@ -18,11 +18,10 @@ import lmdb
 
 from glasslog_host.errors import RequestError, StoreError
 from glasslog_node.store import schema
-from glasslog_node.store.environment import Environment, free_bytes
+from glasslog_node.store.environment import Environment, WriteTxn, free_bytes
 from glasslog_node.store.mark import MarkFile
 
 T = TypeVar("T")
-WriteTxn: TypeAlias = "lmdb.Transaction[bytes]"
 Job: TypeAlias = tuple[Callable[[WriteTxn], Any], "Future[Any]"]
 
 GROUP_JOBS_MAX = 256
