@@ -8,7 +8,7 @@ from typing import TypeVar
 
 import trio
 
-from glasslog_node.store.ledger import Ledger
+from glasslog_store.ledger import Ledger
 
 _T = TypeVar("_T")
 _CLIENTS = trio.CapacityLimiter(4)  # their own threads: however many ask, the node's other work finds one

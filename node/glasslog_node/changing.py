@@ -19,9 +19,9 @@ from glasslog.rules import Rules
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.genesis import load_genesis
 from glasslog_node.config import NodeConfig
-from glasslog_node.store.environment import store_exists
-from glasslog_node.store.store import Store
-from glasslog_node.store.wishes import Wishes
+from glasslog_store.environment import store_exists
+from glasslog_store.operator_requests import Wishes
+from glasslog_store.store import Store
 
 if TYPE_CHECKING:  # commands import this too, while the log rests: they need no runtime
     from glasslog_node.runtime import Runtime

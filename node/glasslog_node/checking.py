@@ -34,9 +34,9 @@ from glasslog_node.network.link import DEFAULT_WAITS, Waits
 from glasslog_node.network.transport import Endpoint
 from glasslog_node.node import check_keys, find_member, list_peer_keys, read_seed
 from glasslog_node.scitt.keys import read_signers
-from glasslog_node.store.archive import Archive
-from glasslog_node.store.environment import LOW_BYTES, check_room, free_bytes
-from glasslog_node.store.store import Store
+from glasslog_store.archive_reader import Archive
+from glasslog_store.environment import LOW_BYTES, check_room, free_bytes
+from glasslog_store.store import Store
 
 _ARCHIVE_SECONDS = 10.0  # for so long its tiles are read; the others are only looked for
 _TIME_ERROR = 5  # what adjtimex returns where nothing keeps the clock

@@ -18,7 +18,7 @@ from pydantic_core import ErrorDetails
 
 from glasslog_host.errors import OperatingError
 from glasslog_host.node_address import UNIX_PREFIX, anchor_bind, is_loopback, read_config, split_address
-from glasslog_node.store.witness_config import Name, Section, Witnessing
+from glasslog_store.witness_config import Name, Section, Witnessing
 
 UNIX_PATH_BYTES_MAX = 100  # sun_path holds 108 bytes on Linux, 104 on the BSDs, with its final zero
 

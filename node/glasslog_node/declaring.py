@@ -20,9 +20,9 @@ from glasslog.predicates.withdrawal import Withdrawal
 from glasslog.statement import Statement, encode_statement
 from glasslog_host.errors import RequestError
 from glasslog_node.batches import batch_of
-from glasslog_node.store.index import Index
-from glasslog_node.store.store import Store
 from glasslog_node.submit import Author
+from glasslog_store.search_index import Index
+from glasslog_store.store import Store
 
 _LOOK_SECONDS = 1.0
 _RETRY_SECONDS = 60.0

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from glasslog.rules import FIRST, Rules
 from glasslog_host.errors import RequestError
 from glasslog_node.batches import Batch
-from glasslog_node.store.spool import Stage
+from glasslog_store.spool import Stage
 
 
 @dataclass(frozen=True, slots=True)

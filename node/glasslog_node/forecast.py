@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from glasslog_node.store.ledger import Ledger
+from glasslog_store.ledger import Ledger
 
 DAY_MS = 86_400_000
 

@@ -39,7 +39,7 @@ from glasslog_host.keys import (
 )
 from glasslog_host.node_address import split_address
 from glasslog_node.config import InvalidConfigError, parse_config
-from glasslog_node.store.mark import NEW_KEYS, adopt_mark, create_mark, default_mark_path
+from glasslog_store.rollback_guard import NEW_KEYS, adopt_mark, create_mark, default_mark_path
 
 if TYPE_CHECKING:
     from glasslog_host.pkcs11_keys import TokenKey

@@ -14,7 +14,7 @@ from glasslog.tiles import TILE_WIDTH
 from glasslog_explorer.index import Indexed, update_index
 from glasslog_host.errors import OperatingError
 from glasslog_host.log_folder import LogFolder
-from glasslog_node.store.store import Store
+from glasslog_store.store import Store
 
 _NICENESS = 10  # a tenth of a processor that the node wants too: the index lags, and does not starve
 

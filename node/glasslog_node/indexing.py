@@ -25,8 +25,8 @@ from glasslog_host.errors import OperatingError, RequestError
 from glasslog_host.files import give_reason
 from glasslog_node.batches import batch_of
 from glasslog_node.site import Site
-from glasslog_node.store.ledger import Ledger
 from glasslog_node.submit import Author
+from glasslog_store.ledger import Ledger
 
 _ANSWER = re.compile(rb"^([0-9]+) ([0-9a-f]{64})\n", re.MULTILINE)  # Python may warn of something before
 

@@ -36,20 +36,20 @@ from glasslog_node.desk import Desk
 from glasslog_node.indexing import IndexKeeper
 from glasslog_node.network.libp2p import Libp2pTransport
 from glasslog_node.network.transport import Endpoint, PeerAddress, Transport
-from glasslog_node.reader import StoreReader
 from glasslog_node.runtime import Forgotten, Runtime, ValidatorKeys
 from glasslog_node.scitt.issuers import Issuers
 from glasslog_node.scitt.keys import read_signers
 from glasslog_node.scitt.service import SigningService, TransparencyService
 from glasslog_node.site import open_site
-from glasslog_node.store.environment import check_room
-from glasslog_node.store.index import INDEX_SUFFIX, Index
-from glasslog_node.store.retired import RetiredKeys
-from glasslog_node.store.store import Store
-from glasslog_node.store.wishes import Wishes
 from glasslog_node.submit import Author, AuthorLimits, Signer
 from glasslog_node.telemetry import Metrics, exempt_startup, reuse_buffers
 from glasslog_node.view import RuntimeView
+from glasslog_store.environment import check_room
+from glasslog_store.operator_requests import Wishes
+from glasslog_store.published_log import StoreReader
+from glasslog_store.retired import RetiredKeys
+from glasslog_store.search_index import INDEX_SUFFIX, Index
+from glasslog_store.store import Store
 
 K = TypeVar("K", Ed25519Key, MlDsa44Key)
 _RENEWED = (

@@ -40,9 +40,9 @@ from glasslog.agreement.wire import encode_message
 from glasslog_node.durably import await_commit
 from glasslog_node.network.transport import Transport
 from glasslog_node.serving import send_message
-from glasslog_node.store.spool import AdoptTip, SpoolRecord
-from glasslog_node.store.store import Store
 from glasslog_node.telemetry import Metrics
+from glasslog_store.spool import AdoptTip, SpoolRecord
+from glasslog_store.store import Store
 
 DEPTH_MAX = 4_096  # effects waiting: above it the node stops reading from its peers until the disk keeps up
 

@@ -68,12 +68,12 @@ from glasslog_node.network.transport import (
 )
 from glasslog_node.outbox import Outbox
 from glasslog_node.serving import ARCHIVE_SECONDS, Serving
-from glasslog_node.store.archive import ArchiveError
-from glasslog_node.store.index import Index
-from glasslog_node.store.spool import Stage
-from glasslog_node.store.store import Store
 from glasslog_node.submit import Author
 from glasslog_node.telemetry import Metrics, release_memory
+from glasslog_store.archive_reader import ArchiveError
+from glasslog_store.search_index import Index
+from glasslog_store.spool import Stage
+from glasslog_store.store import Store
 
 STEP_EVENTS_MAX = 64
 STEP_BYTES = 2 << 20  # of messages, after which a step takes no more: some 50 ms of bodies

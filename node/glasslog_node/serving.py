@@ -25,8 +25,8 @@ from glasslog.agreement.messages import (
 )
 from glasslog.agreement.wire import encode_message, has_form
 from glasslog_node.network.transport import Lane, Transport
-from glasslog_node.store.archive import ArchiveError
-from glasslog_node.store.store import Store
+from glasslog_store.archive_reader import ArchiveError
+from glasslog_store.store import Store
 
 QUEUED_BYTES_MAX = 4 << 20  # per peer: what is read ahead of its connection
 REQUESTS_MAX = 64  # waiting per peer; a peer that asks for more is asked to be patient by silence

@@ -14,7 +14,7 @@ from glasslog_explorer.site import Front, choose_tenure, make_front
 from glasslog_host.errors import OperatingError
 from glasslog_host.files import cannot_read
 from glasslog_node.config import NodeConfig
-from glasslog_node.store.ledger import Ledger
+from glasslog_store.ledger import Ledger
 
 
 class Site:

@@ -33,9 +33,9 @@ from glasslog_host.errors import RequestError, StoreError
 from glasslog_node.batches import Batch, HeldBackError, StatementRefusedError
 from glasslog_node.desk import Acknowledgement, Desk, Run, SubmissionState
 from glasslog_node.durably import await_commit
-from glasslog_node.store.spool import AdoptTip, CloseBlock, SpoolBatch, Stage
-from glasslog_node.store.store import Store
 from glasslog_node.telemetry import Metrics
+from glasslog_store.spool import AdoptTip, CloseBlock, SpoolBatch, Stage
+from glasslog_store.store import Store
 
 Offer = Callable[[Block | HeldBlock], None]
 _HELD_AT_ONCE = 512  # items that the gate judges before the rest of the node has a turn

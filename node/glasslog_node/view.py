@@ -24,7 +24,7 @@ from glasslog_node.condition import Accusation, Cause, NodeStatus, PeerStatus, R
 from glasslog_node.forecast import forecast_full, measure_growth
 from glasslog_node.network.transport import PeerState
 from glasslog_node.runtime import Runtime, now
-from glasslog_node.store.environment import FULL_BYTES, LOW_BYTES, free_bytes, used_bytes
+from glasslog_store.environment import FULL_BYTES, LOW_BYTES, free_bytes, used_bytes
 
 STALLED_SECONDS = 3.0  # there is work, and no height became final: then people want to know why
 STANDSTILL_SECONDS = 60.0  # then clients, too: more than the longest timers of several views

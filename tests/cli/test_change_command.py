@@ -21,7 +21,7 @@ from glasslog_host.candidates import find_key
 from glasslog_host.change_file import load_change, write_change
 from glasslog_host.errors import OperatingError
 from glasslog_host.keys import Purpose, SecretKey, encode_key, key_path
-from glasslog_node.store import Store
+from glasslog_store import Store
 from glasslog_trials.testnet import new_testnet
 from support.change_files import PRESENT, TIP, close, decide
 from support.reconfigurations import candidate_of, make_governed, seed_of

@@ -25,7 +25,7 @@ from glasslog_cli.output import EXIT_BROKEN, EXIT_BUG, EXIT_INTERRUPTED, EXIT_UN
 from glasslog_host.errors import StoreError
 from glasslog_lab.datasets.kernel import describe_kernel
 from glasslog_node.condition import Cause
-from glasslog_node.store import Store
+from glasslog_store import Store
 from glasslog_trials import testnet as testnets
 from glasslog_trials.testnet import new_testnet
 from node.api_world import TOKEN, Api, with_api
@@ -362,7 +362,7 @@ def test_status_of_a_node_that_is_down_says_how_to_start_it_or_that_its_disk_is_
     said = capsys.readouterr().err
     assert said.startswith("CLIENT-01 ")
     assert said.endswith(f": glasslog node run --config {config}\n")
-    monkeypatch.setattr("glasslog_node.store.environment.free_bytes", lambda _: 0)
+    monkeypatch.setattr("glasslog_store.environment.free_bytes", lambda _: 0)
     assert run(["status", "--config", str(config)]) == EXIT_UNABLE
     assert capsys.readouterr().err.startswith("STORE-05 the disk of ")
 

@@ -15,7 +15,7 @@ import pytest
 from glasslog.bundle.making import make_dated_bundle
 from glasslog_cli.__main__ import run
 from glasslog_cli.output import explain
-from glasslog_node.store import Store, create_mark, default_mark_path
+from glasslog_store import Store, create_mark, default_mark_path
 from support.audit_ledger import World, write_tiles_folder
 from support.claims_ledger import Story, root
 from support.paths import TESTS

@@ -26,12 +26,12 @@ from glasslog_node.api.site import site_routes
 from glasslog_node.batches import batch_of
 from glasslog_node.config import NodeConfig, parse_config
 from glasslog_node.indexing import IndexKeeper, Pace
-from glasslog_node.reader import StoreReader
 from glasslog_node.site import Site, open_site
-from glasslog_node.store import Store
 from glasslog_reader.mirror.site import SiteWish
 from glasslog_reader.mirror.syncing import sync_mirror
 from glasslog_reader.sources import open_source
+from glasslog_store import Store
+from glasslog_store.published_log import StoreReader
 from node.api_world import TOKEN, Api, with_api
 from node.author_world import Office, until
 from support.audit_ledger import LAB, make_statement

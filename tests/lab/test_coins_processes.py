@@ -33,8 +33,8 @@ from glasslog_lab.coins import preparing
 from glasslog_lab.coins.beacons import PERIOD_MS, Entered, enter_beacon, keep_hourly
 from glasslog_lab.coins.key import ServingKey
 from glasslog_lab.sealing.vault import Vault
-from glasslog_node.store import Store
 from glasslog_reader.listing import CheckedLog
+from glasslog_store import Store
 from glasslog_trials import testnet as testnets
 from support.running_testnet import run_testnet, wait_until
 from surface.outputs import run_command

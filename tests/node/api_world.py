@@ -20,8 +20,8 @@ from glasslog_node.api.app import node_app, open_listener, public_app, serve
 from glasslog_node.api.node_routes import Writes
 from glasslog_node.api.requests import BodyLimits
 from glasslog_node.condition import Cause, NodeStatus, PeerStatus, State
-from glasslog_node.reader import StoreReader
 from glasslog_node.telemetry import Metrics
+from glasslog_store.published_log import StoreReader
 from node.author_world import Office
 
 TOKEN = "t" * 32

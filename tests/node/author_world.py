@@ -13,9 +13,9 @@ from glasslog.block import Block
 from glasslog.identity import Ed25519Key, Verify, verify_ed25519
 from glasslog.ledger import Tip
 from glasslog.rules import FIRST_TERM, Term
-from glasslog_node.store import Store, create_mark, default_mark_path
 from glasslog_node.submit import Author, AuthorLimits, Signer
 from glasslog_node.telemetry import Metrics
+from glasslog_store import Store, create_mark, default_mark_path
 from node.store_world import World
 from support.complete_blocks import verify_block
 

@@ -19,11 +19,11 @@ from glasslog_node.api.app import node_app, public_app, serve
 from glasslog_node.api.node_routes import Writes
 from glasslog_node.api.requests import BodyLimits
 from glasslog_node.api.scitt import Door, scitt_read_routes, scitt_write_routes
-from glasslog_node.reader import StoreReader
 from glasslog_node.scitt.relay import RelayedService, relay_to
 from glasslog_node.scitt.service import SigningService, TransparencyService
-from glasslog_node.store.index import Index
 from glasslog_node.telemetry import Metrics
+from glasslog_store.published_log import StoreReader
+from glasslog_store.search_index import Index
 from node.api_world import TOKEN, StillNode, bound
 from node.author_world import AUTHOR, Office, until
 

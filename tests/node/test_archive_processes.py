@@ -19,8 +19,8 @@ from glasslog_cli.app import build_app
 from glasslog_host.errors import OperatingError
 from glasslog_host.keys import read_token
 from glasslog_host.log_folder import LogFolder
-from glasslog_node.store import Store
-from glasslog_node.store.archiving import archive_store
+from glasslog_store import Store
+from glasslog_store.archive_writer import archive_store
 from glasslog_trials import testnet as testnets
 from glasslog_trials.bench.replica import make_replica
 from glasslog_trials.fleet import LOG_FILE, Fleet, open_client, open_fleet

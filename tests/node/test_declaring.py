@@ -10,7 +10,7 @@ from glasslog.dating import Followers
 from glasslog.statement import encode_statement
 from glasslog_node.batches import batch_of
 from glasslog_node.declaring import declare_rules, withdrawal_of_rules
-from glasslog_node.store.index import Index
+from glasslog_store.search_index import Index
 from node.author_world import AUTHOR, Office, until
 
 VOTE_KEY = b"\x05" * 32

@@ -20,11 +20,11 @@ from glasslog_node import node as node_module
 from glasslog_node.batches import read_json_batch
 from glasslog_node.changing import ChangeDesk, decide_change
 from glasslog_node.node import timing_of
-from glasslog_node.reader import StoreReader
 from glasslog_node.runtime import Runtime
-from glasslog_node.store.mark import default_mark_path
-from glasslog_node.store.spool import Stage
-from glasslog_node.store.wishes import Wishes
+from glasslog_store.operator_requests import Wishes
+from glasslog_store.published_log import StoreReader
+from glasslog_store.rollback_guard import default_mark_path
+from glasslog_store.spool import Stage
 from glasslog_trials import testnet as testnets
 from node.memory_transport import MemoryHub
 from node.test_runtime import PATIENCE, batch, leaves, publish, reach, running

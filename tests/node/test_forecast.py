@@ -9,7 +9,7 @@ from pathlib import Path
 from glasslog_cli.node.status import describe_status
 from glasslog_node.condition import status_value
 from glasslog_node.forecast import DAY_MS, forecast_full, measure_growth
-from glasslog_node.store import Store, create_mark, default_mark_path
+from glasslog_store import Store, create_mark, default_mark_path
 from node.store_world import World
 from node.test_telemetry import NODE
 

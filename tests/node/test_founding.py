@@ -37,8 +37,8 @@ from glasslog_node.founding import (
     move_governance_key,
     sign_genesis,
 )
-from glasslog_node.store import Store
-from glasslog_node.store.mark import NEW_KEYS, create_mark
+from glasslog_store import Store
+from glasslog_store.rollback_guard import NEW_KEYS, create_mark
 from glasslog_trials import testnet as testnets
 from support.example_counts import few
 from surface.outputs import run_command

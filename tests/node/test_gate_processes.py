@@ -18,7 +18,7 @@ from glasslog_host.errors import OperatingError
 from glasslog_host.keys import read_token
 from glasslog_lab.client import Client
 from glasslog_lab.spool import Spool, pack
-from glasslog_node.store import Store
+from glasslog_store import Store
 from glasslog_trials import testnet as testnets
 from node.scitt_world import signed_statement
 from support.gate_cases import make_faulty, make_run, make_word

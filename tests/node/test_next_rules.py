@@ -12,7 +12,7 @@ from glasslog.agreement.change_file import ChangeFile
 from glasslog.block import decode_header_leaf
 from glasslog.entry import HEADER_START
 from glasslog_node.batches import StatementRefusedError, read_json_batch
-from glasslog_node.store.spool import Stage
+from glasslog_store.spool import Stage
 from glasslog_trials import testnet as testnets
 from node.memory_transport import MemoryHub
 from node.test_epochs import end_epoch

@@ -15,7 +15,7 @@ import httpx
 import pytest
 import trio
 
-from glasslog_node.store.mark import default_mark_path
+from glasslog_store.rollback_guard import default_mark_path
 from glasslog_trials import testnet as testnets
 from glasslog_trials.fleet import Fleet, open_client, open_fleet
 from support.running_testnet import COMMAND, declared, has_settled, wait_until

@@ -22,9 +22,9 @@ from glasslog_host.errors import RequestError
 from glasslog_node.api.app import public_app
 from glasslog_node.api.scitt import scitt_read_routes
 from glasslog_node.batches import read_cose_batch
-from glasslog_node.reader import StoreReader
 from glasslog_node.scitt.service import SigningService, submission_key
-from glasslog_node.store.ledger import Ledger
+from glasslog_store.ledger import Ledger
+from glasslog_store.published_log import StoreReader
 from node.author_world import Office, until
 from node.scitt_world import signed_statement, start
 from support.small_log import ORIGIN, make_policy, seed

@@ -16,9 +16,9 @@ from glasslog_cli.node.recover import describe
 from glasslog_host.errors import OperatingError
 from glasslog_node.batches import read_json_batch
 from glasslog_node.condition import status_value
-from glasslog_node.store import Store, backup_replica, default_mark_path
-from glasslog_node.store.spool import Stage
 from glasslog_node.view import RuntimeView
+from glasslog_store import Store, backup_replica, default_mark_path
+from glasslog_store.spool import Stage
 from glasslog_trials import testnet as testnets
 from node.memory_transport import MemoryHub
 from node.test_runtime import PATIENCE, batch, publish, reach, running

@@ -37,11 +37,11 @@ from glasslog_node.network.transport import Lane, MessageReceived, TransportEven
 from glasslog_node.node import assemble
 from glasslog_node.outbox import Outbox
 from glasslog_node.runtime import Runtime, take_waiting
-from glasslog_node.store.spool import AdoptTip, Stage
-from glasslog_node.store.store import Store
-from glasslog_node.store.wishes import Wishes
 from glasslog_node.telemetry import Metrics
 from glasslog_node.view import RuntimeView
+from glasslog_store.operator_requests import Wishes
+from glasslog_store.spool import AdoptTip, Stage
+from glasslog_store.store import Store
 from glasslog_trials import testnet as testnets
 from node.memory_transport import MemoryHub
 

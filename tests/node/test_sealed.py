@@ -23,8 +23,8 @@ from glasslog.sealing.sealed import compute_commitment, encode_item
 from glasslog.tiles import split_entries
 from glasslog_host.errors import RequestError
 from glasslog_node.batches import StatementRefusedError, batch_of, read_cbor_batch, read_sealed_batch
-from glasslog_node.store.spool import Stage
 from glasslog_node.submit import AuthorLimits
+from glasslog_store.spool import Stage
 from node.api_world import Api, with_api
 from node.author_world import AUTHOR, Office, until
 from node.store_world import statement

@@ -22,7 +22,7 @@ from glasslog_lab.recorder import Memory, Recorder
 from glasslog_lab.recorder.journal import read_journal
 from glasslog_lab.recorder.statements import PUBLISHABLE, RunDetails, journal_statements
 from glasslog_lab.sealing.vault import Vault
-from glasslog_node.store import Store
+from glasslog_store import Store
 from glasslog_trials import testnet as testnets
 from support.audit_ledger import make_statement
 from support.running_testnet import COMMAND, run_testnet, wait_until

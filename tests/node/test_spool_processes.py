@@ -22,7 +22,7 @@ from glasslog.predicates.vocabulary import read_statement
 from glasslog.statement import decode_statement
 from glasslog_lab.recorder import Memory, Recorder
 from glasslog_lab.recorder.journal import read_journal
-from glasslog_node.store import Store
+from glasslog_store import Store
 from glasslog_trials import testnet as testnets
 from support.running_testnet import has_settled
 

@@ -30,25 +30,25 @@ from glasslog_host.log_folder import LogFolder
 from glasslog_node import declaring, serving
 from glasslog_node.api.reads import read_routes
 from glasslog_node.forecast import DAY_MS, measure_growth
-from glasslog_node.reader import StoreReader
 from glasslog_node.serving import Serving
-from glasslog_node.store import (
+from glasslog_store import (
     Index,
     Store,
-    archive,
-    archiving,
+    archive_reader,
+    archive_writer,
     backup_replica,
     create_mark,
     default_mark_path,
     open_replica,
     schema,
 )
-from glasslog_node.store.archive import ArchiveError
-from glasslog_node.store.archiving import archive_store
-from glasslog_node.store.backup import backup_full
-from glasslog_node.store.environment import ALL_NAMES, hold_unopened
-from glasslog_node.store.ledger import Ledger
-from glasslog_node.store.spool import SpoolBatch
+from glasslog_store.archive_reader import ArchiveError
+from glasslog_store.archive_writer import archive_store
+from glasslog_store.backup import backup_full
+from glasslog_store.environment import ALL_NAMES, hold_unopened
+from glasslog_store.ledger import Ledger
+from glasslog_store.published_log import StoreReader
+from glasslog_store.spool import SpoolBatch
 from node import store_world
 from node.memory_transport import MemoryHub
 from node.store_world import World, held, subject_digest, vote
@@ -171,7 +171,12 @@ def test_whatever_moment_ends_a_run_nothing_is_lost(
         patch.setattr(owner, name, kept)
 
     with monkeypatch.context() as patch:
-        for owner, name in ((LogFolder, "write"), (archiving, "_append"), (archiving, "_rewrite"), (Path, "rename")):
+        for owner, name in (
+            (LogFolder, "write"),
+            (archive_writer, "_append"),
+            (archive_writer, "_rewrite"),
+            (Path, "rename"),
+        ):
             keep_after(owner, name)
         archive_store(place.data, place.cold)
     sizes = []
@@ -231,7 +236,7 @@ def test_what_cannot_be_done_leaves_the_store_to_the_byte(place: Place, monkeypa
     refused(place.data / "old", "ARCHIVE-04 .* store's own folder")
     refused(place.cold / "not mounted" / "log", "ARCHIVE-04 there is no folder")
     with monkeypatch.context() as patch:
-        patch.setattr(archiving, "free_bytes", lambda _: 16 << 20)
+        patch.setattr(archive_writer, "free_bytes", lambda _: 16 << 20)
         refused(place.cold, "ARCHIVE-05 16 MiB are free")
     assert not place.cold.exists()
     other = LogFolder(place.cold).put("tile/entries/002", join_entries(place.world.leaves[:256]))
@@ -318,7 +323,7 @@ def test_what_is_wrong_with_the_archive_is_named_and_the_store_goes_on(
 
 def test_an_archive_that_hangs_costs_one_wait(place: Place, monkeypatch: pytest.MonkeyPatch) -> None:
     archive_store(place.data, place.cold)
-    answers, read, asked = threading.Event(), archive._read_file, list[threading.Thread]()
+    answers, read, asked = threading.Event(), archive_reader._read_file, list[threading.Thread]()
 
     def hang(path: Path) -> bytes:
         asked.append(threading.current_thread())
@@ -327,8 +332,8 @@ def test_an_archive_that_hangs_costs_one_wait(place: Place, monkeypatch: pytest.
 
     with Store.open(place.data) as store:
         with monkeypatch.context() as patch:
-            patch.setattr(archive, "_read_file", hang)
-            patch.setattr(archive, "PATIENCE_SECONDS", 0.05)
+            patch.setattr(archive_reader, "_read_file", hang)
+            patch.setattr(archive_reader, "PATIENCE_SECONDS", 0.05)
             for index in (30, 300, 30):
                 with pytest.raises(ArchiveError, match=r"ARCHIVE-01 .* has not answered"):
                     store.entry(index)
@@ -344,18 +349,18 @@ async def test_the_loop_goes_on_while_clients_and_peers_wait_for_the_archive(
     place: Place, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     archive_store(place.data, place.cold)
-    answers, read, asked = threading.Event(), archive._read_file, list[Path]()
+    answers, read, asked = threading.Event(), archive_reader._read_file, list[Path]()
 
     def hang(path: Path) -> bytes:
         asked.append(path)
         answers.wait()
         return read(path)
 
-    monkeypatch.setattr(archive, "_read_file", hang)
+    monkeypatch.setattr(archive_reader, "_read_file", hang)
     block = next(block for block in place.world.blocks.values() if block.header.count == 255)
     request, got = Serve("peer", BlockRequest("lab-a", block.ref.seq, block.ref.seq, block.hash)), list[object]()
     monkeypatch.setattr(serving, "send_message", lambda _transport, _peers, message: got.append(message))
-    with Store.open(place.data) as store, trio.fail_after(archive.PATIENCE_SECONDS / 2):
+    with Store.open(place.data) as store, trio.fail_after(archive_reader.PATIENCE_SECONDS / 2):
         app, peers = Starlette(routes=read_routes(StoreReader(store))), Serving(store, MemoryHub().transport("v0"))
         async with httpx.AsyncClient(transport=httpx.ASGITransport(app)) as client, trio.open_nursery() as nursery:
 

@@ -16,11 +16,11 @@ from glasslog.agreement.effects import OwnVote, PublishedNote
 from glasslog.agreement.messages import VoteKind
 from glasslog.block import Ref
 from glasslog_host.errors import StoreError
-from glasslog_node.store import Store, backup_replica, create_mark, default_mark_path, open_replica
-from glasslog_node.store import backup as backup_module
-from glasslog_node.store.backup import backup_full
-from glasslog_node.store.ledger import Ledger
-from glasslog_node.store.spool import SpoolBatch
+from glasslog_store import Store, backup_replica, create_mark, default_mark_path, open_replica
+from glasslog_store import backup as backup_module
+from glasslog_store.backup import backup_full
+from glasslog_store.ledger import Ledger
+from glasslog_store.spool import SpoolBatch
 from node.store_world import World, held, vote
 from support.paths import TESTS
 
@@ -151,7 +151,7 @@ import sys
 from pathlib import Path
 from typing import Any
 from node.store_world import World
-from glasslog_node.store import Store
+from glasslog_store import Store
 world = World()
 with Store.open(Path(sys.argv[1]), create=True, genesis=world.genesis) as store:
     for height in range(int(sys.argv[2])):

@@ -16,8 +16,8 @@ import pytest
 from glasslog.agreement.effects import CosignIntent, DroppedBlocks, OwnVote, StateRecovered
 from glasslog.agreement.messages import VoteKind
 from glasslog_host.errors import StoreError
-from glasslog_node.store import Store, create_mark, default_mark_path
-from glasslog_node.store.mark import Mark, read_mark
+from glasslog_store import Store, create_mark, default_mark_path
+from glasslog_store.rollback_guard import Mark, read_mark
 from node.store_world import World, held, vote
 from support.paths import TESTS
 
@@ -148,7 +148,7 @@ def test_a_store_whose_making_was_cut_off_is_made_by_the_next_start(tmp_path: Pa
 
 
 def test_a_second_process_cannot_own_the_store(tmp_path: Path, world: World) -> None:
-    code = "import sys; from pathlib import Path; from glasslog_node.store import Store; Store.open(Path(sys.argv[1]))"
+    code = "import sys; from pathlib import Path; from glasslog_store import Store; Store.open(Path(sys.argv[1]))"
     with new_store(tmp_path / "s", world):
         ended = subprocess.run([sys.executable, "-c", code, tmp_path / "s"], capture_output=True, check=False)
     assert b"STORE-08" in ended.stderr
@@ -242,7 +242,7 @@ COMMITTER = """
 import sys
 from pathlib import Path
 from node.store_world import World
-from glasslog_node.store import Store
+from glasslog_store import Store
 world = World()
 with Store.open(Path(sys.argv[1]), create=True, genesis=world.genesis) as store:
     while True:

@@ -9,9 +9,9 @@ import pytest
 
 from glasslog.bundle.making import make_dated_bundle
 from glasslog.bundle.verifying import verify_bundle
-from glasslog_node.store.backup import backup_replica, open_replica
-from glasslog_node.store.mark import create_mark, default_mark_path
-from glasslog_node.store.store import Store
+from glasslog_store.backup import backup_replica, open_replica
+from glasslog_store.rollback_guard import create_mark, default_mark_path
+from glasslog_store.store import Store
 from support.audit_ledger import LAB, World, make_dated_world, make_world
 
 DAY = 86_400_000

@@ -27,7 +27,7 @@ from glasslog.agreement.effects import (
 )
 from glasslog.agreement.messages import VoteKind
 from glasslog.block import Block
-from glasslog_node.store import Store, create_mark, default_mark_path
+from glasslog_store import Store, create_mark, default_mark_path
 from node.store_world import AUTHORS, World, certificate, held, key, signed, vote
 from support.example_counts import few
 

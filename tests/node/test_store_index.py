@@ -10,8 +10,8 @@ import pytest
 
 from glasslog.entry import read_prefix
 from glasslog_host.errors import StoreError
-from glasslog_node.store import Index, Store, create_mark, default_mark_path
-from glasslog_node.store import index as index_module
+from glasslog_store import Index, Store, create_mark, default_mark_path
+from glasslog_store import search_index as index_module
 from node.store_world import AUTHORS, World, subject_digest
 
 

@@ -17,8 +17,8 @@ from glasslog.limits import RUN_HEIGHTS_MAX
 from glasslog.merkle import hash_leaf, verify_consistency, verify_inclusion
 from glasslog.tiles import split_entries
 from glasslog_host.errors import StoreError
-from glasslog_node.store import Store, create_mark, default_mark_path
-from glasslog_node.store.backup import backup_replica, open_replica
+from glasslog_store import Store, create_mark, default_mark_path
+from glasslog_store.backup import backup_replica, open_replica
 from node.store_world import World, certificate, held, split
 
 

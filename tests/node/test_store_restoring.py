@@ -13,10 +13,10 @@ from glasslog.agreement.effects import OwnVote
 from glasslog.agreement.messages import VoteKind
 from glasslog.ledger import Tip
 from glasslog_host.errors import StoreError
-from glasslog_node.store import Store, backup_replica, create_mark, default_mark_path
-from glasslog_node.store.backup import backup_full
-from glasslog_node.store.restoring import stage_copy
-from glasslog_node.store.spool import AdoptTip, SpoolBatch
+from glasslog_store import Store, backup_replica, create_mark, default_mark_path
+from glasslog_store.backup import backup_full
+from glasslog_store.restoring import stage_copy
+from glasslog_store.spool import AdoptTip, SpoolBatch
 from node.store_world import World, vote
 
 WAITS = b"what only the client may read " * 40

@@ -17,8 +17,8 @@ from glasslog.block import Block, build_block
 from glasslog.entry import number_entry
 from glasslog.ledger import Tip
 from glasslog_host.errors import RequestError, StoreError
-from glasslog_node.store import Store, create_mark, default_mark_path
-from glasslog_node.store.spool import AdoptTip, CloseBlock, SpoolBatch, Stage
+from glasslog_store import Store, create_mark, default_mark_path
+from glasslog_store.spool import AdoptTip, CloseBlock, SpoolBatch, Stage
 from node.store_world import World, held
 from support.example_counts import few
 

@@ -29,8 +29,8 @@ from glasslog_node.batches import (
     read_json_batch,
     read_ndjson_batch,
 )
-from glasslog_node.store.spool import AdoptTip, Stage
 from glasslog_node.submit import AuthorLimits
+from glasslog_store.spool import AdoptTip, Stage
 from node.author_world import AUTHOR, LIMITS, Office, numbers, until
 from node.store_world import statement
 from support.example_counts import few

@@ -19,8 +19,8 @@ from glasslog_node import view as views
 from glasslog_node.condition import NodeStatus, State
 from glasslog_node.network.transport import PeerState
 from glasslog_node.runtime import Runtime, now
-from glasslog_node.store.store import Store
 from glasslog_node.view import RuntimeView
+from glasslog_store.store import Store
 from glasslog_trials import testnet as testnets
 from node.memory_transport import MemoryHub
 from node.test_runtime import PATIENCE, publish, running

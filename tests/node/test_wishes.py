@@ -11,7 +11,7 @@ import pytest
 from glasslog.agreement.effects import ApplyChange, Cosigned, Drain
 from glasslog.agreement.messages import Cosignature
 from glasslog_host.errors import OperatingError
-from glasslog_node.store.wishes import Wishes
+from glasslog_store.operator_requests import Wishes
 from support.change_files import PRESENT, decide
 from support.reconfigurations import candidate_of
 

@@ -14,8 +14,8 @@ from pathlib import Path
 from glasslog.audit import audit
 from glasslog.bundle.verifying import read_policy
 from glasslog_host.errors import OperatingError
-from glasslog_node.store import Store, create_mark, default_mark_path
 from glasslog_reader.sources import open_source
+from glasslog_store import Store, create_mark, default_mark_path
 from support.audit_ledger import LAB, OTHER_LAB, World
 
 

@@ -21,10 +21,10 @@ from glasslog.audit import Report, audit
 from glasslog.bundle.making import make_bundle
 from glasslog.bundle.verifying import verify_bundle
 from glasslog_host.errors import OperatingError, StoreError
-from glasslog_node.store import Store, backup_replica, create_mark, default_mark_path, open_replica, schema
-from glasslog_node.store.environment import open_environment
-from glasslog_node.store.ledger import Ledger
 from glasslog_reader.sources import open_source
+from glasslog_store import Store, backup_replica, create_mark, default_mark_path, open_replica, schema
+from glasslog_store.environment import open_environment
+from glasslog_store.ledger import Ledger
 from support.audit_ledger import LAB, OTHER_LAB, World, flip, make_world, write_tiles_folder
 from support.paths import TESTS
 from support.stored_ledger import write_store

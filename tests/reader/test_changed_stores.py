@@ -10,11 +10,11 @@ from glasslog.audit import Verdict, audit
 from glasslog.bundle.making import make_bundle, make_dated_bundle
 from glasslog.light.epochs import follow_policy
 from glasslog_cli.node.restore import follow_copy
-from glasslog_node.store.mark import create_mark, default_mark_path
-from glasslog_node.store.store import Store
 from glasslog_reader.mirror.syncing import sync_mirror
 from glasslog_reader.sources import open_source
 from glasslog_reader.sources.reader import SourceReader
+from glasslog_store.rollback_guard import create_mark, default_mark_path
+from glasslog_store.store import Store
 from support.audit_ledger import LAB, World, make_validator
 
 

@@ -17,11 +17,11 @@ from glasslog.errors import ProofError
 from glasslog_api.proving import make_from_log
 from glasslog_cli.__main__ import run
 from glasslog_node.api.app import public_app, serve
-from glasslog_node.reader import StoreReader
-from glasslog_node.store import Store, create_mark, default_mark_path
-from glasslog_node.store.backup import backup_replica
 from glasslog_reader.mirror.syncing import sync_mirror
 from glasslog_reader.sources import open_source
+from glasslog_store import Store, create_mark, default_mark_path
+from glasslog_store.backup import backup_replica
+from glasslog_store.published_log import StoreReader
 from node.api_world import bound
 from support.audit_ledger import LAB, World, make_dated_world, make_world, write_tiles_folder
 

@@ -23,9 +23,9 @@ from glasslog.bundle.making import make_bundle, make_dated_bundle
 from glasslog_host.errors import OperatingError
 from glasslog_host.genesis import found_network, print_genesis
 from glasslog_node.api.app import public_app, serve
-from glasslog_node.reader import StoreReader
-from glasslog_node.store import Store, create_mark, default_mark_path
 from glasslog_reader.light import Claim, ForkError, LightClient, LightError, RollbackError, UnknowableError
+from glasslog_store import Store, create_mark, default_mark_path
+from glasslog_store.published_log import StoreReader
 from node.api_world import bound
 from support.audit_ledger import LAB, World, flip, write_tiles_folder
 from support.forked_ledger import make_branches

@@ -28,10 +28,10 @@ from glasslog_cli.app import build_app
 from glasslog_cli.reading.list import ENTRY_COLUMNS, to_row, write_csv
 from glasslog_host.errors import OperatingError
 from glasslog_host.files import hold_lock
-from glasslog_node.store import Index, Store, create_mark, default_mark_path
-from glasslog_node.store.store import OWNER_FILE
 from glasslog_reader.listing import CheckedLog, Listed, Wanted, list_entries
 from glasslog_reader.sources import open_source
+from glasslog_store import Index, Store, create_mark, default_mark_path
+from glasslog_store.store import OWNER_FILE
 from support.audit_ledger import LAB, OTHER_LAB, START, World, make_sealed_entry, write_tiles_folder
 
 DAY = 86_400_000

@@ -27,10 +27,10 @@ from glasslog.entry import StatementEntry, decode_leaf
 from glasslog.errors import ProofError
 from glasslog.note import Note
 from glasslog.tiles import entries_path, split_entries, tile_path
-from glasslog_node.store import Store, create_mark, default_mark_path
 from glasslog_reader.mirror.syncing import sync_mirror
 from glasslog_reader.sources import open_source
 from glasslog_reader.sources.tlog import BUNDLE_BYTES_MAX, TilesFolder
+from glasslog_store import Store, create_mark, default_mark_path
 from support.audit_ledger import LAB, World, flip, write_tiles_folder
 from support.claims_ledger import Story, root
 from support.forked_ledger import make_branches

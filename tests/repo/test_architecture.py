@@ -91,8 +91,8 @@ def test_impurity_is_found(planted: str) -> None:
         ("glasslog.errors", "glasslog_lab"),
         ("glasslog_host", "glasslog_node"),
         ("glasslog_lab", "glasslog_node"),
-        ("glasslog_node.store", "glasslog_lab"),
-        ("glasslog_node.store", "glasslog_node.api"),
+        ("glasslog_store", "glasslog_lab"),
+        ("glasslog_store", "glasslog_node.api"),
     ],
 )
 def test_planted_import_breaks_a_contract(tmp_path: Path, importer: str, imported: str) -> None:

@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Any
 
 from glasslog_node.config import parse_config
-from glasslog_node.store.witness_config import WitnessSettings
+from glasslog_store.witness_config import WitnessSettings
 from support.paths import SPECS
 from surface.settings import describe_settings
 

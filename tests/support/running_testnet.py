@@ -13,7 +13,7 @@ from pathlib import Path
 
 from glasslog.dating import follower_of_clock_rule
 from glasslog_host.errors import StoreError
-from glasslog_node.store import Store
+from glasslog_store import Store
 from glasslog_trials import testnet as testnets
 
 COMMAND = [sys.executable, "-m", "glasslog_node"]

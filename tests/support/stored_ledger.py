@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from glasslog_node.store import Store, create_mark, default_mark_path
+from glasslog_store import Store, create_mark, default_mark_path
 from support.audit_ledger import World
 
 

@@ -21,7 +21,7 @@ from glasslog_host.errors import OperatingError
 from glasslog_host.genesis import NetworkGenesis, found_network, load_genesis, parse_genesis, print_genesis
 from glasslog_host.keys import Purpose, decode_token, read_key, read_private_file
 from glasslog_node.node import make_transport, validator_keys
-from glasslog_node.store import Store
+from glasslog_store import Store
 from glasslog_trials import testnet as testnets
 from glasslog_trials.fleet import THIS
 from glasslog_trials.testnet import JURISDICTIONS, load_testnet, new_testnet

@@ -24,8 +24,8 @@ from glasslog_host.errors import RequestError, as_operating, refuse
 from glasslog_host.files import is_held
 from glasslog_node.changing import begin_change, check_past, open_log
 from glasslog_node.config import NodeConfig, load_config
-from glasslog_node.store.store import OWNER_FILE
-from glasslog_node.store.wishes import Wishes
+from glasslog_store.operator_requests import Wishes
+from glasslog_store.store import OWNER_FILE
 
 _NOW = "For a repair: close at once, without waiting for the log to rest."
 _UNDO = "Take it back, as long as this validator has not closed."

@@ -24,7 +24,7 @@ from glasslog_host.governance import Governance, describe_token_key, open_govern
 from glasslog_host.keys import Purpose, key_path
 from glasslog_node.changing import begin_change, decide_change, open_log
 from glasslog_node.config import NodeConfig, load_config
-from glasslog_node.store.mark import adopt_mark, create_mark, default_mark_path
+from glasslog_store.rollback_guard import adopt_mark, create_mark, default_mark_path
 
 CONFIG_HELP = "Your node's configuration file."
 _FILES = "Files to join; the first is written again where no --output is named."

@@ -15,7 +15,7 @@ from glasslog_host.commands import spell_command
 from glasslog_node.config import load_config
 
 if TYPE_CHECKING:
-    from glasslog_node.store.archiving import Archived
+    from glasslog_store.archive_writer import Archived
 
 _BELOW_HELP = "Only entries below this log index; left out: all that are published."
 
@@ -30,7 +30,7 @@ def command(
 
     Run it again to move more, or with another DIR to move the archive. Older software refuses the store afterwards.
     """
-    from glasslog_node.store.archiving import archive_store
+    from glasslog_store.archive_writer import archive_store
 
     data = load_config(config).data
     with show_progress("archiving", "archived") as progress:

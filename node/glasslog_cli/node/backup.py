@@ -20,8 +20,8 @@ def command(
     json: Annotated[bool, typer.Option("--json", help="Print one JSON object.")] = False,
 ) -> None:
     """Copy a node's replica, consistent and complete, also while the node runs."""
-    from glasslog_node.store.backup import backup_full, backup_replica
-    from glasslog_node.store.store import Store
+    from glasslog_store.backup import backup_full, backup_replica
+    from glasslog_store.store import Store
 
     with Store.open(load_config(config).data, readonly=True) as store:
         if full:

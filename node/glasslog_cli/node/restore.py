@@ -33,8 +33,8 @@ def command(
     """Put a copy of the log in the place of a store that was lost. It is audited first, and overwrites nothing."""
     from glasslog.policy import make_policy
     from glasslog_host.genesis import load_genesis
-    from glasslog_node.store.restoring import stage_copy
     from glasslog_reader.files import load_policy
+    from glasslog_store.restoring import stage_copy
 
     settings = load_config(config)
     network = load_genesis(settings.genesis)

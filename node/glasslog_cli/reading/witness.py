@@ -26,7 +26,7 @@ from glasslog_reader.sources import Upstream, open_source
 from glasslog_reader.sources.reader import SourceReader, read_published
 
 if TYPE_CHECKING:
-    from glasslog_node.store.witness_config import Witnessing
+    from glasslog_store.witness_config import Witnessing
 
 _CONFIG_HELP = "A file with a [witnessing] table: the node's configuration, or one of its own."
 _JSON_HELP = "Print one JSON object."
@@ -51,10 +51,10 @@ def feed(
     from glasslog_host.genesis import load_genesis
     from glasslog_host.log_folder import LogFolder
     from glasslog_node.config import load_config, load_witnessing
-    from glasslog_node.store.store import Store
     from glasslog_node.telemetry import configure_logging
     from glasslog_reader.witnessing.feeding import Feeder
     from glasslog_reader.witnessing.published import of_source, of_store
+    from glasslog_store.store import Store
 
     if (source is None) != (output is None):
         refuse("WITNESS-10", "--from and --output go together")

@@ -30,10 +30,10 @@ from glasslog_node.api.reads import read_routes
 from glasslog_node.api.scitt import scitt_read_routes
 from glasslog_node.api.site import site_routes
 from glasslog_node.config import NodeConfig
-from glasslog_node.reader import StoreReader
 from glasslog_node.scitt.relay import relay_to
 from glasslog_node.site import open_site
-from glasslog_node.store.store import Store
+from glasslog_store.published_log import StoreReader
+from glasslog_store.store import Store
 
 _BACKLOG = 256
 

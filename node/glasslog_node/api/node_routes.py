@@ -28,9 +28,9 @@ from glasslog_node.batches import read_batch
 from glasslog_node.condition import NodeStatus, cause_value, status_value
 from glasslog_node.desk import Desk, SubmissionState, state_value
 from glasslog_node.network.sockets import acquire
-from glasslog_node.reader import StoreReader
-from glasslog_node.store.spool import Stage
 from glasslog_node.telemetry import METRICS_CONTENT_TYPE, Metrics
+from glasslog_store.published_log import StoreReader
+from glasslog_store.spool import Stage
 
 BODIES_AT_ONCE = 8  # bounds the memory that bodies take: this many times the body limit
 _JSON = json.JSONEncoder(ensure_ascii=False)

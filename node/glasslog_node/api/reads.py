@@ -33,7 +33,7 @@ from glasslog_host.log_folder import LogFolder
 from glasslog_node.api.problems import PUBLIC
 from glasslog_node.api.requests import read_number
 from glasslog_node.aside import read_aside
-from glasslog_node.reader import StoreReader
+from glasslog_store.published_log import StoreReader
 
 IMMUTABLE = {"cache-control": "public, max-age=31536000, immutable", **PUBLIC}
 CHANGING = {"cache-control": "no-cache", **PUBLIC}  # to be kept, and asked about each time

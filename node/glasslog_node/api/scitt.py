@@ -44,8 +44,8 @@ from glasslog_node.scitt.service import (
     prove_inclusion,
     submission_key,
 )
-from glasslog_node.store.ledger import Ledger
-from glasslog_node.store.spool import Stage
+from glasslog_store.ledger import Ledger
+from glasslog_store.spool import Stage
 
 _HEADERS = {"cache-control": "no-store", **PUBLIC}
 _WAIT = re.compile(r"(?:^|[,;\s])wait\s*=\s*\"?([0-9]{1,6})", re.IGNORECASE)  # Prefer: wait=10 (RFC 7240)

@@ -20,7 +20,7 @@ from glasslog_host.errors import RequestError
 from glasslog_host.node_address import UNIX_PREFIX
 from glasslog_host.plain_http import NO_TLS
 from glasslog_node.scitt.service import Registration, TransparencyService
-from glasslog_node.store.ledger import Ledger
+from glasslog_store.ledger import Ledger
 
 PAUSE_SECONDS = 0.02  # between two questions of a kind: at most 50 a second, each about a millisecond of the node's
 WAITING_MAX = 64

@@ -17,8 +17,8 @@ from glasslog.scitt.receipt import CONSISTENCY, INCLUSION, CoseReceipt, sign_roo
 from glasslog_host.errors import RequestError
 from glasslog_node.aside import read_entry
 from glasslog_node.desk import Desk
-from glasslog_node.store.index import Index
-from glasslog_node.store.ledger import Ledger
+from glasslog_store.ledger import Ledger
+from glasslog_store.search_index import Index
 
 ROOTS_KEPT = 64  # receipts of one statement are asked of several validators at one size, within seconds
 CANDIDATES_MAX = 64

@@ -18,13 +18,13 @@ from glasslog.ledger import Tip
 from glasslog.tiles import Edge
 from glasslog_host.errors import StoreError
 from glasslog_host.files import is_held
-from glasslog_node.reader import make_hand_over
-from glasslog_node.store import schema
-from glasslog_node.store.backup import open_replica
-from glasslog_node.store.environment import open_environment, store_exists
-from glasslog_node.store.index import INDEX_SUFFIX, Index
-from glasslog_node.store.ledger import Ledger, seek
-from glasslog_node.store.store import OWNER_FILE
+from glasslog_store import schema
+from glasslog_store.backup import open_replica
+from glasslog_store.environment import open_environment, store_exists
+from glasslog_store.ledger import Ledger, seek
+from glasslog_store.published_log import make_hand_over
+from glasslog_store.search_index import INDEX_SUFFIX, Index
+from glasslog_store.store import OWNER_FILE
 
 _VIEW_MAX = (1 << 64) - 1
 _CHUNK_BYTES = 1 << 18  # copied out in one read transaction, a block at least: who looks for one leaf reads no more

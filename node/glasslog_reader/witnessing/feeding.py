@@ -24,8 +24,8 @@ from glasslog.witnessing import ANSWER_BYTES_MAX, add_cosignatures, format_reque
 from glasslog_host.errors import ForkedError, OperatingError, refuse
 from glasslog_host.log_folder import LogFolder
 from glasslog_host.web import Answer, UnansweredError, ask
-from glasslog_node.store.witness_config import Witnessing, WitnessSettings
 from glasslog_reader.witnessing.published import Growth, Log, list_silent, prove_growth, read_note
+from glasslog_store.witness_config import Witnessing, WitnessSettings
 
 ANSWER_SECONDS_MAX = 15.0
 RETRY_SECONDS_MAX = 3_600.0

@@ -17,10 +17,10 @@ from glasslog.membership import read_genesis
 from glasslog.merkle import EMPTY_ROOT
 from glasslog.note import Note
 from glasslog.tiles import HashReader, split_entries, tile_width
-from glasslog_node.store.ledger import Ledger
 from glasslog_reader.sources import Upstream, open_source
 from glasslog_reader.sources.reader import SourceReader
 from glasslog_reader.sources.replica import ReplicaFolder
+from glasslog_store.ledger import Ledger
 
 
 @dataclass(frozen=True)

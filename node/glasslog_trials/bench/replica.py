@@ -25,7 +25,7 @@ from glasslog.policy import make_policy
 from glasslog.statement import STATEMENT_TYPE, encode_statement
 from glasslog_host.errors import OperatingError
 from glasslog_host.genesis import NetworkGenesis, found_network
-from glasslog_node.store import Store, create_mark, default_mark_path
+from glasslog_store import Store, create_mark, default_mark_path
 
 NETWORK = "bench.example"
 AUTHOR = "lab-1.example"

@@ -28,7 +28,7 @@ from glasslog_host.keys import Purpose, read_key
 from glasslog_node.network.libp2p import Libp2pTransport
 from glasslog_node.network.transport import Lane, PeerConnected
 from glasslog_node.node import make_transport, validator_keys
-from glasslog_node.store.store import Store
+from glasslog_store.store import Store
 from glasslog_trials.demo.acting import PATIENCE_SECONDS, Ended, glasslog, run
 from glasslog_trials.demo.scene import Scene
 from glasslog_trials.demo.training import PROGRAM, replay

@@ -29,8 +29,8 @@ from glasslog.predicates.training_segment import TrainingSegment
 from glasslog.predicates.values import HEAD, RECORDS, STATEMENT, TENSORS, Commitment, Resource
 from glasslog.statement import Statement, decode_statement, from_json
 from glasslog_host.errors import OperatingError
-from glasslog_node.reader import StoreReader
-from glasslog_node.store import Index, Store
+from glasslog_store import Index, Store
+from glasslog_store.published_log import StoreReader
 from glasslog_trials.demo.acting import glasslog
 
 _PROCESSES_MAX = 4

@@ -24,7 +24,7 @@ from glasslog.membership import read_genesis
 from glasslog.merkle import EMPTY_ROOT, hash_children, hash_leaf
 from glasslog.predicates.evidence import EVIDENCE_TYPE, read_evidence
 from glasslog.statement import decode_statement
-from glasslog_node.store.store import Store
+from glasslog_store.store import Store
 from glasslog_trials.bench.gauges import anonymous_rss
 from glasslog_trials.fleet import Fleet, open_client
 from glasslog_trials.testnet import Testnet

@@ -15,8 +15,8 @@ from random import Random
 import trio
 
 from glasslog_cli.output import EXIT_AGAIN
-from glasslog_node.store.mark import create_mark, default_mark_path
-from glasslog_node.store.store import Store
+from glasslog_store.rollback_guard import create_mark, default_mark_path
+from glasslog_store.store import Store
 from system.chaos.links import Weather
 from system.chaos.rig import PATIENCE, Node, last_event, log_of, until, wait_for_growth
 from system.chaos.world import World, fill_disk, free_disk, make_twin, set_clock

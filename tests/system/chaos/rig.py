@@ -21,7 +21,7 @@ from glasslog.dating import follower_of_clock_rule
 from glasslog.merkle import hash_leaves, root
 from glasslog.statement import STATEMENT_TYPE, encode_statement
 from glasslog_host.keys import read_token
-from glasslog_node.store.store import Store
+from glasslog_store.store import Store
 from glasslog_trials.fleet import LOG_FILE, Fleet, open_client, open_fleet
 from glasslog_trials.testnet import Testnet, TestnetNode, new_testnet
 

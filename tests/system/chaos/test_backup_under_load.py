@@ -9,7 +9,7 @@ from pathlib import Path
 import trio
 
 from glasslog.merkle import hash_leaves, root
-from glasslog_node.store.store import Store
+from glasslog_store.store import Store
 from system.chaos.rig import (
     Load,
     Node,

@@ -17,8 +17,8 @@ import trio
 
 from glasslog_cli.output import EXIT_AGAIN
 from glasslog_host.keys import Purpose, key_path
-from glasslog_node.store import schema
-from glasslog_node.store.store import Store
+from glasslog_store import schema
+from glasslog_store.store import Store
 from system.chaos.rig import Answer, Node, found, glasslog
 
 UNABLE = 2

@@ -15,7 +15,7 @@ import pytest
 import trio
 
 from glasslog.merkle import hash_leaves, root
-from glasslog_node.store.store import Store
+from glasslog_store.store import Store
 from glasslog_trials.fleet import Fleet
 from system.chaos.campaign import FULL, schedule
 from system.chaos.faults import FAULTS, KILLS, LINKS, PARTITIONS

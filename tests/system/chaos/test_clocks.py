@@ -17,7 +17,7 @@ from pathlib import Path
 import pytest
 
 from glasslog.dating import DATE_WITHIN_SECONDS, show_time
-from glasslog_node.store.store import Store
+from glasslog_store.store import Store
 from glasslog_trials import testnet as testnets
 from glasslog_trials.fleet import Fleet
 from surface.stored import RELEASE

@@ -13,7 +13,7 @@ import trio
 from glasslog.agreement.messages import BlockRequest, CertificateRequest, RunRequest, Status
 from glasslog.agreement.wire import encode_message
 from glasslog_node.network.transport import Lane
-from glasslog_node.store.store import Store
+from glasslog_store.store import Store
 from glasslog_trials.bench.gauges import anonymous_rss
 from glasslog_trials.fleet import Fleet, open_client
 from system.chaos.mallory import OVERSIZED, Mallory

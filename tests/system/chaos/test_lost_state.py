@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from glasslog_node.store.mark import default_mark_path
-from glasslog_node.store.store import Store
+from glasslog_store.rollback_guard import default_mark_path
+from glasslog_store.store import Store
 from glasslog_trials.fleet import Fleet
 from system.chaos.rig import (
     PATIENCE,

@@ -18,7 +18,7 @@ from pathlib import Path
 import trio
 
 from glasslog_node.config import load_config
-from glasslog_node.store.mark import default_mark_path
+from glasslog_store.rollback_guard import default_mark_path
 from glasslog_trials.fleet import LOG_FILE, Fleet
 from glasslog_trials.testnet import Testnet, load_testnet
 from support.paths import ROOT

@@ -17,7 +17,7 @@ from glasslog.errors import ProtocolError
 from glasslog_node import config
 from glasslog_node.api import reads
 from glasslog_node.network import frames, yamux
-from glasslog_node.store import schema
+from glasslog_store import schema
 from system.fuzz.corpus import read_folder
 from system.fuzz.engines import COUNTERS, Recorder, run_own
 from system.fuzz.registry import TARGETS

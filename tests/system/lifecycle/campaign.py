@@ -17,7 +17,7 @@ from pathlib import Path
 
 import trio
 
-from glasslog_node.store.store import Store
+from glasslog_store.store import Store
 from system.chaos.campaign import write_report
 from system.chaos.rig import Load, check_exactly_once, settle
 from system.chaos.test_clocks import unpack_release

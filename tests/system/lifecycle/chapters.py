@@ -8,7 +8,7 @@ from collections.abc import Awaitable, Callable
 
 from glasslog.entry import Role
 from glasslog_host.candidates import MEMBER_KEYS
-from glasslog_node.store.store import Store
+from glasslog_store.store import Store
 from glasslog_trials.testnet import load_testnet
 from system.chaos.rig import Load, kill
 from system.chaos.world import MixedFleet

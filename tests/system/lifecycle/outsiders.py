@@ -20,7 +20,7 @@ from glasslog.scitt.transparent import CWT_CLAIMS, ISS, SUB
 from glasslog_host.genesis import load_genesis
 from glasslog_host.keys import Purpose, read_key
 from glasslog_node.node import make_transport
-from glasslog_node.store.store import Store
+from glasslog_store.store import Store
 from glasslog_trials.fleet import open_client
 from system.chaos.rig import PATIENCE, peer_faults, statement_of, until
 from system.lifecycle.door import LAB

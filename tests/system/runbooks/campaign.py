@@ -16,7 +16,7 @@ from pathlib import Path
 
 import trio
 
-from glasslog_node.store.store import Store
+from glasslog_store.store import Store
 from glasslog_trials.testnet import Testnet, load_testnet, new_testnet
 from system.chaos.campaign import write_report
 from system.chaos.rig import (

@@ -18,9 +18,9 @@ import trio
 from glasslog.light.refusals import LightError
 from glasslog.merkle import hash_leaves, root
 from glasslog_node.config import load_config
-from glasslog_node.store.environment import DATA_FILE
-from glasslog_node.store.store import Store
 from glasslog_reader.light import LightClient
+from glasslog_store.environment import DATA_FILE
+from glasslog_store.store import Store
 from glasslog_trials.testnet import _free_ports
 from system.chaos.rig import Node, stop, until, wait_for_growth
 from system.chaos.test_clocks import DAY

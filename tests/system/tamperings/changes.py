@@ -21,9 +21,9 @@ from glasslog.bundle.verifying import verify_bundle
 from glasslog.errors import ProtocolError
 from glasslog.tiles import join_entries, split_entries
 from glasslog_host.errors import OperatingError
-from glasslog_node.store import Store, create_mark, default_mark_path
-from glasslog_node.store.environment import LedgerDatabases, open_environment
 from glasslog_reader.sources import open_source
+from glasslog_store import Store, create_mark, default_mark_path
+from glasslog_store.environment import LedgerDatabases, open_environment
 from support.audit_ledger import LAB, ORIGIN, OTHER_LAB, World, flip
 from system.tamperings.published import ServedFiles, files_of
 

@@ -26,9 +26,9 @@ from glasslog_node.api.requests import BodyLimits, read_number
 from glasslog_node.batches import Batch, read_cbor_batch, read_cose_batch, read_json_batch, read_ndjson_batch
 from glasslog_node.condition import NodeStatus, PeerStatus, State
 from glasslog_node.desk import Acknowledgement, Desk, Run, SubmissionState
-from glasslog_node.reader import StoreReader
-from glasslog_node.store.spool import Stage
 from glasslog_node.telemetry import Metrics
+from glasslog_store.published_log import StoreReader
+from glasslog_store.spool import Stage
 from system.fuzz import specimens
 from system.fuzz.mutators import mutate_bytes, mutate_cbor, mutate_json
 from system.fuzz.target import Target, accepted, fields, texts

@@ -19,9 +19,9 @@ from glasslog_host.keys import Purpose, SecretKey, decode_key, decode_token, enc
 from glasslog_host.node_address import is_loopback
 from glasslog_host.texts import plain_lines
 from glasslog_node.config import load_config
-from glasslog_node.store import mark, schema, spool
 from glasslog_reader.files import read_note_file
 from glasslog_reader.sources.tlog import TlogSource
+from glasslog_store import rollback_guard, schema, spool
 from system.fuzz import specimens
 from system.fuzz.mutators import make_line_mutator, mutate_cbor
 from system.fuzz.target import Target, accepted, fields
@@ -77,10 +77,10 @@ def run_token(data: bytes) -> None:
 
 
 def run_mark(data: bytes) -> None:
-    found = mark.read_mark(MemoryPath.of(data), b"\x01" * 32)
+    found = rollback_guard.read_mark(MemoryPath.of(data), b"\x01" * 32)
     if found is not None:
         slots = [data[:128], data[128:256]]
-        assert mark._slot(found) in slots, "a mark that nobody wrote"
+        assert rollback_guard._slot(found) in slots, "a mark that nobody wrote"
 
 
 def run_rows(data: bytes) -> None:
@@ -273,7 +273,7 @@ TARGETS = (
     Target(
         "mark",
         run_mark,
-        lambda: [b"".join(mark._slot(mark.Mark(b"\x01" * 32, number)) for number in (6, 7))],
+        lambda: [b"".join(rollback_guard._slot(rollback_guard.Mark(b"\x01" * 32, number)) for number in (6, 7))],
         mutators=(make_line_mutator(),),
         size_max=300,
     ),

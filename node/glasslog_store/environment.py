@@ -19,7 +19,7 @@ from lmdb import _Database as Handle  # pyright: ignore[reportPrivateUsage] - th
 
 from glasslog.errors import ProtocolError
 from glasslog_host.errors import StoreError
-from glasslog_node.store import schema
+from glasslog_store import schema
 
 MAP_BYTES = 1 << 40  # address space, not disk: the file grows as it is filled
 READERS_MAX = 510

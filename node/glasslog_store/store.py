@@ -22,12 +22,12 @@ from glasslog.limits import BLOCK_BYTES_MAX, BLOCK_ENTRIES_MAX
 from glasslog.membership import read_genesis
 from glasslog.tiles import join_entries
 from glasslog_host.errors import StoreError
-from glasslog_node.store import closing, schema
-from glasslog_node.store.environment import Environment, ReadTxn, WriteTxn, open_environment, store_errors, store_exists
-from glasslog_node.store.ledger import Ledger, seek
-from glasslog_node.store.mark import MarkFile, default_mark_path, read_mark
-from glasslog_node.store.records import apply_records, load, put_tiles
-from glasslog_node.store.spool import (
+from glasslog_store import closing, schema
+from glasslog_store.environment import Environment, ReadTxn, WriteTxn, open_environment, store_errors, store_exists
+from glasslog_store.ledger import Ledger, seek
+from glasslog_store.records import apply_records, load, put_tiles
+from glasslog_store.rollback_guard import MarkFile, default_mark_path, read_mark
+from glasslog_store.spool import (
     ClosedBlock,
     SpoolBatch,
     SpoolDepth,
@@ -38,7 +38,7 @@ from glasslog_node.store.spool import (
     batch_items,
     read_submission,
 )
-from glasslog_node.store.writer import Writer
+from glasslog_store.writer import Writer
 
 OWNER_FILE = "owner.lock"
 

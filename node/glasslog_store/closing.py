@@ -8,9 +8,9 @@ from dataclasses import replace
 from glasslog.block import Ref, decode_header_leaf
 from glasslog.ledger import Tip
 from glasslog_host.errors import RequestError
-from glasslog_node.store import schema
-from glasslog_node.store.environment import Databases, ReadTxn, WriteTxn
-from glasslog_node.store.spool import (
+from glasslog_store import schema
+from glasslog_store.environment import Databases, ReadTxn, WriteTxn
+from glasslog_store.spool import (
     KEY_BYTES_MAX,
     AdoptTip,
     CloseBlock,

@@ -12,8 +12,8 @@ from glasslog.agreement.wire import decode_proposal
 from glasslog.limits import RUN_HEIGHTS_MAX
 from glasslog.membership import Membership, read_genesis, read_members
 from glasslog.tiles import split_entries
-from glasslog_node.store import schema
-from glasslog_node.store.environment import LedgerDatabases, ReadTxn
+from glasslog_store import schema
+from glasslog_store.environment import LedgerDatabases, ReadTxn
 
 
 def read_epochs(txn: ReadTxn, db: LedgerDatabases) -> tuple[Epoch, ...]:

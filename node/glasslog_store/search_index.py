@@ -18,9 +18,9 @@ import lmdb
 from glasslog.block import Ref
 from glasslog.entry import SIGNED_START, STATEMENT_START
 from glasslog.tiles import split_entries
-from glasslog_node.store import schema
-from glasslog_node.store.environment import Database, store_errors
-from glasslog_node.store.ledger import Ledger, Span
+from glasslog_store import schema
+from glasslog_store.environment import Database, store_errors
+from glasslog_store.ledger import Ledger, Span
 
 INDEX_SUFFIX = ".index"  # of its folder, which lies beside the store's
 _MAP_BYTES = 1 << 40

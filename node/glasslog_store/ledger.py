@@ -38,10 +38,10 @@ from glasslog.limits import BLOCK_ENTRIES_MAX, MESSAGE_BYTES_MAX, RUN_HEIGHTS_MA
 from glasslog.membership import list_validators
 from glasslog.tiles import TILE_WIDTH, Edge, HashReader, join_entries, split_entries
 from glasslog_host.errors import StoreError
-from glasslog_node.store import schema
-from glasslog_node.store.archive import Archive
-from glasslog_node.store.environment import Database, Environment, LedgerDatabases, ReadTxn
-from glasslog_node.store.epochs import find_ending, read_decision, read_epochs, read_handover
+from glasslog_store import schema
+from glasslog_store.archive_reader import Archive
+from glasslog_store.environment import Database, Environment, LedgerDatabases, ReadTxn
+from glasslog_store.epochs import find_ending, read_decision, read_epochs, read_handover
 
 CHUNK_BYTES = 4 << 20  # copied out in one read transaction: a few milliseconds
 _PLACES_MAX = 1_000  # of blocks, read in one transaction

@@ -16,11 +16,11 @@ from pathlib import Path
 
 from glasslog_host.errors import StoreError
 from glasslog_host.files import hold_lock, sync_folder
-from glasslog_node.store.backup import backup_full, backup_replica, open_replica
-from glasslog_node.store.closing import read_counters, read_own_chain
-from glasslog_node.store.environment import DATA_FILE, store_errors, store_exists
-from glasslog_node.store.ledger import Ledger
-from glasslog_node.store.store import OWNER_FILE
+from glasslog_store.backup import backup_full, backup_replica, open_replica
+from glasslog_store.closing import read_counters, read_own_chain
+from glasslog_store.environment import DATA_FILE, store_errors, store_exists
+from glasslog_store.ledger import Ledger
+from glasslog_store.store import OWNER_FILE
 
 _STAGING = ".restored"
 

@@ -21,9 +21,9 @@ from glasslog.tiles import TILE_WIDTH, entries_path, split_entries
 from glasslog_host.errors import StoreError
 from glasslog_host.files import cannot_write, sync_folder
 from glasslog_host.log_folder import LogFolder
-from glasslog_node.store import schema
-from glasslog_node.store.archive import Archive, match_tile
-from glasslog_node.store.environment import (
+from glasslog_store import schema
+from glasslog_store.archive_reader import Archive, match_tile
+from glasslog_store.environment import (
     ALL_NAMES,
     DATA_FILE,
     FULL_BYTES,
@@ -36,8 +36,8 @@ from glasslog_node.store.environment import (
     open_environment,
     store_errors,
 )
-from glasslog_node.store.ledger import CHUNK_BYTES, Ledger, find_final
-from glasslog_node.store.store import own_store
+from glasslog_store.ledger import CHUNK_BYTES, Ledger, find_final
+from glasslog_store.store import own_store
 
 _STAGING = ".archiving"
 

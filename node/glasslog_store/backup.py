@@ -20,8 +20,8 @@ from glasslog.agreement.wire import decode_proposal
 from glasslog.block import Ref
 from glasslog.tiles import join_entries, split_entries
 from glasslog_host.errors import StoreError
-from glasslog_node.store import schema
-from glasslog_node.store.environment import (
+from glasslog_store import schema
+from glasslog_store.environment import (
     DATA_FILE,
     Database,
     Environment,
@@ -31,8 +31,8 @@ from glasslog_node.store.environment import (
     store_errors,
     store_exists,
 )
-from glasslog_node.store.epochs import read_epochs
-from glasslog_node.store.ledger import CHUNK_BYTES, Ledger
+from glasslog_store.epochs import read_epochs
+from glasslog_store.ledger import CHUNK_BYTES, Ledger
 
 _META_COPIED = (
     schema.META_SCHEMA,

@@ -42,9 +42,9 @@ from glasslog.dating import day_of
 from glasslog.ledger import Tip
 from glasslog.membership import read_genesis
 from glasslog.tiles import Edge, Tile, join_entries, split_entries
-from glasslog_node.store import closing, epochs, schema
-from glasslog_node.store.environment import Database, Databases, Environment, ReadTxn, WriteTxn
-from glasslog_node.store.spool import AdoptTip, CloseBlock, SpoolRecord
+from glasslog_store import closing, epochs, schema
+from glasslog_store.environment import Database, Databases, Environment, ReadTxn, WriteTxn
+from glasslog_store.spool import AdoptTip, CloseBlock, SpoolRecord
 
 _WROTE_BODY = b"\1"
 _FOUND_BODY = b"\0"

@@ -17,7 +17,7 @@ from glasslog.block import Ref
 from glasslog.ledger import Tip
 from glasslog.tiles import join_entries, split_entries
 from glasslog_host.errors import RequestError
-from glasslog_node.store import schema
+from glasslog_store import schema
 
 KEY_BYTES_MAX = 64
 

@@ -7,7 +7,7 @@ from glasslog.errors import ProtocolError
 from glasslog.light.epochs import HandOver
 from glasslog.tiles import TILE_WIDTH, TilePath, tile_width
 from glasslog_host.errors import RequestError
-from glasslog_node.store.ledger import Ledger
+from glasslog_store.ledger import Ledger
 
 
 def make_hand_over(store: Ledger, epoch: int) -> bytes | None:

@@ -17,9 +17,9 @@ from typing import Any, TypeAlias, TypeVar
 import lmdb
 
 from glasslog_host.errors import RequestError, StoreError
-from glasslog_node.store import schema
-from glasslog_node.store.environment import Environment, WriteTxn, free_bytes
-from glasslog_node.store.mark import MarkFile
+from glasslog_store import schema
+from glasslog_store.environment import Environment, WriteTxn, free_bytes
+from glasslog_store.rollback_guard import MarkFile
 
 T = TypeVar("T")
 Job: TypeAlias = tuple[Callable[[WriteTxn], Any], "Future[Any]"]

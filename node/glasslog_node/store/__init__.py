@@ -1,8 +1,0 @@
-"""The store: one LMDB environment a replica, its durability contract, a rebuildable index apart (specs/storage.md)."""
-
-from glasslog_node.store.backup import backup_replica, open_replica
-from glasslog_node.store.index import Index
-from glasslog_node.store.mark import create_mark, default_mark_path
-from glasslog_node.store.store import Store
-
-__all__ = ["Index", "Store", "backup_replica", "create_mark", "default_mark_path", "open_replica"]

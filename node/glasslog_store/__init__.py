@@ -1,0 +1,8 @@
+"""The store: one LMDB environment a replica, its durability contract, a rebuildable index apart (specs/storage.md)."""
+
+from glasslog_store.backup import backup_replica, open_replica
+from glasslog_store.rollback_guard import create_mark, default_mark_path
+from glasslog_store.search_index import Index
+from glasslog_store.store import Store
+
+__all__ = ["Index", "Store", "backup_replica", "create_mark", "default_mark_path", "open_replica"]
