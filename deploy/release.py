@@ -80,7 +80,7 @@ def write_list(wheel: Path, lists: Path) -> Path:
     """Write beside a wheel the list that installs it, out of those that deploy/run goes by."""
     name = f"{_name_release(wheel)}.lock"
     head = _HEAD.format(name=name, wheel=wheel.name, digest=sha256(wheel.read_bytes()).hexdigest())
-    _, pins = (lists / "requirements.lock").read_text().split("\n", 1)  # the first line says what it is for
+    pins = "".join(_PIN.findall((lists / "requirements.lock").read_text()))
     tools = _PIN.findall((lists / "requirements-build.lock").read_text())
     shared = "".join(pin for pin in tools if pin.startswith(_SHARED))
     wheel.with_name(name).write_text(head + pins + shared)

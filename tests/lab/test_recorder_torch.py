@@ -21,12 +21,12 @@ from glasslog_lab.recorder.environment import describe_runs
 from glasslog_lab.recorder.journal import list_journals, read_journal
 from glasslog_lab.recorder.launch import launch_environment
 from glasslog_lab.recorder.replay import Replayed, replay_run
+from support.paths import ROOT
 
 torch: Any = pytest.importorskip("torch", reason="torch is not installed: no real training is recorded")
 pytestmark = [pytest.mark.processes, pytest.mark.filterwarnings("ignore")]
 
 from glasslog_lab.recorder.torch import attach, gather_roots, list_tensors  # noqa: E402  only where torch is there
-from support.paths import ROOT
 
 TRAIN = """
 import os, signal, sys, torch

@@ -1,6 +1,6 @@
 """Custody rules: an honest history passes all, and what is sealed, missing or a stranger's word fails none.
 
-Dishonest histories, each with the rule that fails, stand in the table of tamperings (tests/system/tamperings/histories.py).
+Dishonest histories, each with the rule that it fails, are in tests/system/tamperings/histories.py.
 """
 
 from __future__ import annotations

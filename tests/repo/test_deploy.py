@@ -49,7 +49,8 @@ def read_lock(name: str) -> dict[str, str]:
 def test_every_declared_requirement_is_locked_to_a_version_it_allows() -> None:
     project = tomllib.loads((ROOT / "pyproject.toml").read_text())
     extras, groups = project["project"]["optional-dependencies"], project["dependency-groups"]
-    runtime = [*project["project"]["dependencies"], *extras["node"], *extras["lab"]]
+    included = extras.keys() - {"all", "s3"}
+    runtime = [*project["project"]["dependencies"], *(line for extra in included for line in extras[extra])]
     roots = (groups["build"], runtime, groups["libp2p"], [*groups["test"], "s3fs"], groups["check"])
     declared = dict(zip(LISTS, roots, strict=True))
     for name, lines in declared.items():
@@ -64,10 +65,9 @@ def test_no_distribution_is_in_two_lists() -> None:
 
 
 def test_what_needs_a_compiler_is_left_out_with_its_reason() -> None:
-    text = (DEPLOY / "requirements-libp2p.lock").read_text()
     assert not any("fastecdsa" in read_lock(name) for name in LISTS)
     assert not {"libp2p", "s3fs"} & read_lock("requirements").keys()  # the wheel carries one, no node needs the other
-    assert "# Left out: fastecdsa " in text
+    assert re.search(r"^fastecdsa +# needs a compiler", (DEPLOY / "lock").read_text(), re.MULTILINE)
 
 
 def test_all_is_every_extra() -> None:
@@ -79,7 +79,8 @@ def test_all_is_every_extra() -> None:
 
 def list_missing(text: str) -> set[str]:
     """What distributions in a list need that is not in it, by what is installed here."""
-    pins = set(re.findall(r"^([a-z0-9-]+)==", text, re.MULTILINE))
+    lines = map(Requirement, re.findall(r"^([a-z0-9-]+==.*) \\$", text, re.MULTILINE))
+    pins = {pin.name for pin in lines if pin.marker is None or pin.marker.evaluate()}
     needs = [Requirement(line) for name in pins for line in distribution(name).requires or ()]
     needed = {canonicalize_name(one.name) for one in needs if one.marker is None or one.marker.evaluate({"extra": ""})}
     return {str(name) for name in needed} - pins
@@ -156,7 +157,7 @@ def test_release_is_the_same_bytes_wherever_it_is_made(tmp_path: Path) -> None:
     assert write_page(wheel).read_bytes() == (ROOT / "node/glasslog_explorer/built/explorer.html").read_bytes()
 
 
-@pytest.mark.parametrize("script", ["run", "bare-debian-test"])
+@pytest.mark.parametrize("script", ["run", "lock", "bare-debian-test"])
 def test_script_is_posix_shell_and_executable(script: str) -> None:
     assert (DEPLOY / script).stat().st_mode & 0o111
     assert (DEPLOY / script).read_text().startswith("#!/bin/sh\n")

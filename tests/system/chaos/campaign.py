@@ -1,4 +1,4 @@
-"""One unattended run against real nodes: ``python -m system.chaos.campaign --minutes 30 --json FILE`` (PYTHONPATH=tests).
+"""Inject faults into real nodes: ``PYTHONPATH=tests python -m system.chaos.campaign --minutes 30 --json FILE``.
 
 A seed draws the order and the details of the faults; how long each takes is the machine's. The load never stops. It
 begins and ends with a quiet time of the same length on processes of the same age, where memory and descriptors
@@ -129,7 +129,8 @@ class Campaign:
         while isinstance(error, ExceptionGroup):
             error = error.exceptions[0]
         after = self.world.history.recoveries[-1][0] if self.world and self.world.history.recoveries else "the start"
-        again = f"python -m system.chaos.campaign --minutes {self.minutes:g} --validators {self.validators} --seed {self.seed}"
+        options = f"--minutes {self.minutes:g} --validators {self.validators} --seed {self.seed}"
+        again = f"python -m system.chaos.campaign {options}"
         self.failures.append(f"{type(error).__name__}: {error} (after {after}). Logs: {self.folder}. Again: {again}")
         self.say(self.failures[-1])
 

@@ -1,6 +1,6 @@
 """A small world, whole: n = 4 with one twin, scripted rounds, every interleaving in them; and what the oracle must see.
 
-Of the whole enumeration (``system.exhaustive.campaign``) these are the families that are quickly done; each is exhaustive. The
+These are the quick families of the full enumeration (``system.exhaustive.campaign``); each is exhaustive. The
 counts are pinned: a change of the protocol changes them, and whoever makes it looks at why before pinning anew.
 """
 

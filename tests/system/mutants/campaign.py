@@ -1,4 +1,4 @@
-"""Every mutant against the simulation: ``PYTHONPATH=tests python -m system.mutants.campaign [--minutes M] --json FILE``.
+"""Simulate every mutant: ``PYTHONPATH=tests python -m system.mutants.campaign [--minutes M] --json FILE``.
 
 One process a mutant, on a copy of the core of its own; the first expected violation ends it. With ``--minutes`` the
 seeds go on where they ended, round after round, so that the table says how soon a fault is found as a rule.

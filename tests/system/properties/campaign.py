@@ -1,4 +1,4 @@
-"""Tests of Hypothesis, with fifty times the examples: ``PYTHONPATH=tests python -m system.properties.campaign --json FILE``.
+"""Run Hypothesis for 50 times as long: ``PYTHONPATH=tests python -m system.properties.campaign --json FILE``.
 
 An example that fails stays in ``.hypothesis/``: the test alone fails with it again, in any profile.
 """

@@ -1,4 +1,4 @@
-"""A long run over many seeds on all cores: ``PYTHONPATH=tests python -m system.simulation.campaign --minutes 10 --json FILE``.
+"""Simulate many seeds: ``PYTHONPATH=tests python -m system.simulation.campaign --minutes 10 --json FILE``.
 
 Seeds are dealt in chunks of one network size, by the shares below. What is done is kept in FILE, so that a run can
 be interrupted and go on later (``--resume FILE``), as long as the core and the simulation are the same.

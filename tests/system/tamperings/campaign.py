@@ -1,4 +1,4 @@
-"""The table, then any changes at all: ``PYTHONPATH=tests python -m system.tamperings.campaign [--minutes M] --json FILE``."""
+"""Tamper with a replica: ``PYTHONPATH=tests python -m system.tamperings.campaign [--minutes M] --json FILE``."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The table as a page for people, ``specs/tamperings.md``: written by ``python -m system.tamperings``, held by a test."""
+"""Render the table as ``specs/tamperings.md``, which ``python -m system.tamperings`` writes and a test checks."""
 
 from __future__ import annotations
 
