@@ -20,6 +20,7 @@ from glasslog_cli.output import (
     print_error,
     print_json,
     print_line,
+    print_text,
     single,
 )
 
@@ -35,8 +36,13 @@ def main() -> None:
 def run(arguments: list[str]) -> int:
     """Run a command and return its exit status. Nothing but ``SystemExit`` can come out of a command's own exit."""
     try:
-        if "--version" in arguments and {*arguments} <= {"--version", "--json"}:
+        if {*arguments} - {"--json"} in ({"--version"}, {"-V"}):
             _print_version(as_json="--json" in arguments)
+            return 0
+        if arguments[:1] == ["__complete"]:
+            from glasslog_cli.completion import list_candidates
+
+            print_text("".join(f"{word}\t{about}\n" for word, about in list_candidates(arguments[1:]).items()))
             return 0
         from glasslog_cli.app import build_app  # not above: processes that a command starts import this module too
 

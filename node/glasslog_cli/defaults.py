@@ -12,14 +12,8 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any, TypeAlias
 
-import typer
-
-from glasslog.errors import ProtocolError
-from glasslog_cli.output import print_error
-from glasslog_cli.plain_values import PlainCommand
 from glasslog_host import contexts
 from glasslog_host.contexts import ADDRESS_PREFIXES, ENVIRONMENT, Setting
-from glasslog_host.errors import OperatingError
 from glasslog_host.node_address import ConfiguredNode
 
 Typed: TypeAlias = Mapping[str, Any]
@@ -126,17 +120,17 @@ DEFAULTS: Mapping[str, Decisions] = {
     "node run": {"config": CONFIG},
     "node serve-public": {"config": CONFIG},
     "node recover": {"config": CONFIG},
-    "node move-governance-key": {"config": _CHANGES},
-    "node receipt-key": {"config": _CHANGES},
+    "node keys move-governance": {"config": _CHANGES},
+    "node keys receipt": {"config": _CHANGES},
     "node restore": {"copy": _CHANGES, "config": _CHANGES, "policy": "the default is the node's own genesis"},
     "node archive": {"config": _CHANGES},
-    "node withdraw-rules": {"config": _CHANGES},
-    "submit": {
+    "node prepare-downgrade": {"config": _CHANGES},
+    "log submit": {
         "config": Default("node", lambda typed: _as_config(_find_node(typed)), unless=_NOT_FOR_SUBMIT),
         "url": Default("node", lambda typed: _as_url(_find_node(typed)), unless=_NOT_FOR_SUBMIT),
         "token_file": Default("token_file", _find_submit_token, unless=("config", "show_public")),
     },
-    "prove": {
+    "log prove": {
         "config": Default("node", lambda typed: _as_config(_find_prover(typed)), unless=_NOT_FOR_PROVE),
         "url": Default("node", lambda typed: _as_url(_find_prover(typed)), unless=_NOT_FOR_PROVE),
         "log": Default("log", lambda typed: None if _find_prover(typed) else LOG.find(typed), unless=_NOT_FOR_PROVE),
@@ -144,51 +138,52 @@ DEFAULTS: Mapping[str, Decisions] = {
     },
     "publish": dict.fromkeys(("node", "log", "policy", "token_file"), _RESOLVED_BY_COMMAND),
     "verify": dict.fromkeys(("log", "policy"), _RESOLVED_BY_COMMAND),
-    "receipt": {"validators": "it asks several validators, not one's own node", "policy": POLICY},
+    "log receipt": {"validators": "it asks several validators, not one's own node", "policy": POLICY},
     "audit": {"target": LOG, "policy": POLICY},
-    "compare": {"sides": "the copies to compare are always named", "policy": POLICY},
-    "list": {
+    "log compare": {"sides": "the copies to compare are always named", "policy": POLICY},
+    "log list": {
         "log": LOG.when(unless=("config",)),
         "config": "it also restricts the list to the node's own entries",
         "policy": Default("policy", lambda typed: _find_policy_of_node(typed.get("config"))),
     },
-    "find": _READING,
-    "assess": _READING,
-    "lineage": _READING,
-    "report": {"target": LOG.when(unless=_NOT_FOR_REPORT), "policy": POLICY.when(unless=_NOT_FOR_REPORT)},
-    "status": {"config": CONFIG.when(unless=("url",)), "url": URL.when(unless=("config",))},
-    "backup": {"config": CONFIG},
-    "mirror export": {"replica": LOG, "policy": POLICY},
-    "mirror sync": {"source": "the first of two arguments; `mirror export` has the default", "policy": POLICY},
-    "mirror check": {"copy": LOG, "policy": POLICY},
-    "witness feed": dict.fromkeys(("config", "source"), "what is sent to outside witnesses is always named"),
-    "witness check": {"target": LOG, "trusted": POLICY},
-    "witness policy": {"validators": POLICY, "config": "leaving it out means no witnesses"},
-    "trust show": {"policy": POLICY},
-    "trust policy": {"given": POLICY, "log": "a validator's name, not a log"},
-    "trust update": {"policy": _CHANGES, "log": LOG},
-    "trust receipt-keys": _READING,
+    "log search": _READING,
+    "model assess": _READING,
+    "model lineage": _READING,
+    "log report": {"target": LOG.when(unless=_NOT_FOR_REPORT), "policy": POLICY.when(unless=_NOT_FOR_REPORT)},
+    "node status": {"config": CONFIG.when(unless=("url",)), "url": URL.when(unless=("config",))},
+    "node backup": {"config": CONFIG},
+    "log mirror export": {"replica": LOG, "policy": POLICY},
+    "log mirror sync": {"source": "the first of two arguments; `mirror export` has the default", "policy": POLICY},
+    "log mirror check": {"copy": LOG, "policy": POLICY},
+    "log witness feed": dict.fromkeys(("config", "source"), "what is sent to outside witnesses is always named"),
+    "log witness check": {"target": LOG, "trusted": POLICY},
+    "log witness policy": {"validators": POLICY, "config": "leaving it out means no witnesses"},
+    "log policy show": {"policy": POLICY},
+    "log policy export": {"given": POLICY, "log": "a validator's name, not a log"},
+    "log policy update": {"policy": _CHANGES, "log": LOG},
+    "log policy receipt-keys": _READING,
     "attest": {
         **_DESTINATION,
         "log": "references use the default log only as a last resort, so that attesting works offline",
         "policy": POLICY.when(only_with=("log", "case")),
         "member_policy": "a field of the attestation",
     },
-    "coins new": {
+    "watermark init": {
         **_DESTINATION,
         "policy": Default("policy", lambda typed: _find_policy_of_node(typed.get("node", os.getenv("GLASSLOG_NODE")))),
     },
-    "coins measure": {**_DESTINATION, "log": "a flag, not a log"},
-    "coins open": _READING,
-    "coins test": {**_DESTINATION, **_READING},
-    "coins draws": {**_DESTINATION, "policy": POLICY.when(only_with=("day",))},
-    "trace": {**_DESTINATION, **_READING},
-    "overlap": {**_DESTINATION, "policy": POLICY},
+    "watermark measure": {**_DESTINATION, "log": "a flag, not a log"},
+    "watermark reveal": _READING,
+    "watermark test": {**_DESTINATION, **_READING},
+    "watermark test-keyless": {**_DESTINATION, "policy": POLICY.when(only_with=("day",))},
+    "model match": {**_DESTINATION, **_READING},
+    "dataset overlap": {**_DESTINATION, "policy": POLICY},
+    "node beacon": _DESTINATION,
     "replay": _DESTINATION,
-    "import": _DESTINATION,
-    "export": {"log": "it turns the inputs from files into log entries", "policy": POLICY},
-    "open": {"policy": POLICY},
-    "sealed-bar": _DESTINATION,
+    "attest import": _DESTINATION,
+    "attest export": {"log": "it turns the inputs from files into log entries", "policy": POLICY},
+    "vault decrypt": {"policy": POLICY},
+    "vault threshold": _DESTINATION,
 }
 """By command, or by group for all its commands: a decision for each parameter that names a node, log or policy."""
 
@@ -196,54 +191,3 @@ DEFAULTS: Mapping[str, Decisions] = {
 def find_decisions(command: str) -> Decisions:
     """Return the decisions for a command, given as its words."""
     return DEFAULTS.get(command) or DEFAULTS.get(command.rpartition(" ")[0], {})
-
-
-class CommandWithDefaults(PlainCommand):
-    """A command whose node, log and trust policy default to the environment and the selected context."""
-
-    _filled: Mapping[str, tuple[str, Setting]]  # by parameter: the kind of setting, and its value
-
-    def parse_args(self, ctx: Any, args: list[str]) -> list[str]:  # noqa: ANN401 - the type is Typer's private one
-        """Find the defaults that apply to these arguments, then parse them."""
-        self._filled = {}
-        if defaults := self._list_defaults(ctx):
-            parsed, _, _ = self.make_parser(ctx).parse_args(args=list(args))
-            typed = {name: value for name, value in parsed.items() if value is not None}
-            self._filled = {
-                name: (default.kind, setting)
-                for name, default in defaults.items()
-                if not typed.keys() & {name, "help"} and (setting := default.resolve(typed)) is not None
-            }
-            ctx.default_map = {name: setting.value for name, (_, setting) in self._filled.items()}
-        return super().parse_args(ctx, args)
-
-    def invoke(self, ctx: Any) -> Any:  # noqa: ANN401 - as above
-        """Run the command. If it fails, say which settings it used that are not on the command line."""
-        filled = dict(self._filled.values())
-        try:
-            with contexts.using_default_policy(filled.get("policy")):
-                return super().invoke(ctx)
-        except (OperatingError, ProtocolError, OSError):
-            for kind, setting in filled.items():
-                source = contexts.VARIABLES[kind] if setting.source == ENVIRONMENT else setting.source
-                print_error(f"Using {kind.replace('_', ' ')} {setting.value} from {source}")
-            raise
-
-    def format_epilog(self, ctx: Any, formatter: Any) -> None:  # noqa: ANN401 - as above
-        """End the help with the parameters that a context can supply."""
-        defaults = self._list_defaults(ctx)
-        names = [
-            parameter.opts[0] if parameter.opts[0].startswith("-") else parameter.metavar or parameter.opts[0].upper()
-            for parameter in self.params
-            if parameter.name in defaults and defaults[parameter.name].kind != "token_file"
-        ]
-        if names:
-            formatter.write_paragraph()
-            formatter.write_text(f"Defaults from the environment or `glasslog context`: {', '.join(names)}.")
-
-    def _list_defaults(self, ctx: typer.Context) -> dict[str, Default]:
-        words = ctx.command_path.removeprefix(ctx.find_root().command_path).strip()
-        names = {parameter.name for parameter in self.params}
-        return {
-            name: rule for name, rule in find_decisions(words).items() if name in names and isinstance(rule, Default)
-        }

@@ -1,4 +1,4 @@
-"""``glasslog errors``: what a code means and what to do about it, from the table that messages come from."""
+"""``glasslog help exit-codes``, ``environment`` and ``errors``."""
 
 from __future__ import annotations
 
@@ -9,49 +9,99 @@ import typer
 
 from glasslog.audit.rules import RULES
 from glasslog.codes import Code, Family, list_families
-from glasslog_cli.output import print_json, print_line
+from glasslog_cli import output
+from glasslog_cli.help_format import format_rows
+from glasslog_cli.options import JsonFlag
+from glasslog_cli.output import print_json, print_lines, print_result, wrap
+
+EXIT_CODES = {
+    0: "Success. For a check: it passed.",
+    output.EXIT_BROKEN: "A check failed: a proof, a log or a model is not what it claims to be.",
+    output.EXIT_UNABLE: "The command could not run: wrong usage, or something is missing or unreadable.",
+    output.EXIT_UNCONFIRMED: "Undetermined: nothing is wrong, but no trusted signature confirms the result.",
+    output.EXIT_BUG: "A bug in glasslog. The message says where the details are.",
+    output.EXIT_AGAIN: "A temporary failure of a `glasslog node` command. Try again.",
+    output.EXIT_INTERRUPTED: "Interrupted by Ctrl-C.",
+    output.EXIT_UNREAD: "The program that read the output closed it, as `| head` does.",
+}
+VARIABLES = {
+    "GLASSLOG_CONTEXT": "The context to use instead of the current one, or none.",
+    "GLASSLOG_NODE": "Default for --node. Unlike a context, it makes `attest` submit.",
+    "GLASSLOG_LOG": "Default for --log.",
+    "GLASSLOG_POLICY": "Default for --policy.",
+    "GLASSLOG_TOKEN_FILE": "Default for --token-file.",
+    "GLASSLOG_SPOOL": "Default for --spool.",
+    "GLASSLOG_AUTHOR": "Default for --author.",
+    "GLASSLOG_EVIDENCE": "Default for --store of `vault originals`.",
+    "GLASSLOG_PASSPHRASE_FILE": "A file whose first line is the passphrase of encrypted keys.",
+    "GLASSLOG_RUN_NAME": "Default for --name of `record`.",
+    "GLASSLOG_RUN_DATASETS": "Default for --dataset of `record`.",
+    "GLASSLOG_RUN_DATA_ORDER": "Default for --data-order of `record`.",
+    "GLASSLOG_RUN_SEED": "Default for --seed of `record`.",
+    "GLASSLOG_RUN_HYPERPARAMETERS": "Default for --hyperparameter of `record`.",
+    "GLASSLOG_COINS_KEY": "The watermark key files of a vLLM server.",
+    "GLASSLOG_COINS_TRUST_REQUESTS": "1 lets a request to a vLLM server choose or disable the watermark.",
+    "GLASSLOG_KERNEL": "off disables the native extension.",
+    "GLASSLOG_COMMAND": "The program name to print in next steps, instead of glasslog.",
+    "GLASSLOG_DEBUG": "1 prints a traceback with every error.",
+    "NO_COLOR": "Any value disables colour.",
+    "XDG_CONFIG_HOME": "Contexts are stored in its subfolder glasslog. Default: ~/.config.",
+    "XDG_CACHE_HOME": "Digests are cached in its subfolder glasslog. Default: ~/.cache.",
+}
+
+
+def show_exit_codes(json: JsonFlag = False) -> None:
+    """List the exit codes. A command's help says where it uses them differently."""
+    _print_table("Exit codes", "exit_codes", {str(code): meaning for code, meaning in EXIT_CODES.items()}, json=json)
+
+
+def show_environment(json: JsonFlag = False) -> None:
+    """List the environment variables. An option overrides a variable, and a variable overrides the context."""
+    _print_table("Environment variables", "variables", VARIABLES, json=json)
+
+
+def _print_table(heading: str, field: str, rows: Mapping[str, str], *, json: bool) -> None:
+    if json:
+        print_json({field: rows})
+    else:
+        output.print_text("\n".join(format_rows(heading, list(rows.items()))) + "\n")
 
 
 def command(
-    code: Annotated[str | None, typer.Argument(help="A code such as FILE-01, or its first word.")] = None,
-    json: Annotated[bool, typer.Option("--json", help="Print one JSON object.")] = False,
+    code: Annotated[str | None, typer.Argument(help="A code such as FILE-01, or a family such as FILE.")] = None,
+    json: JsonFlag = False,
 ) -> None:
-    """Say what a code in a message means, and what to do about it."""
-    families = list_all()
-    asked = (code or "").upper()
-    found = find_codes(families, asked)
-    if asked and not found:
-        raise typer.BadParameter(f"there is no code {asked}; `glasslog errors` lists what there is")
-    if json:
-        print_json(
-            {"codes": [{"code": name, "means": one.meaning, "next": one.next_step} for name, one in found.items()]}
-        )
+    """Explain an error code and its next step. Without a code, list the families of codes."""
+    families, query = list_all(), (code or "").upper()
+    found = find_codes(families, query)
+    if query and not found:
+        raise typer.BadParameter(f"there is no code {query}; `glasslog help errors` lists the families")
+    if not query and not json:
+        print_lines(line for name, family in families.items() for line in wrap(family.about, f"{name:<11} "))
         return
-    if not asked:
-        for name, family in families.items():
-            print_line(f"{name:<11} {family.about}")
-        return
-    for name, one in found.items():
-        print_line(f"{name}  {one.meaning}")
-        print_line(f"  Next: {one.next_step}")
+    codes = [{"code": name, "means": error.meaning, "next": error.next_step} for name, error in found.items()]
+    lines = [
+        line for name, error in found.items() for line in (f"{name}  {error.meaning}", f"  Next: {error.next_step}")
+    ]
+    print_result({"codes": codes}, lines, json=json)
 
 
 def list_all() -> Mapping[str, Family]:
-    """Return the table with the rules of audits, which have theirs in the code (specs/auditing.md)."""
-    step = "run the audit again with another copy; if it finds the same, the log is broken there"
-    rules = {code: Code(f"an audit found that this does not hold: {rule.holds}", step) for code, rule in RULES.items()}
-    families = {**list_families(), "AUDIT": Family("what an audit finds wrong with a log", rules, {})}
+    """Return all error families, including the audit rules, which are defined in code (specs/auditing.md)."""
+    step = "audit another copy; if it has the same finding, the log itself is broken"
+    rules = {code: Code(f"an audit found a violation of this rule: {rule.holds}", step) for code, rule in RULES.items()}
+    families = {**list_families(), "AUDIT": Family("violations that an audit finds in a log", rules, {})}
     return dict(sorted(families.items()))
 
 
-def find_codes(families: Mapping[str, Family], asked: str) -> dict[str, Code]:
-    """Return the code that is meant, today's for a former one; all that begin with a word; or every one."""
-    name, _, number = asked.partition("-")
+def find_codes(families: Mapping[str, Family], query: str) -> dict[str, Code]:
+    """Return one code, a family's codes, or all codes for an empty query. A former code gives its successor."""
+    name, _, number = query.partition("-")
     family = families.get(name)
     if family is None:
-        return {} if asked else {code: one for each in families.values() for code, one in each.codes.items()}
+        return {} if query else {code: error for family in families.values() for code, error in family.codes.items()}
     if not number:
         return dict(family.codes)
-    if now := family.former.get(asked):
-        return find_codes(families, now)
-    return {asked: family.codes[asked]} if asked in family.codes else {}
+    if successor := family.former.get(query):
+        return find_codes(families, successor)
+    return {query: family.codes[query]} if query in family.codes else {}

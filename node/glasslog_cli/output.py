@@ -105,13 +105,13 @@ def fold(line: str, width: int) -> list[str]:
     return lines
 
 
-def wrap(text: str, first: str, rest: str | None = None) -> list[str]:
+def wrap(text: str, first: str, rest: str | None = None, *, width: int = COLUMNS) -> list[str]:
     """Wrap text to 100 columns. ``first`` begins the first line; ``rest``, or as many spaces, the others."""
     import textwrap  # lazy, for start-up
 
     indent = " " * len(first) if rest is None else rest
     return textwrap.wrap(
-        text, COLUMNS, initial_indent=first, subsequent_indent=indent, break_long_words=False, break_on_hyphens=False
+        text, width, initial_indent=first, subsequent_indent=indent, break_long_words=False, break_on_hyphens=False
     )
 
 

@@ -14,7 +14,6 @@ from enum import Enum
 from pathlib import Path
 from typing import Any, Literal, cast, get_args, get_origin
 
-from typer.core import TyperCommand
 from typer.models import ParameterInfo
 
 _NUMBERS = {int: re.compile(r"0|[1-9][0-9]{0,14}"), float: re.compile(r"(0|[1-9][0-9]{0,14})(\.[0-9]{1,15})?")}
@@ -23,14 +22,6 @@ _DEMANDS = ("parser", "clamp", "exists", "writable", "resolve_path", "allow_dash
 
 class _NotPlainError(Exception):
     """Typer has to look at this value."""
-
-
-class PlainCommand(TyperCommand):
-    """A command whose parameters read plain values by themselves."""
-
-    def get_params(self, ctx: Any) -> list[Any]:  # noqa: ANN401 - the types are Typer's private ones
-        """Return the parameters, with ``--help``, which Typer makes late."""
-        return read_plainly(super().get_params(ctx))
 
 
 def read_plainly(parameters: list[Any]) -> list[Any]:

@@ -1,0 +1,154 @@
+"""Give every command the same spelling of ``--node``, ``--log``, ``--policy`` and ``--dry-run``, and their defaults.
+
+An option's first long name is the current one. Further long names are released spellings, which help does not show.
+"""
+
+from __future__ import annotations
+
+from typing import Any
+
+from typer.core import TyperCommand, TyperOption
+
+from glasslog.errors import ProtocolError
+from glasslog_cli.command_table import Entry
+from glasslog_cli.defaults import Default, find_decisions
+from glasslog_cli.output import print_error
+from glasslog_cli.plain_values import read_plainly
+from glasslog_host import contexts
+from glasslog_host.contexts import ADDRESS_PREFIXES, ENVIRONMENT, Setting
+from glasslog_host.errors import OperatingError
+
+_RENAMED = {"--in": "--log", "--config": "--node", "--show-public": "--dry-run"}
+_RENAMED_FROM = {"log mirror export": "--log", "log witness feed": "--log", "log receipt": "--node"}
+"""The current name of ``--from``, in the commands where it is not a date."""
+_ARGUMENTS_AS_OPTIONS = {
+    "audit": ("--log",),
+    "log report": ("--log",),
+    "log mirror sync": ("--log",),
+    "log mirror check": ("--log",),
+    "log witness check": ("--log",),
+    "log policy show": ("--policy",),
+    "log policy export": ("--policy",),
+    "log policy update": ("--policy", "--log"),
+    "log policy receipt-keys": ("--log",),
+}
+"""The options that replace a command's leading arguments, in order."""
+_NODE_HELP = "The node: its configuration file, http://HOST:PORT or unix:PATH."
+
+
+class Command(TyperCommand):
+    """A command whose node, log and trust policy default to the environment and the selected context."""
+
+    entry: Entry
+
+    def __init__(self, **attributes: Any) -> None:  # noqa: ANN401 - passed on to Typer
+        super().__init__(**attributes)
+        self._replaced: dict[str, list[Any]] = {}  # by added option: the hidden parameters that receive its value
+        self._redirected: dict[str, str] = {}  # by hidden parameter: the value of the option that replaces it
+        self._filled: dict[str, tuple[str, Setting]] = {}  # by parameter: the kind of setting, and its default
+        if self.entry.target.startswith("."):  # other packages choose their own spellings
+            self._use_current_spellings()
+
+    def _use_current_spellings(self) -> None:
+        by_name = {parameter.opts[0]: parameter for parameter in self.params}
+        if "--config" in by_name and "--url" in by_name:
+            self._replace("--node", [by_name["--config"], by_name["--url"]], "FILE|URL", _NODE_HELP)
+        arguments: list[Any] = [parameter for parameter in self.params if parameter.param_type_name == "argument"]
+        for name, argument in zip(_ARGUMENTS_AS_OPTIONS.get(self.entry.name, ()), arguments, strict=False):
+            self._replace(name, [argument], "PATH|URL" if name == "--log" else "FILE", argument.help)
+        renamed = _RENAMED | {"--from": _RENAMED_FROM.get(self.entry.name)}
+        for parameter in self.params:
+            if (name := renamed.get(parameter.opts[0])) and not getattr(parameter, "hidden", False):
+                parameter.opts = list(dict.fromkeys([name, *parameter.opts]))
+
+    def _replace(self, name: str, parameters: list[Any], metavar: str, about: str) -> None:
+        """Hide parameters behind a new option. Of two parameters, the first takes a file and the second an address."""
+        key = f"{name.removeprefix('--')}_option"
+        kind = parameters[-1].type_descriptor
+        option = TyperOption(
+            param_decls=[key, name], type_descriptor=kind, expose_value=False, metavar=metavar, help=about
+        )
+        self.params.insert(self.params.index(parameters[0]), option)
+        self._replaced[key] = parameters
+        for parameter in parameters:
+            parameter.hidden = True
+
+    def get_params(self, ctx: Any) -> list[Any]:  # noqa: ANN401 - the types are Typer's private ones
+        """Return the parameters, set up to parse plain values without pydantic."""
+        return read_plainly(super().get_params(ctx))
+
+    def make_parser(self, ctx: Any) -> Any:  # noqa: ANN401 - as above
+        """Return a parser without the arguments that were given as options, so that later arguments move up."""
+        declared = self.params
+        self.params = [parameter for parameter in declared if parameter.name not in self._redirected]
+        try:
+            return super().make_parser(ctx)
+        finally:
+            self.params = declared
+
+    def parse_args(self, ctx: Any, args: list[str]) -> list[str]:  # noqa: ANN401 - as above
+        """Find the redirected values and the defaults that apply to these arguments, then parse them."""
+        self._redirected, self._filled = {}, {}
+        typed = self._read_typed(ctx, args)
+        if "help" in typed:
+            return super().parse_args(ctx, args)
+        for key, parameters in self._replaced.items():
+            if key in typed:
+                if len(parameters) > 1 and any(parameter.name in typed for parameter in parameters):
+                    ctx.fail("The node is given twice. Use --node alone.")
+                self._redirected[parameters[-1 if typed[key].startswith(ADDRESS_PREFIXES) else 0].name] = typed[key]
+        if self._redirected:
+            typed = self._read_typed(ctx, args) | self._redirected
+        for parameter in self.params:
+            if parameter.opts == ["--node", "--config"] and typed.get(parameter.name, "").startswith(ADDRESS_PREFIXES):
+                ctx.fail("This command reads the node's own files. Give --node its configuration file, not an address.")
+        for name, default in self._list_defaults().items():
+            if name not in typed and (setting := default.resolve(typed)) is not None:
+                self._filled[name] = (default.kind, setting)
+        ctx.default_map = {name: setting.value for name, (_, setting) in self._filled.items()} | self._redirected
+        for key, (parameter, *_) in self._replaced.items():
+            if parameter.required and parameter.name not in typed and parameter.name not in ctx.default_map:
+                ctx.fail(f"Missing option '--{key.removesuffix('_option')}'.")
+        return super().parse_args(ctx, args)
+
+    def _read_typed(self, ctx: Any, args: list[str]) -> dict[str, Any]:  # noqa: ANN401 - as above
+        parsed, _, _ = self.make_parser(ctx).parse_args(args=list(args))
+        return {name: value for name, value in parsed.items() if value is not None}
+
+    def invoke(self, ctx: Any) -> Any:  # noqa: ANN401 - as above
+        """Run the command. If it fails, print the settings that it used but that were not on the command line."""
+        filled = dict(self._filled.values())
+        try:
+            with contexts.using_default_policy(filled.get("policy")):
+                return super().invoke(ctx)
+        except (OperatingError, ProtocolError, OSError):
+            for kind, setting in filled.items():
+                source = contexts.VARIABLES[kind] if setting.source == ENVIRONMENT else setting.source
+                print_error(f"Using {kind.replace('_', ' ')} {setting.value} from {source}")
+            raise
+
+    def get_usage(self, ctx: Any) -> str:  # noqa: ARG002, ANN401 - Typer's signature, its type private
+        """Return the usage line, with the command's current spelling."""
+        from glasslog_cli.help_format import format_usage
+
+        return format_usage(self.entry, self.params)
+
+    def get_help(self, ctx: Any) -> str:  # noqa: ANN401 - as above
+        """Return the command's help."""
+        from glasslog_cli.help_format import format_command
+
+        receivers = {key: parameters[0] for key, parameters in self._replaced.items()}
+        declared = {parameter.name: receivers.get(parameter.name, parameter) for parameter in self.params}
+        defaults = {name for name, default in self._list_defaults().items() if default.kind != "token_file"}
+        return format_command(
+            self.entry,
+            self.help or self.entry.summary,
+            self.get_params(ctx),
+            required={name for name, parameter in declared.items() if parameter.required},
+            from_context={name for name, parameter in declared.items() if parameter.name in defaults},
+        )
+
+    def _list_defaults(self) -> dict[str, Default]:
+        names = {parameter.name for parameter in self.params}
+        decisions = find_decisions(self.entry.name)
+        return {name: rule for name, rule in decisions.items() if name in names and isinstance(rule, Default)}

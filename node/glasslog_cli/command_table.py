@@ -1,0 +1,414 @@
+"""The command tree, and the older spellings that still work (specs/command-line.md).
+
+Other packages add commands through the entry-point group ``glasslog.commands``: each entry point is a table like
+``COMMANDS``. Entry points are slow to read, so they are read only for help, completion and unknown words.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import NamedTuple, TypeAlias
+
+Words: TypeAlias = "Mapping[str, tuple[str, str | Words]]"
+"""For each word: its summary, and either ``module:function`` (default function: ``command``) or a group's table."""
+
+ENTRY_POINTS = "glasslog.commands"
+COMMANDS: Words = {
+    "demo": ("Watch a model being trained, logged and verified.", ".trials.demo"),
+    "context": (
+        "Choose your node, log and trust policy.",
+        {
+            "add": ("Save a node, log and trust policy under a name.", ".context:add"),
+            "use": ("Make a context the current one.", ".context:use"),
+            "list": ("List your contexts.", ".context:list_contexts"),
+            "show": ("Show the settings in effect and their sources.", ".context:show"),
+            "remove": ("Delete a context.", ".context:remove"),
+        },
+    ),
+    "record": ("Record a training run.", ".lab.record:record"),
+    "publish": ("Publish a model with its lineage.", ".lab.publish"),
+    "attest": (
+        "Create single attestations; import and export.",
+        {
+            "model": ("Attest a model's tensors and files by digest.", ".lab.weights:attest_model"),
+            "dataset": ("Attest a dataset by a Merkle root over its records.", ".lab.datasets:attest_dataset"),
+            "run": ("Attest a training run from its journal.", ".lab.record:attest_run"),
+            "segment": ("Attest a range of training steps by hand.", ".lab.attest:state_training_segment"),
+            "threshold": ("Pre-register the pass threshold of an evaluation.", ".lab.attest:state_evaluation_bar"),
+            "evaluation": ("Attest an evaluation result.", ".lab.attest:state_evaluation"),
+            "release": ("Attest that a model is placed on the market.", ".lab.attest:state_release"),
+            "usage": ("Attest how much of an API was used, and under which contract.", ".lab.attest:state_api_usage"),
+            "rights": ("Attest a licence or another legal basis.", ".lab.attest:state_rights"),
+            "author": ("Attest which organisation you are.", ".lab.attest:state_author"),
+            "content-summary": (
+                "Attest the EU AI Act's summary of training content.",
+                ".lab.attest:state_content_summary",
+            ),
+            "replay": ("Attest the result of replaying a training run.", ".lab.attest:state_replay"),
+            "finding": ("Attest the result of examining a suspect model or dataset.", ".lab.attest:state_finding"),
+            "fingerprint": (
+                "Attest a weight fingerprint, which also matches modified copies.",
+                ".lab.imprints:attest_imprint",
+            ),
+            "withdrawal": ("Withdraw an earlier attestation.", ".lab.attest:state_withdrawal"),
+            "audit-report": ("Attest the result of an audit of the log.", ".lab.attest:state_audit_report"),
+            "compromise-notice": ("Report a compromised key.", ".lab.attest:state_compromise_notice"),
+            "import": ("Convert model cards, SBOMs and experiment logs to attestations.", ".lab.importing:import_"),
+            "export": ("Convert attestations to CycloneDX, SPDX and other formats.", ".lab.formats:export"),
+        },
+    ),
+    "vault": (
+        "Commitments and selective disclosure.",
+        {
+            "new": ("Create an empty vault.", ".lab.sealing:new_vault"),
+            "list": ("List a vault's entries, including erased ones.", ".lab.sealing:list_vault"),
+            "seal": ("Commit to an attestation and keep its content in the vault.", ".lab.sealing:seal"),
+            "reveal": ("Write the opening of a commitment.", ".lab.sealing:opening"),
+            "keygen": ("Create a key pair for an auditor or custodian.", ".lab.sealing:reader_key"),
+            "disclose": ("Encrypt a commitment's opening to one auditor.", ".lab.sealing:disclose"),
+            "decrypt": ("Decrypt and verify a disclosure.", ".lab.sealing:open_file"),
+            "erase": ("Destroy a committed entry's key and content.", ".lab.sealing:erase"),
+            "heartbeat": ("Commit one entry per period, to hide when you are active.", ".lab.sealing:seal_clock"),
+            "threshold": (
+                "Keep an evaluation threshold secret until a set date.",
+                {
+                    "announce": (
+                        "Announce a hidden threshold and when you will reveal it.",
+                        ".lab.sealing:announce_bar",
+                    ),
+                    "reveal": ("Publish a hidden threshold.", ".lab.sealing:open_bar"),
+                },
+            ),
+            "escrow": (
+                "Share a vault's key among custodians.",
+                {
+                    "split": ("Split a key into shares.", ".lab.sealing:escrow_split"),
+                    "decrypt": ("Decrypt one custodian's share.", ".lab.sealing:escrow_open"),
+                    "combine": ("Restore a key from its shares.", ".lab.sealing:escrow_join"),
+                },
+            ),
+            "originals": (
+                "Store original documents outside the log, by digest.",
+                {
+                    "add": ("Store originals.", ".lab.evidence:add"),
+                    "verify": ("Verify every stored original against its digest.", ".lab.evidence:verify"),
+                    "erase": ("Delete an original and keep its digest.", ".lab.evidence:erase"),
+                },
+            ),
+        },
+    ),
+    "verify": ("Verify a model, or any proof.", ".reading.verify"),
+    "audit": ("Verify a whole copy of the log.", ".reading.audit"),
+    "replay": ("Re-run part of a training run.", ".lab.record:replay"),
+    "model": (
+        "Assess, match and compare models.",
+        {
+            "assess": ("Check a model's attestations, and list the missing ones.", ".reading.assess"),
+            "lineage": ("Show a model's provenance as text, SVG or PROV-JSON.", ".reading.lineage"),
+            "match": ("Match a model against the weight fingerprints in a log.", ".lab.imprints:trace"),
+            "diff": ("Compare two models tensor by tensor.", ".lab.weights:diff"),
+            "prove": ("Prove that a tensor is part of a model.", ".lab.weights:prove_tensor"),
+        },
+    ),
+    "dataset": (
+        "Inclusion proofs and overlap.",
+        {
+            "prove": ("Prove that a record is, or is not, in a dataset.", ".lab.records:prove_record"),
+            "overlap": (
+                "Estimate how much of one dataset is in another.",
+                {
+                    "challenge": ("Sample queries from the dataset that you are looking for.", ".lab.overlap:ask"),
+                    "respond": (
+                        "Answer the queries from the other dataset's index, with proofs.",
+                        ".lab.overlap:answer",
+                    ),
+                    "verify": ("Verify the response offline and estimate the overlap.", ".lab.overlap:verify"),
+                    "count": ("Look up a local sample in an overlap index.", ".lab.overlap:count"),
+                },
+            ),
+        },
+    ),
+    "watermark": (
+        "Detect distillation and leaked weights.",
+        {
+            "init": ("Commit to a secret and a test plan, and create the serving key.", ".lab.coins:new"),
+            "evaluate": ("Measure how the watermark affects output quality.", ".lab.coins_key:quality"),
+            "apply": ("Watermark labels or dataset records.", ".lab.coins_key:pick"),
+            "measure": ("Measure a suspect model without the secret.", ".lab.measuring:measure"),
+            "precheck": ("Check a measurement for your watermark locally.", ".reading.coins:look"),
+            "reveal": ("Reveal the secret, as a case file for the examiner.", ".reading.coins:open_case"),
+            "test": ("Test a measurement against the revealed secret.", ".reading.coins:judge_table"),
+            "commit-day": ("Commit to the outputs that you served on one day.", ".lab.draws:fix_day"),
+            "test-keyless": ("Compare a suspect with your logged outputs; gives a lead at best.", ".lab.draws:draws"),
+        },
+    ),
+    "log": (
+        "Search, list, prove, mirror, report.",
+        {
+            "search": ("Find all attestations about a model or digest.", ".reading.find"),
+            "list": ("List entries by author, date and type.", ".reading.list"),
+            "submit": ("Submit attestations to your node.", ".node.submit"),
+            "prove": ("Fetch the inclusion proof of an entry.", ".node.prove"),
+            "receipt": ("Collect the validators' SCITT receipts for an entry.", ".node.receipt"),
+            "compare": ("Compare copies of a log to detect a fork.", ".reading.compare"),
+            "report": ("Write, verify or reproduce an audit report.", ".reading.report"),
+            "mirror": (
+                "Keep a static copy of the log that any web server can serve.",
+                {
+                    "export": ("Write a node's published log as static files.", ".reading.mirror:export"),
+                    "sync": ("Update a mirror from another copy of the log.", ".reading.mirror:sync"),
+                    "check": ("Rebuild a mirror's explorer and search index, and compare.", ".reading.site:check"),
+                },
+            ),
+            "witness": (
+                "Use cosignatures from independent witnesses.",
+                {
+                    "feed": ("Send checkpoints to witnesses and store their cosignatures.", ".reading.witness:feed"),
+                    "check": ("Verify a witnessed checkpoint against a trust policy.", ".reading.witness:check"),
+                    "policy": ("Print a trust policy that also requires witnesses.", ".reading.witness:policy"),
+                },
+            ),
+            "policy": (
+                "Inspect, export and update trust policies.",
+                {
+                    "show": ("Show a trust policy's validators, keys and quorum.", ".reading.trust:show"),
+                    "export": (
+                        "Print a trust policy in the format that other C2SP tools read.",
+                        ".reading.trust:policy",
+                    ),
+                    "update": ("Update a trust policy to the log's latest epoch.", ".reading.trust_update"),
+                    "receipt-keys": (
+                        "Collect the receipt keys that validators declared in the log.",
+                        ".node.receipt_key:collect",
+                    ),
+                },
+            ),
+        },
+    ),
+    "node": (
+        "Run and repair a node.",
+        {
+            "init": ("Write a new node's configuration, token and trust policy.", ".node.founding:init"),
+            "check": ("Check keys, ports, clock, disk and peers.", ".node.check"),
+            "run": ("Run a node in the foreground.", ".node.run:run"),
+            "status": ("Show a node's state, and why it is not finalizing.", ".node.status"),
+            "serve-public": ("Serve a node's log read-only, in a separate process.", ".node.run:serve_public"),
+            "beacon": ("Publish randomness beacon values for others' tests.", ".lab.beacon:attest_beacon"),
+            "backup": ("Back up a node's store, even while the node runs.", ".node.backup"),
+            "restore": ("Replace a lost store with a backup.", ".node.restore"),
+            "recover": ("Show the progress of recovery after lost state.", ".node.recover"),
+            "archive": ("Move old entries to cheaper storage.", ".node.archive"),
+            "prepare-downgrade": ("Prepare a validator for running an older release.", ".node.withdraw_rules"),
+            "keys": (
+                "Manage a node's keys.",
+                {
+                    "encrypt": ("Encrypt a key folder with a passphrase.", ".node.encrypt_keys"),
+                    "receipt": ("Show, create, rotate or declare the receipt key.", ".node.receipt_key:keep"),
+                    "move-governance": ("Move the governance key out of a node's folder.", ".node.founding:move_key"),
+                },
+            ),
+        },
+    ),
+    "network": (
+        "Create and reconfigure a network.",
+        {
+            "testnet": (
+                "Run a trial network on one machine.",
+                {
+                    "new": (
+                        "Create a testnet's keys, genesis, trust policy and configurations.",
+                        ".trials.testnet:new",
+                    ),
+                    "up": ("Run a testnet until Ctrl-C.", ".trials.testnet:up"),
+                },
+            ),
+            "member": (
+                "Become a member of a network.",
+                {
+                    "new": (
+                        "Create a member's keys, and a card to send to the other members.",
+                        ".node.founding:new_member",
+                    ),
+                },
+            ),
+            "genesis": (
+                "Bootstrap a network with other members.",
+                {
+                    "create": ("Create the genesis from all members' cards.", ".node.founding:found"),
+                    "sign": ("Sign the genesis as a founder, offline.", ".node.founding:sign"),
+                },
+            ),
+            "change": (
+                "Reconfigure or repair a network.",
+                {
+                    "propose": (
+                        "Create a reconfiguration, or merge parts that others sent.",
+                        ".network.proposing:propose",
+                    ),
+                    "show": ("Describe a reconfiguration.", ".network.showing:show"),
+                    "check": ("Check with your node that a reconfiguration is ready.", ".network.checking:check"),
+                    "close": ("Make your validator close the current epoch.", ".network.closing:close"),
+                    "approve": ("Approve a reconfiguration with your governance key.", ".network.approving:approve"),
+                    "apply": ("Make your node apply an approved reconfiguration.", ".network.closing:apply"),
+                    "status": ("Show the progress of the epoch transition.", ".network.checking:status"),
+                },
+            ),
+        },
+    ),
+    "bench": (
+        "Measure speed and detection accuracy.",
+        {
+            "load": ("Measure throughput and latency of a local network.", ".trials.bench:load"),
+            "compare": ("Measure each performance goal against its baseline.", ".trials.compare"),
+            "audit": ("Measure the audit of a log with a million attestations.", ".trials.bench:audit"),
+            "overlap": ("Measure the accuracy of dataset overlap estimates.", ".trials.overlap:bench"),
+            "fingerprint": ("Measure false and true match rates of weight fingerprints.", ".trials.imprints:calibrate"),
+            "watermark": ("Train small student models and measure watermark detection.", ".trials.calibration:coins"),
+        },
+    ),
+    "completion": ("Print a completion script for bash, zsh or fish.", ".completion"),
+    "help": (
+        "Explain a command, exit codes, environment variables or errors.",
+        {
+            "exit-codes": ("List the exit codes.", ".errors:show_exit_codes"),
+            "environment": ("List the environment variables.", ".errors:show_environment"),
+            "errors": ("Explain an error code.", ".errors"),
+        },
+    ),
+}
+SECTIONS = {
+    "Get started": ("demo", "context"),
+    "Publish": ("record", "publish", "attest", "vault"),
+    "Verify": ("verify", "audit", "replay"),
+    "Investigate": ("model", "dataset", "watermark", "log"),
+    "Operate": ("node", "network"),
+}
+"""The headings of ``glasslog --help``. All other commands follow under "More"."""
+
+ALIASES = {
+    "testnet": "network testnet",
+    "member": "network member",
+    "mirror": "log mirror",
+    "witness": "log witness",
+    "trust": "log policy",
+    "coins": "watermark",
+    "overlap": "dataset overlap",
+    "sealed-bar": "vault threshold",
+    "escrow": "vault escrow",
+    "evidence": "vault originals",
+    "network found": "network genesis create",
+    "network sign": "network genesis sign",
+    "node move-governance-key": "node keys move-governance",
+    "node receipt-key": "node keys receipt",
+    "node encrypt-keys": "node keys encrypt",
+    "node withdraw-rules": "node prepare-downgrade",
+    "submit": "log submit",
+    "prove": "log prove",
+    "receipt": "log receipt",
+    "compare": "log compare",
+    "list": "log list",
+    "find": "log search",
+    "assess": "model assess",
+    "lineage": "model lineage",
+    "report": "log report",
+    "status": "node status",
+    "backup": "node backup",
+    "trust policy": "log policy export",
+    "errors": "help errors",
+    "bench imprints": "bench fingerprint",
+    "bench coins": "bench watermark",
+    "attest evaluation-bar": "attest threshold",
+    "attest beacon": "node beacon",
+    "attest imprint": "attest fingerprint",
+    "coins new": "watermark init",
+    "coins quality": "watermark evaluate",
+    "coins pick": "watermark apply",
+    "coins look": "watermark precheck",
+    "coins open": "watermark reveal",
+    "coins day": "watermark commit-day",
+    "coins draws": "watermark test-keyless",
+    "trace": "model match",
+    "overlap ask": "dataset overlap challenge",
+    "overlap answer": "dataset overlap respond",
+    "diff": "model diff",
+    "prove-tensor": "model prove",
+    "prove-record": "dataset prove",
+    "import": "attest import",
+    "export": "attest export",
+    "seal": "vault seal",
+    "open": "vault decrypt",
+    "opening": "vault reveal",
+    "disclose": "vault disclose",
+    "sealed-bar open": "vault threshold reveal",
+    "erase": "vault erase",
+    "reader-key": "vault keygen",
+    "escrow open": "vault escrow decrypt",
+    "escrow join": "vault escrow combine",
+    "seal-clock": "vault heartbeat",
+}
+"""Released spellings and their current ones. A renamed group comes before its renamed commands."""
+
+SUPERSEDED: Words = {
+    "verify-tensor": ("Verify a tensor proof.", ".lab.weights:verify_tensor"),
+    "verify-step": ("Verify a training step proof.", ".lab.origin:verify_step"),
+    "verify-record": ("Verify a record proof.", ".lab.records:verify_record"),
+    "journal": ("Verify a training journal.", ".lab.record:show_journal"),
+}
+"""Released commands that ``verify`` replaces. They stay, hidden, with their own options and output."""
+
+
+class Entry(NamedTuple):
+    """A command or a group in the tree. ``name`` is its full current spelling; a group has no ``target``."""
+
+    name: str
+    summary: str
+    target: str
+    children: dict[str, Entry]
+    hidden: dict[str, Entry]
+
+    def find(self, word: str) -> Entry | None:
+        """Return the child with this current or released name. At the root, look in other packages last."""
+        if not self.name and word not in self.children and word not in self.hidden:
+            return self.list_children().get(word)
+        return self.children.get(word) or self.hidden.get(word)
+
+    def descend(self, words: Sequence[str]) -> tuple[Entry, Sequence[str]]:
+        """Return the deepest entry that the leading words name, and the remaining words."""
+        child = self.find(words[0]) if words else None
+        return (self, words) if child is None else child.descend(words[1:])
+
+    def list_children(self) -> Mapping[str, Entry]:
+        """Return the visible children. At the root these include other packages' commands, which never replace ours."""
+        if self.name:
+            return self.children
+        from importlib.metadata import entry_points
+
+        added: dict[str, Entry] = {}
+        for point in sorted(entry_points(group=ENTRY_POINTS), key=lambda point: point.name):
+            if point.value != "glasslog_lab.cli.app:WORDS":  # left by an old installation; these commands are built in
+                added |= _make_entries(point.load(), "")
+        taken = self.children.keys() | self.hidden.keys()
+        return self.children | {word: entry for word, entry in added.items() if word not in taken}
+
+    def list_descendants(self) -> list[Entry]:
+        """Return all visible groups and commands below this entry, in the order of the table."""
+        return [entry for child in self.list_children().values() for entry in (child, *child.list_descendants())]
+
+
+def _make_entries(table: Words, group: str) -> dict[str, Entry]:
+    entries: dict[str, Entry] = {}
+    for word, (summary, content) in table.items():
+        name = f"{group} {word}".strip()
+        target, children = (content, {}) if isinstance(content, str) else ("", _make_entries(content, name))
+        entries[word] = Entry(name, summary, target, children, {})
+    return entries
+
+
+def build_tree() -> Entry:
+    """Return the root of the command tree."""
+    summary = "A transparency log for AI provenance: publish and verify attestations about models and data."
+    root = Entry("", summary, "", _make_entries(COMMANDS, ""), _make_entries(SUPERSEDED, ""))
+    for old, new in ALIASES.items():
+        *group, word = old.split()
+        root.descend(group)[0].hidden[word] = root.descend(new.split())[0]
+    return root
