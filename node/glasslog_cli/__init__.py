@@ -1,1 +1,1 @@
-"""The one command line over all packages: a table of words, and what each command does."""
+"""The ``glasslog`` command line. Commands parse their arguments, call the Python API and print the result."""

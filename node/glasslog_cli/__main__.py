@@ -1,8 +1,6 @@
-"""``glasslog``: runs a command and turns whatever ends it into one line and an exit status.
+"""The ``glasslog`` entry point: run a command, and turn any error into a message and an exit status.
 
-Statuses: 0 done; 1 somebody's bytes broke a rule; 2 something is missing or has to be mended here, or the command
-was not understood; 3 nobody who is trusted vouches for it; 70 a bug of ours; 130 interrupted; 141 nobody reads what it
-prints. ``audit`` adds its own (specs/auditing.md), and ``node`` 75: start it again (specs/monitoring.md).
+``glasslog help exit-codes`` lists the statuses.
 """
 
 from __future__ import annotations
@@ -27,14 +25,14 @@ from glasslog_cli.output import (
 
 def main() -> None:
     """Run the command that the arguments name, and exit with its status."""
-    # httpx brings a command line of its own, and with it rich, click and pygments, unless that cannot be imported.
-    sys.modules.setdefault("httpx._main", None)  # type: ignore[arg-type]  # None is how Python is told so
-    atexit.register(gc.freeze)  # the system takes the memory back: nobody has to look through it for cycles first
+    # httpx imports its own command line, and with it rich, click and pygments, unless that import is blocked.
+    sys.modules.setdefault("httpx._main", None)  # type: ignore[arg-type]  # None blocks an import
+    atexit.register(gc.freeze)  # skip the final garbage collection: the system reclaims the memory anyway
     sys.exit(run(sys.argv[1:]))
 
 
 def run(arguments: list[str]) -> int:
-    """Run a command and return its exit status. Nothing but ``SystemExit`` can come out of a command's own exit."""
+    """Run a command and return its exit status."""
     try:
         if {*arguments} - {"--json"} in ({"--version"}, {"-V"}):
             _print_version(as_json="--json" in arguments)
@@ -44,7 +42,7 @@ def run(arguments: list[str]) -> int:
 
             print_text("".join(f"{word}\t{about}\n" for word, about in list_candidates(arguments[1:]).items()))
             return 0
-        from glasslog_cli.app import build_app  # not above: processes that a command starts import this module too
+        from glasslog_cli.app import build_app  # lazy: worker processes import this module too
 
         build_app()(arguments, prog_name="glasslog", standalone_mode=True)
     except SystemExit as stop:
@@ -53,13 +51,13 @@ def run(arguments: list[str]) -> int:
         return EXIT_INTERRUPTED
     except BaseExceptionGroup as group:
         return _report(single(group))
-    except Exception as error:  # noqa: BLE001 - the boundary to a person
+    except Exception as error:  # noqa: BLE001 - every error becomes a message
         return _report(error)
     return 0
 
 
 def _print_version(*, as_json: bool) -> None:
-    """Print name and version, before anything of the command line is loaded."""
+    """Print the name and version without loading Typer."""
     from glasslog_host.version import NAME, read_version
 
     if as_json:
@@ -90,12 +88,12 @@ def _report(error: BaseException) -> int:
             print_error(line)
         return status
     print_error(f"BUG-01 {type(error).__name__}: {error}"[:300])
-    print_error(f"This is a bug in glasslog. Next: report it with {_keep_details(error)}")
+    print_error(f"This is a bug in glasslog. Next: report it with {_save_traceback(error)}")
     return EXIT_BUG
 
 
-def _keep_details(error: BaseException) -> str:
-    """Write the traceback to a file, since a screen of it helps nobody who did not write it; return where."""
+def _save_traceback(error: BaseException) -> str:
+    """Write the traceback to a temporary file instead of the screen, and return the file's path."""
     import tempfile
     import traceback
 

@@ -11,6 +11,7 @@ from urllib.parse import urlsplit
 
 import typer
 
+from glasslog_cli.options import JsonFlag
 from glasslog_cli.output import print_error, print_json, print_line
 from glasslog_host.commands import spell_command
 from glasslog_host.contexts import (
@@ -36,7 +37,6 @@ from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.node_address import UNIX_PREFIX, ConfiguredNode
 
 Name = Annotated[str, typer.Argument(metavar="NAME", help="The context's name.")]
-Json = Annotated[bool, typer.Option("--json", help="Print one JSON object.")]
 
 _NO_CONTEXTS = "Next: add one; `glasslog context add --help` shows how"
 
@@ -56,12 +56,9 @@ def add(
         Path | None, typer.Option(metavar="FILE", help="The node's token. Default: the one its configuration names.")
     ] = None,
     replace: Annotated[bool, typer.Option("--replace", help="Replace the context if it exists.")] = False,
-    json: Json = False,
+    json: JsonFlag = False,
 ) -> None:
-    """Save a node, a log and a trust policy under a name. The first context becomes the current one.
-
-    Example: glasslog context add lab --node net/lab-1.example/config.toml --policy net/policy
-    """
+    """Save a node, a log and a trust policy under a name. The first context becomes the current one."""
     check_name(name)
     if node is None and log is None and policy is None:
         refuse("CONTEXT-05", "the context would be empty", "pass at least one of --node, --log and --policy")
@@ -96,7 +93,7 @@ def add(
 
 def use(
     name: Annotated[str, typer.Argument(metavar="NAME", help=f"The context's name, or {NO_CONTEXT} to use none.")],
-    json: Json = False,
+    json: JsonFlag = False,
 ) -> None:
     """Make a context the current one. GLASSLOG_CONTEXT overrides this choice in one shell."""
     with edit_contexts() as contexts:
@@ -110,7 +107,7 @@ def use(
     _warn_of_overrides(name)
 
 
-def list_contexts(json: Json = False) -> None:
+def list_contexts(json: JsonFlag = False) -> None:
     """List your contexts. A star marks the one in effect."""
     contexts = read_contexts()
     named = sorted(contexts.named.items())
@@ -134,7 +131,7 @@ def show(
     name: Annotated[
         str | None, typer.Argument(metavar="NAME", help="Show this context alone, without the environment.")
     ] = None,
-    json: Json = False,
+    json: JsonFlag = False,
 ) -> None:
     """Show the node, log and trust policy that commands use, and where each comes from."""
     if name is None:
@@ -151,7 +148,7 @@ def show(
     _print_settings(settings)
 
 
-def remove(name: Name, json: Json = False) -> None:
+def remove(name: Name, json: JsonFlag = False) -> None:
     """Delete a context. The files that it names stay, and no other context becomes current in its place."""
     with edit_contexts() as contexts:
         contexts.get(name)

@@ -1,4 +1,4 @@
-"""Which parameters of which commands default to the environment and the selected context (specs/contexts.md).
+"""The table of parameters that default to the environment and the selected context (specs/contexts.md).
 
 The values become Typer's defaults for one call. A command therefore declares its options as if there were no contexts,
 and a required option that nothing supplies is reported as missing.
@@ -22,7 +22,7 @@ Typed: TypeAlias = Mapping[str, Any]
 
 @dataclass(frozen=True, slots=True)
 class Default:
-    """How a parameter gets its default: only if one of ``only_with`` is given, and none of ``unless``."""
+    """A rule for a parameter's default. It applies only if any of ``only_with`` is given and none of ``unless``."""
 
     kind: str
     find: Callable[[Typed], Setting | None]
@@ -30,18 +30,18 @@ class Default:
     unless: tuple[str, ...] = ()
 
     def when(self, *, only_with: tuple[str, ...] = (), unless: tuple[str, ...] = ()) -> Default:
-        """Return this default with conditions."""
+        """Return a copy of this rule with conditions."""
         return replace(self, only_with=only_with, unless=unless)
 
     def resolve(self, typed: Typed) -> Setting | None:
-        """Return the value for a call with these parameters."""
+        """Return the default for a call with these parameters, if there is one."""
         if typed.keys() & self.unless or (self.only_with and not typed.keys() & self.only_with):
             return None
         return self.find(typed)
 
 
 def _find_node(typed: Typed) -> Setting | None:
-    """Return the default node. It is an address if a token file applies, because ``--config`` would ignore that."""
+    """Return the default node; as an address if a token file applies, because a configuration has its own token."""
     node = contexts.resolve_node()
     if node is None or _is_address(node) or contexts.resolve_token_file(typed.get("token_file"), node) is None:
         return node
@@ -95,7 +95,7 @@ CONFIG = Default("node", lambda _: _as_config(contexts.resolve_node()))
 URL = Default("node", lambda _: _as_url(contexts.resolve_node()))
 CONFIG_UNLESS_HERE = Default("node", _find_config_unless_here)
 
-# A text in the place of a Default is the reason why the parameter has none.
+# A string in place of a Default explains why the parameter has no default.
 _SUBMITS = "naming a node submits to the permanent log, which a context never causes"
 _CHANGES = "the target of a change that is hard to undo is always named"
 _RESOLVED_BY_COMMAND = "the command resolves it, depending on what it is given"
@@ -189,5 +189,5 @@ DEFAULTS: Mapping[str, Decisions] = {
 
 
 def find_decisions(command: str) -> Decisions:
-    """Return the decisions for a command, given as its words."""
+    """Return the default rules of a command, given its current spelling."""
     return DEFAULTS.get(command) or DEFAULTS.get(command.rpartition(" ")[0], {})

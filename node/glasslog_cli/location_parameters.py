@@ -1,8 +1,4 @@
-"""How a command declares a model or dataset: ``Annotated[str, location_argument("A model.")]``.
-
-The type is ``str`` because ``Path`` collapses the two slashes of a URL. Pass the value to
-``glasslog_lab.locations.resolve`` once, and use the ``Location`` from then on: it masks credentials.
-"""
+"""Declare parameters that name a model or dataset."""
 
 from __future__ import annotations
 
@@ -15,12 +11,16 @@ DATASET_LOCATION_HELP = "A path, hf://datasets/ORG/NAME[@REVISION], or a URL suc
 
 
 def location_argument(about: str, *, dataset: bool = False, metavar: str | None = None) -> Any:  # noqa: ANN401 - Typer returns Any too
-    """Return the declaration of an argument that takes a location; ``about`` is the start of its help."""
+    """Declare an argument that names a model or dataset. ``about`` is the start of its help.
+
+    Annotate it as ``str``, because ``Path`` collapses the two slashes of a URL. Resolve the value once with
+    ``glasslog_lab.locations.resolve`` and then use the ``Location``, which masks credentials.
+    """
     return typer.Argument(help=_describe(about, dataset=dataset), metavar=metavar)
 
 
 def location_option(about: str, *names: str, dataset: bool = False, metavar: str = "LOCATION") -> Any:  # noqa: ANN401 - Typer returns Any too
-    """Return the declaration of an option that takes a location."""
+    """Declare an option that names a model or dataset, as ``location_argument`` does for an argument."""
     return typer.Option(*names, help=_describe(about, dataset=dataset), metavar=metavar)
 
 

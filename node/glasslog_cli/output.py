@@ -17,13 +17,13 @@ from glasslog_host.errors import ForkedError, OperatingError
 from glasslog_host.files import give_reason
 from glasslog_host.installation import advise_import
 
-EXIT_BROKEN = 1  # somebody's bytes broke a rule
-EXIT_UNABLE = 2  # something is missing, or has to be mended first
-EXIT_UNCONFIRMED = 3  # nothing is wrong, and nobody who is trusted vouches for it
+EXIT_BROKEN = 1  # a check failed
+EXIT_UNABLE = 2  # something is missing or needs repair
+EXIT_UNCONFIRMED = 3  # nothing is wrong, but no trusted signature confirms the result
 EXIT_BUG = 70  # EX_SOFTWARE of sysexits.h
-EXIT_AGAIN = 75  # EX_TEMPFAIL: `glasslog node` only, where starting it again may help (node/run.py)
+EXIT_AGAIN = 75  # EX_TEMPFAIL: only for `glasslog node`, where a restart may help
 EXIT_INTERRUPTED = 130
-EXIT_UNREAD = 141  # whoever read our output has closed it, as ``| head`` does: what a shell makes of SIGPIPE
+EXIT_UNREAD = 141  # the reader closed the pipe, as ``| head`` does; a shell reports SIGPIPE this way
 
 Verdict: TypeAlias = Literal["pass", "fail", "warn"]
 
@@ -36,7 +36,7 @@ _UNIX_MODULES = ("fcntl", "grp", "pwd", "resource", "termios")
 
 
 def print_json(value: Mapping[str, object]) -> None:
-    """Print one object on one line: all that a command prints with ``--json``."""
+    """Print one JSON object on one line. With ``--json``, a command prints nothing else."""
     print_text(json.dumps(value, ensure_ascii=True) + "\n")
 
 
@@ -106,7 +106,7 @@ def fold(line: str, width: int) -> list[str]:
 
 
 def wrap(text: str, first: str, rest: str | None = None, *, width: int = COLUMNS) -> list[str]:
-    """Wrap text to 100 columns. ``first`` begins the first line; ``rest``, or as many spaces, the others."""
+    """Wrap text to ``width`` columns. ``first`` prefixes the first line, and ``rest`` (default: spaces) the others."""
     import textwrap  # lazy, for start-up
 
     indent = " " * len(first) if rest is None else rest
@@ -116,21 +116,21 @@ def wrap(text: str, first: str, rest: str | None = None, *, width: int = COLUMNS
 
 
 def print_text(text: str) -> None:
-    """Print text as it is.
+    """Print text unchanged.
 
     Raises:
-        SystemExit: nobody reads it. Typer would end with status 1, by which an audit says that a log is broken.
+        SystemExit: the pipe is closed. Typer would exit with status 1, which an audit uses for a broken log.
     """
     try:
         sys.stdout.write(text)
         sys.stdout.flush()
     except BrokenPipeError:
-        os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())  # Python flushes once more as it ends
+        os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())  # Python flushes again at exit
         raise SystemExit(EXIT_UNREAD) from None
 
 
 def print_document(text: str) -> None:
-    """Print what a program reads: in UTF-8 and with its own line ends, whatever is usual on this machine."""
+    """Print machine-readable text in UTF-8 and with unchanged line endings, on every platform."""
     if reconfigure := getattr(sys.stdout, "reconfigure", None):
         reconfigure(encoding="utf-8", newline="")
     print_text(text)
@@ -142,8 +142,8 @@ def print_error(line: str) -> None:
     sys.stderr.flush()
 
 
-def _judge(error: OperatingError | ProtocolError) -> int:
-    """Return the status, on the scale that audits have (specs/auditing.md)."""
+def _exit_status(error: OperatingError | ProtocolError) -> int:
+    """Return an error's exit status, on the scale that audits use (specs/auditing.md)."""
     match error:
         case MissingError():
             return EXIT_UNABLE
@@ -158,14 +158,14 @@ def _judge(error: OperatingError | ProtocolError) -> int:
 
 
 def explain(error: BaseException) -> tuple[list[str], int] | None:
-    """Return the lines and the exit status of an error that says what to do next; None for a bug of ours."""
-    if problems := getattr(error, "problems", ()):  # all that is wrong with a configuration
+    """Return the message lines and exit status for an expected error, or None for a bug."""
+    if problems := getattr(error, "problems", ()):  # a configuration error lists every problem
         return [*map(str, problems), f"Next: {getattr(error, 'next_step', '')}"], EXIT_UNABLE
     if isinstance(error, ProtocolError | OperatingError):
-        return [f"{error.code} {error.fact}. Next: {error.next_step}"], _judge(error)
+        return [f"{error.code} {error.fact}. Next: {error.next_step}"], _exit_status(error)
     if all(isinstance(getattr(error, name, None), str) for name in ("code", "fact", "next_step")):
-        return [str(error)], EXIT_UNABLE  # of another package's command, which this one knows by its form only
-    if isinstance(error, OSError) and error.filename is not None:  # a person's path, wherever it was come upon
+        return [str(error)], EXIT_UNABLE  # a plug-in's error, recognised by its attributes
+    if isinstance(error, OSError) and error.filename is not None:  # a file error that no command handled
         step = "check the path, its permissions and the disk"
         return [str(OperatingError("FILE-01", f"{error.filename}: {give_reason(error)}", step))], EXIT_UNABLE
     if (missing := _lacks_unix(error)) is not None:
@@ -177,7 +177,7 @@ def explain(error: BaseException) -> tuple[list[str], int] | None:
 
 
 def _lacks_unix(error: BaseException) -> str | None:
-    """Return what only a Unix has, where an error says that this system has none."""
+    """Return the Unix-only module or function that an error reports as missing, if any."""
     if isinstance(error, ModuleNotFoundError):
         return error.name if error.name in _UNIX_MODULES else None
     module = getattr(error.obj, "__name__", None) if isinstance(error, AttributeError) else None
@@ -185,7 +185,7 @@ def _lacks_unix(error: BaseException) -> str | None:
 
 
 def single(error: BaseException) -> BaseException:
-    """Return the one error that a nursery wrapped; of several, the first that is a bug, or the first."""
+    """Unwrap an exception group: return its first unexpected error, or else its first error."""
     while isinstance(error, BaseExceptionGroup):
         parts = cast("BaseExceptionGroup[BaseException]", error).exceptions
         known = KeyboardInterrupt | SystemExit | OperatingError | BaseExceptionGroup
@@ -195,7 +195,7 @@ def single(error: BaseException) -> BaseException:
 
 
 def printable(text: str) -> str:
-    """Return text without what a terminal would act on: facts may quote a stranger's bytes."""
+    """Escape control characters, because messages may quote untrusted bytes."""
     clean = "".join(c if c.isprintable() else ascii(c)[1:-1] for c in text)
     encoding = sys.stdout.encoding or "utf-8"
     return clean.encode(encoding, "backslashreplace").decode(encoding)

@@ -1,8 +1,8 @@
-"""Plain values of options and arguments, read without pydantic.
+"""Parse simple option and argument values without importing pydantic.
 
-Typer converts every value with pydantic, whose import takes longer than many a command does. A word, a path, a number
-in digits or a choice needs none of it. Whatever is not plainly right is left to Typer, and so every refusal is Typer's.
-This leans on two members of Typer's parameters: where a release has others, Typer converts everything itself.
+Typer converts every value with pydantic, whose import takes longer than many commands do. Strings, paths, plain numbers
+and choices do not need it. Any doubtful value goes to Typer, so all error messages are Typer's. This relies on two
+attributes of Typer's parameters; if a Typer release lacks them, Typer converts everything.
 """
 
 from __future__ import annotations
@@ -17,15 +17,15 @@ from typing import Any, Literal, cast, get_args, get_origin
 from typer.models import ParameterInfo
 
 _NUMBERS = {int: re.compile(r"0|[1-9][0-9]{0,14}"), float: re.compile(r"(0|[1-9][0-9]{0,14})(\.[0-9]{1,15})?")}
-_DEMANDS = ("parser", "clamp", "exists", "writable", "resolve_path", "allow_dash", "path_type")
+_TYPER_ONLY_SETTINGS = ("parser", "clamp", "exists", "writable", "resolve_path", "allow_dash", "path_type")
 
 
 class _NotPlainError(Exception):
-    """Typer has to look at this value."""
+    """A value that Typer has to convert."""
 
 
 def read_plainly(parameters: list[Any]) -> list[Any]:
-    """Return Typer's parameters, which from now on read plain values by themselves."""
+    """Make Typer's parameters parse simple values themselves, and return them."""
     for parameter in parameters:
         if "get_runtime_param" not in vars(parameter):
             _give_reader(parameter)
@@ -37,7 +37,12 @@ def _give_reader(parameter: Any) -> None:  # noqa: ANN401 - as above
     if described is None or by_typer is None:
         return
     info: ParameterInfo = described.parameter_info
-    if info.file_okay and info.dir_okay and info.case_sensitive and not any(getattr(info, one) for one in _DEMANDS):
+    if (
+        info.file_okay
+        and info.dir_okay
+        and info.case_sensitive
+        and not any(getattr(info, name) for name in _TYPER_ONLY_SETTINGS)
+    ):
         reader = _Reader(described.annotation, info, by_typer)
         parameter.get_runtime_param = lambda: reader
 
@@ -56,7 +61,7 @@ class _Reader:
 
 
 def _read(kind: object, value: object, info: ParameterInfo) -> object:
-    """Return what was typed, or the default, as Typer would."""
+    """Convert a typed value or a default exactly as Typer would."""
     if get_origin(kind) is list and isinstance(value, list | tuple):
         return [_read(get_args(kind)[0], item, info) for item in cast("list[object]", value)]
     if kind is int or kind is float:

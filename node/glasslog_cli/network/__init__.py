@@ -1,1 +1,1 @@
-"""Commands by which institutes found a network together, and change it."""
+"""Commands that bootstrap and reconfigure a network."""

@@ -1,4 +1,4 @@
-"""``glasslog network change check`` and ``status``: a change and the network, as one's own node sees them (Y3)."""
+"""``glasslog network change check`` and ``status``: test whether a reconfiguration is ready, and follow it (Y3)."""
 
 from __future__ import annotations
 
@@ -16,11 +16,11 @@ from glasslog.agreement.durable import Epoch
 from glasslog.change.deciding import list_new_keys
 from glasslog.entry import Member
 from glasslog.rules import Rules
-from glasslog_cli.network.describing import describe_file, spell_fingerprint
-from glasslog_cli.network.proposing import CONFIG_HELP
+from glasslog_cli.network.describing import change_value, describe_file, spell_fingerprint
 from glasslog_cli.node.connection import connect
 from glasslog_cli.node.status import describe_peer
-from glasslog_cli.output import print_json, print_line
+from glasslog_cli.options import ConfigOption, JsonFlag
+from glasslog_cli.output import print_json, print_line, print_lines
 from glasslog_host.candidates import MEMBER_KEYS, find_key, list_folders, signing_key
 from glasslog_host.change_file import load_change
 from glasslog_host.errors import OperatingError, as_operating
@@ -28,12 +28,12 @@ from glasslog_host.keys import Purpose, key_path, read_key
 from glasslog_node.changing import open_log
 from glasslog_node.config import NodeConfig, load_config
 
-_REPAIRED = "Confirm that the last change was a repair, whose hand-over never becomes whole."
-_BEHIND_MAX = 64  # heights, while the log grows: what is told of others is some seconds old
+_REPAIRED = "Confirm that the last reconfiguration was a repair, whose epoch transition proof stays incomplete."
+_BEHIND_MAX = 64  # heights; reports about peers are a few seconds old while the log grows
 
 
 class UnreadyError(OperatingError):
-    """A change is not ready; ``problems`` are why."""
+    """A reconfiguration that is not ready; ``problems`` lists the reasons."""
 
     def __init__(self, file: Path, problems: list[str]) -> None:
         super().__init__("CHANGE-15", f"{file} is not ready: {problems[0]}")
@@ -41,89 +41,96 @@ class UnreadyError(OperatingError):
 
 
 @dataclass(frozen=True, slots=True)
-class _Here:
-    """What one's own node knows."""
+class _LocalState:
+    """The local node's view of the network and of the current epoch."""
 
-    status: Mapping[str, Any]  # of the node
-    ending: Mapping[str, Any]  # of its epoch
+    status: Mapping[str, Any]  # from /v1/status
+    ending: Mapping[str, Any]  # from /v1/epoch
     epoch: Epoch
-    logged: frozenset[bytes]  # its keys of this epoch and all earlier ones
-    size: int  # published
-    handover: Mapping[int, bytes]  # from the epoch before
-    before: Member | None = None  # what it was then
+    logged: frozenset[bytes]  # the node's keys in this epoch and all earlier ones
+    size: int  # the published log size
+    handover: Mapping[int, bytes]  # the transition proof from the previous epoch
+    before: Member | None = None  # the node's membership in the previous epoch
 
     @property
-    def is_whole(self) -> bool:
-        """Whether the last hand-over is whole, if there was one."""
+    def has_transition_proof(self) -> bool:
+        """Whether the last epoch transition proof is complete, or there has been no transition."""
         return self.epoch.members.epoch == 1 or len(self.handover) == 2
 
 
-def _look(path: Path, settings: NodeConfig) -> _Here:
+def _read_local_state(path: Path, settings: NodeConfig) -> _LocalState:
     with connect(path, None, None, write=True) as node:
-        status, ending = node.get("/v1/status").json(), node.get("/v1/epoch").json()
+        status, ending = node.get_json("/v1/status"), node.get_json("/v1/epoch")
     with open_log(settings) as store:
         epochs = store.epochs()
         known = [member for epoch in epochs if (member := epoch.members.member(settings.name))]
         logged = frozenset(key for member in known for key in member.key_fields if key is not None)
         handover = store.handover(epochs[-1].members.epoch - 1)
         before = next((epoch.members.member(settings.name) for epoch in epochs[-2:-1]), None)
-        return _Here(status, ending, epochs[-1], logged, store.published_size, handover, before)
+        return _LocalState(status, ending, epochs[-1], logged, store.published_size, handover, before)
 
 
 def check(
-    file: Annotated[Path, typer.Argument(help="The change.")],
+    file: Annotated[Path, typer.Argument(help="The change file.")],
     after_repair: Annotated[bool, typer.Option("--after-repair", help=_REPAIRED)] = False,
-    config: Annotated[Path, typer.Option(help=CONFIG_HELP)] = Path("config.toml"),
+    config: ConfigOption = Path("config.toml"),
+    json: JsonFlag = False,
 ) -> None:
-    """Ask your own node whether a change can be: who must follow does, and nothing lies above its last height."""
+    """Check with your node that a reconfiguration is ready.
+
+    New validators must already follow the log, and nothing may be published above the epoch's last height.
+    """
     settings = load_config(config)
-    change, here = load_change(file), _look(config, settings)
+    change, local = load_change(file), _read_local_state(config, settings)
     with as_operating():
         if change.change is not None:
             change.decided()
         Rules.of(change.version)
-        problems = [*_find_strangeness(change, here)] or [
+        problems = [*_find_wrong_epoch(change, local)] or [
             *_find_foreign_keys(change, settings),
-            *_find_missing(change, here), *_find_old_rules(change, here), *_find_open_ends(change, here),
+            *_find_missing(change, local), *_find_old_rules(change, local), *_find_open_ends(change, local),
         ]  # fmt: skip
-        if not (here.is_whole or after_repair):
-            problems.append("the last hand-over is not whole yet: light clients could not follow two")
+        if not (local.has_transition_proof or after_repair):
+            problems.append(
+                "the last epoch transition proof is not complete yet: light clients could not follow a second change"
+            )
         if problems:
             raise UnreadyError(file, problems)
-        for line in describe_file(change):
-            print_line(line)
-        for line in _warn_of_old_followers(change, here):
-            print_line(line)
-    print_line("Ready, as this node sees it")
+        warnings = list(_warn_of_old_followers(change, local))
+        if json:
+            print_json({**change_value(change), "ready": True, "warnings": warnings})
+            return
+        print_lines([*describe_file(change), *warnings])
+    print_line("Ready, as this node sees it", verdict="pass")
 
 
 def _find_foreign_keys(change: ChangeFile, settings: NodeConfig) -> Iterator[str]:
-    """Y3: anybody can ask for keys in a member's name, and only its own node can tell that it has not."""
+    """Report keys requested in this member's name that it does not have. Only its own node can detect that (Y3)."""
     name, folder = settings.name, settings.keys
     member = change.following.member(name)
     if member is None:
         return
     new = {MEMBER_KEYS[place]: member.key_fields[place] for place in list_new_keys(member, change.present.member(name))}
-    new.pop(Purpose.GOVERNANCE, None)  # it lies offline
+    new.pop(Purpose.GOVERNANCE, None)  # it is stored offline
     if foreign := [purpose.value for purpose, key in new.items() if find_key(folder, purpose, name, key) is None]:
         yield f"it gives {name} keys that are not in {folder} ({', '.join(foreign)}): tell all not to approve it"
 
 
-def _find_strangeness(change: ChangeFile, here: _Here) -> Iterator[str]:
-    if change.present != here.epoch.members:
+def _find_wrong_epoch(change: ChangeFile, local: _LocalState) -> Iterator[str]:
+    if change.present != local.epoch.members:
         yield f"it ends epoch {change.present.epoch} of {change.founded.network}, and this node is elsewhere"
-    elif change.version < here.epoch.rules:
-        yield f"it goes back from version {here.epoch.rules} of the rules to {change.version}"
+    elif change.version < local.epoch.rules:
+        yield f"it goes back from version {local.epoch.rules} of the rules to {change.version}"
 
 
-def _find_missing(change: ChangeFile, here: _Here) -> Iterator[str]:
-    """Y3: who is new must follow already; of the others so many may be away as the next epoch bears.
+def _find_missing(change: ChangeFile, local: _LocalState) -> Iterator[str]:
+    """Report new validators that do not follow the log yet, and more absences than the next epoch tolerates (Y3).
 
-    A newcomer that still recovers counts as away: it has no token, so it crosses as lost (Y10).
+    A new validator that is still recovering counts as absent: it has no token, so it enters the epoch as lost (Y10).
     """
-    own = {"connected": True, "height": here.status["height"], "standing": here.ending["standing"]}
-    peers = {peer["name"]: peer for peer in here.status["peers"]} | {here.status["name"]: own}
-    least = here.status["height"] - (0 if change.change else _BEHIND_MAX)
+    own = {"connected": True, "height": local.status["height"], "standing": local.ending["standing"]}
+    peers = {peer["name"]: peer for peer in local.status["peers"]} | {local.status["name"]: own}
+    least = local.status["height"] - (0 if change.change else _BEHIND_MAX)
     away = list[str]()
     for member in change.following.validators:
         peer = peers.get(member.name)
@@ -141,50 +148,50 @@ def _find_missing(change: ChangeFile, here: _Here) -> Iterator[str]:
 
 
 def _is_new(member: Member, before: Member | None) -> bool:
-    """Whether a validator is new, or has a new vote or network key."""
+    """Return whether a validator is new, or has a new vote or network key."""
     return before is None or (before.vote_key, before.network_key) != (member.vote_key, member.network_key)
 
 
-def _find_old_rules(change: ChangeFile, here: _Here) -> Iterator[str]:
-    """Y3: a newer version of the rules needs software that knows it, at every next validator."""
-    for name in _list_outdated(change, here):
+def _find_old_rules(change: ChangeFile, local: _LocalState) -> Iterator[str]:
+    """Report validators of the next epoch whose software does not support its version of the rules (Y3)."""
+    for name in _list_outdated(change, local):
         if change.following.index_of(name) is not None:
             yield f"the software of {name} does not know version {change.version} of the rules: it has to be upgraded"
 
 
-def _warn_of_old_followers(change: ChangeFile, here: _Here) -> Iterator[str]:
-    """Name labs and observers whose nodes will stay behind. They hold up no change."""
-    for name in _list_outdated(change, here):
+def _warn_of_old_followers(change: ChangeFile, local: _LocalState) -> Iterator[str]:
+    """Warn of authors and observers whose outdated nodes will fall behind. They do not block the change."""
+    for name in _list_outdated(change, local):
         if change.following.index_of(name) is None:
             fact = f"The software of {name} does not know version {change.version} of the rules"
             yield f"{fact}: its node stays behind until it is upgraded, and what it submits waits"
 
 
-def _list_outdated(change: ChangeFile, here: _Here) -> Iterator[str]:
-    """Yield the next members that the node has met, and whose software does not know a newer version of the rules."""
-    if change.version <= here.epoch.rules:
+def _list_outdated(change: ChangeFile, local: _LocalState) -> Iterator[str]:
+    """Yield the next epoch's members whose software is known not to support its newer version of the rules."""
+    if change.version <= local.epoch.rules:
         return
-    peers = {peer["name"]: peer.get("rules") for peer in here.status["peers"]}
+    peers = {peer["name"]: peer.get("rules") for peer in local.status["peers"]}
     for member in change.following.members:
         known = peers.get(member.name)
         if known is not None and not known[0] <= change.version <= known[1]:
             yield member.name
 
 
-def _find_open_ends(change: ChangeFile, here: _Here) -> Iterator[str]:
-    """Y6 and Y10: once a change is decided, nothing lies above its last height, and the node's own word is in it."""
+def _find_open_ends(change: ChangeFile, local: _LocalState) -> Iterator[str]:
+    """Report heights above a decided change's last one, and a missing or outdated own closing statement (Y6, Y10)."""
     if change.change is None:
         return
     size = change.run[-1].size if change.run else 0
-    if not change.change.by_copies and here.size > size:
-        yield f"{here.size} leaves are published, and the epoch would end at {size}: a closing statement is missing"
-    name = here.status["name"]
+    if not change.change.by_copies and local.size > size:
+        yield f"{local.size} leaves are published, and the epoch would end at {size}: a closing statement is missing"
+    name = local.status["name"]
     if change.present.index_of(name) is None:
         return
-    if here.ending["closing"] is None:
+    if local.ending["closing"] is None:
         yield f"{name} has not closed the epoch: glasslog network change close"
         return
-    closing, tip = decode_closing(b64decode(here.ending["closing"])), change.run[-1:]
+    closing, tip = decode_closing(b64decode(local.ending["closing"])), change.run[-1:]
     view = tip[0].view if tip and tip[0].epoch == change.present.epoch else 0
     if (name, closing.token) not in change.change.tokens:
         yield f"{name} closed the epoch with another statement than the one in the change: put in the one it has now"
@@ -194,39 +201,44 @@ def _find_open_ends(change: ChangeFile, here: _Here) -> Iterator[str]:
 
 
 def status(
-    json: Annotated[bool, typer.Option("--json", help="Print one JSON object.")] = False,
+    json: JsonFlag = False,
     after_repair: Annotated[bool, typer.Option("--after-repair", help=_REPAIRED)] = False,
-    config: Annotated[Path, typer.Option(help=CONFIG_HELP)] = Path("config.toml"),
+    config: ConfigOption = Path("config.toml"),
 ) -> None:
-    """Show who follows, how far the epoch's end is, and which old keys are to be destroyed."""
+    """Show the progress of the epoch transition, each peer's state, and the old keys to destroy."""
     settings = load_config(config)
-    here = _look(config, settings)
-    is_over = here.is_whole or after_repair
-    old = _list_old_keys(settings, here) if is_over else []
+    local = _read_local_state(config, settings)
+    is_over = local.has_transition_proof or after_repair
+    old = _list_old_keys(settings, local) if is_over else []
     if json:
-        value = {"epoch": here.epoch.members.epoch, "rules": here.epoch.rules, "standing": here.ending["standing"]}
-        value |= {"closed": here.ending["closing"] is not None, "change": here.ending["change"]}
-        value |= {"handover": here.is_whole, "destroy": [str(path) for path in old], "peers": here.status["peers"]}
+        value = {"epoch": local.epoch.members.epoch, "rules": local.epoch.rules, "standing": local.ending["standing"]}
+        value |= {"closed": local.ending["closing"] is not None, "change": local.ending["change"]}
+        value |= {
+            "handover": local.has_transition_proof,
+            "destroy": [str(path) for path in old],
+            "peers": local.status["peers"],
+        }
         print_json(value)
         return
-    members = here.epoch.members
-    rules = f"version {here.epoch.rules} of the rules"
+    members = local.epoch.members
+    rules = f"version {local.epoch.rules} of the rules"
     print_line(f"Epoch {members.epoch}: {len(members.validators)} validators, a quorum of {members.quorum}, {rules}")
-    print_line(f"{settings.name} {_STANDINGS[here.ending['standing']]}, at height {here.status['height']}")
-    for line in here.status["why"]:
-        print_line(line)
-    if here.ending["change"] is not None:
-        fingerprint = spell_fingerprint(bytes.fromhex(here.ending["change"]))
+    print_line(f"{settings.name} {_STANDINGS[local.ending['standing']]}, at height {local.status['height']}")
+    print_lines(local.status["why"])
+    if local.ending["change"] is not None:
+        fingerprint = spell_fingerprint(bytes.fromhex(local.ending["change"]))
         print_line(f"A change waits until this node has every height before it: {fingerprint}")
-    if not here.is_whole:
-        print_line("The last hand-over is not whole. Until it is, keep old keys, and the nodes of members that left")
+    if not local.has_transition_proof:
+        print_line(
+            "The last epoch transition proof is not complete. Until it is, keep old keys, and the nodes of "
+            "members that left"
+        )
         print_line("After a repair it may stay so: then --after-repair names the old keys")
-    for line in map(describe_peer, here.status["peers"]):
-        print_line(line)
+    print_lines(map(describe_peer, local.status["peers"]))
     for path in old:
         print_line(f"Destroy this old key, and every copy of it: {path}")
-    if is_over and _has_old_governance_key(settings.name, here):
-        print_line(f"Your governance key of epoch {members.epoch - 1} counts no more: destroy it where it lies offline")
+    if is_over and _has_old_governance_key(settings.name, local):
+        print_line(f"Your governance key of epoch {members.epoch - 1} counts no more: destroy its offline copies")
 
 
 _STANDINGS = {
@@ -237,24 +249,26 @@ _STANDINGS = {
 }
 
 
-def _has_old_governance_key(name: str, here: _Here) -> bool:
-    """Say whether the last change replaced the institute's governance key, or left it without one."""
-    member = here.epoch.members.member(name)
-    old = None if here.before is None else here.before.governance_key
+def _has_old_governance_key(name: str, local: _LocalState) -> bool:
+    """Return whether the last reconfiguration replaced or removed the institute's governance key."""
+    member = local.epoch.members.member(name)
+    old = None if local.before is None else local.before.governance_key
     return old is not None and (member is None or member.governance_key != old)
 
 
-def _list_old_keys(settings: NodeConfig, here: _Here) -> list[Path]:
-    """Return the keys that no epoch needs any more, once the hand-over is whole (Y11). A newcomer's are yet to come."""
-    members = here.epoch.members
+def _list_old_keys(settings: NodeConfig, local: _LocalState) -> list[Path]:
+    """Return the key files that are obsolete once the transition proof is complete (Y11), but not a newcomer's."""
+    members = local.epoch.members
     member = members.member(settings.name)
     if members.epoch == 1:
         return []
     ahead = settings.keys / f"epoch-{members.epoch + 1}"
-    held = {
+    public_keys = {
         key_path(folder, purpose): signing_key(read_key(folder, purpose, settings.name)).public
         for folder in list_folders(settings.keys)
         for purpose in MEMBER_KEYS
         if folder != ahead and key_path(folder, purpose).exists()
     }
-    return [path for path, key in held.items() if (key not in member.key_fields if member else key in here.logged)]
+    return [
+        path for path, key in public_keys.items() if (key not in member.key_fields if member else key in local.logged)
+    ]

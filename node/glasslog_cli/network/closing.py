@@ -1,4 +1,4 @@
-"""``glasslog network change close`` and ``apply``: what a running node is asked for when an epoch ends."""
+"""``glasslog network change close`` and ``apply``: make a node end its epoch and begin the next."""
 
 from __future__ import annotations
 
@@ -15,9 +15,10 @@ from glasslog.agreement.change_file import ChangeFile
 from glasslog.agreement.closing import decode_closing
 from glasslog.change.deciding import check_approvals
 from glasslog.rules import Rules
-from glasslog_cli.network.proposing import CONFIG_HELP, join_file
+from glasslog_cli.network.proposing import join_file
 from glasslog_cli.node.connection import NodeClient, connect
-from glasslog_cli.output import print_line
+from glasslog_cli.options import ConfigOption, JsonFlag
+from glasslog_cli.output import print_json, print_line, print_result
 from glasslog_host.change_file import load_change, write_change
 from glasslog_host.commands import spell_command
 from glasslog_host.errors import RequestError, as_operating, refuse
@@ -27,54 +28,70 @@ from glasslog_node.config import NodeConfig, load_config
 from glasslog_store.operator_requests import Wishes
 from glasslog_store.store import OWNER_FILE
 
-_NOW = "For a repair: close at once, without waiting for the log to rest."
-_UNDO = "Take it back, as long as this validator has not closed."
+_NOW = "For a repair: close immediately, without waiting for the log to become idle."
+_UNDO = "Cancel the request, if this validator has not closed yet."
 _PAUSE = 0.5
-_SETTLED = 1.0  # a certificate that was under way when it closed is in its statement by then
+_SETTLED = 1.0  # seconds; a certificate that was in flight at the close is in the closing statement by then
 _PATIENCE = 60.0
 
 
 def close(
-    output: Annotated[Path | None, typer.Option("--output", "-o", help="Write the closing statement here.")] = None,
+    output: Annotated[
+        Path | None,
+        typer.Option("--output", "-o", help="Write the closing statement to this file. Default: NAME.closing."),
+    ] = None,
     now: Annotated[bool, typer.Option("--now", help=_NOW)] = False,
     undo: Annotated[bool, typer.Option("--undo", help=_UNDO)] = False,
-    config: Annotated[Path, typer.Option(help=CONFIG_HELP)] = Path("config.toml"),
+    config: ConfigOption = Path("config.toml"),
+    json: JsonFlag = False,
 ) -> None:
-    """Let your validator end the epoch: the log rests within seconds of a quorum doing so.
+    """Make your validator close the current epoch. The log halts within seconds once a quorum does so.
 
-    It appends nothing more, and then signs nothing more, until a change is applied. Submissions wait meanwhile.
+    The validator stops appending, and then stops signing, until a reconfiguration is applied. Submissions wait
+    meanwhile.
     """
     settings = load_config(config)
     with connect(config, None, None, write=True) as node:
         if undo:
             node.post("/v1/epoch/reopen", b"", {})
-            print_line(f"{settings.name} takes part in the epoch again")
+            value = {"name": settings.name, "closed": False, "file": None}
+            print_result(value, [f"{settings.name} takes part in the epoch again"], json=json)
             return
-        state = node.post(f"/v1/epoch/close{'-now' if now else ''}", b"", {}).json()
+        state = node.post_json(f"/v1/epoch/close{'-now' if now else ''}", b"", {})
         epoch = state["epoch"]
-        if state["closing"] is None and not now:
+        if state["closing"] is None and not now and not json:
             print_line(f"{settings.name} appends nothing more in epoch {epoch}, and closes once a quorum does so")
         while state["closing"] is None and state["epoch"] == epoch:
             time.sleep(_PAUSE)
-            state = node.get("/v1/epoch").json()
+            state = node.get_json("/v1/epoch")
         time.sleep(_SETTLED)
-        state = node.get("/v1/epoch").json()
+        state = node.get_json("/v1/epoch")
     if state["closing"] is None:
-        print_line(f"{settings.name} is in epoch {state['epoch']}: others ended epoch {epoch} without its statement")
+        line = f"{settings.name} is in epoch {state['epoch']}: others ended epoch {epoch} without its statement"
+        print_result({"name": settings.name, "closed": False, "file": None}, [line], json=json)
         return
     statement = decode_closing(b64decode(state["closing"]))
     target = output or Path(f"{settings.name}.closing")
     write_change(target, replace(begin_change(settings), closings=(statement,)))
+    if json:
+        print_json({"name": settings.name, "closed": True, "file": str(target)})
+        return
     print_line(f"{settings.name} has closed epoch {statement.epoch}{'' if statement.kept else ', without its state'}")
-    print_line(f"{target}: its closing statement. Next: send it to whoever puts the change together")
+    print_line(f"{target}: its closing statement. Next: send it to the member who assembles the change")
 
 
 def apply(
-    file: Annotated[Path, typer.Argument(help="The change.")],
-    approvals: Annotated[list[Path] | None, typer.Argument(help="The approvals of it, from a quorum.")] = None,
-    config: Annotated[Path, typer.Option(help=CONFIG_HELP)] = Path("config.toml"),
+    file: Annotated[Path, typer.Argument(help="The change file.")],
+    approvals: Annotated[
+        list[Path] | None, typer.Argument(help="The approval files of a quorum of institutes.")
+    ] = None,
+    config: ConfigOption = Path("config.toml"),
+    json: JsonFlag = False,
 ) -> None:
-    """Let your node apply an approved change, and begin the next epoch. One that is off does so when it starts."""
+    """Make your node apply an approved reconfiguration and begin the next epoch.
+
+    A stopped node applies it when it next starts.
+    """
     settings = load_config(config)
     change = load_change(file)
     for path in approvals or []:
@@ -82,41 +99,45 @@ def apply(
     with as_operating():
         check_approvals(change.decided(), change.approvals, change.present)
         Rules.of(change.version)
-    if not is_held(settings.data / OWNER_FILE):
-        _leave(settings, change)
-        return
-    with connect(config, None, None, write=True) as node:
-        node.post("/v1/epoch/change", change.encode(), {}, again=True)
-        epoch = _wait_for_epoch(node, change.present.epoch + 1)
-    if epoch > change.present.epoch:
-        print_line(f"{settings.name} is in epoch {epoch}")
+    is_running = is_held(settings.data / OWNER_FILE)
+    if is_running:
+        with connect(config, None, None, write=True) as node:
+            node.post("/v1/epoch/change", change.encode(), {}, again=True)
+            epoch = _wait_for_epoch(node, change.present.epoch + 1)
     else:
+        epoch = _queue_change(settings, change)
+    if json:
+        print_json({"name": settings.name, "applied": epoch > change.present.epoch, "running": is_running})
+    elif epoch > change.present.epoch:
+        print_line(f"{settings.name} is in epoch {epoch}")
+    elif is_running:
         print_line(f"{settings.name} applies the change once it has every height before it")
-        print_line(f"Next: {spell_command('status', config=config)}, which says what it waits for")
+        print_line(f"Next: {spell_command('node', 'status', node=config)}, which says what it waits for")
+    else:
+        print_line(f"{settings.name} does not run: it applies the change when it is started")
 
 
-def _leave(settings: NodeConfig, change: ChangeFile) -> None:
-    """Leave a change beside the store of a node that does not run."""
-    here = begin_change(settings).present
-    if change.present.genesis_hash != here.genesis_hash:
+def _queue_change(settings: NodeConfig, change: ChangeFile) -> int:
+    """Store a change for a stopped node to apply when it starts, unless it already has. Return the node's epoch."""
+    current = begin_change(settings).present
+    if change.present.genesis_hash != current.genesis_hash:
         refuse("CHANGE-05", f"it is a change of {change.founded.network}, and not of the network of {settings.name}")
-    if change.present.epoch < here.epoch:
+    if change.present.epoch < current.epoch:
         with open_log(settings) as store:
             check_past(store, change)
-        print_line(f"{settings.name} is in epoch {here.epoch}")
-        return
-    Wishes(settings.data).ask_to_apply(change)
-    print_line(f"{settings.name} does not run: it applies the change when it is started")
+    else:
+        Wishes(settings.data).ask_to_apply(change)
+    return current.epoch
 
 
-def _wait_for_epoch(node: NodeClient, wanted: int) -> int:
-    """Return the epoch that the node is in, once it is the one wanted or this has taken long."""
+def _wait_for_epoch(node: NodeClient, target: int) -> int:
+    """Wait a limited time for the node to reach an epoch, and return the epoch that it is in."""
     until, epoch = time.monotonic() + _PATIENCE, 0
-    while epoch < wanted and time.monotonic() < until:
+    while epoch < target and time.monotonic() < until:
         time.sleep(_PAUSE)
         try:
-            epoch = node.get("/v1/epoch").json()["epoch"]
-        except RequestError as error:  # between two epochs it answers nobody for a moment
+            epoch = node.get_json("/v1/epoch")["epoch"]
+        except RequestError as error:  # the node is briefly unreachable between two epochs
             if error.status == HTTPStatus.CONFLICT:
                 raise
     return epoch

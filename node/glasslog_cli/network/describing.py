@@ -1,4 +1,4 @@
-"""A change in words: who comes, goes and changes, what the network bears after it, and who cannot follow it."""
+"""``glasslog network change show`` and ``approve``: describe and approve a reconfiguration, without a node."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ _NUMBERS = ("no fault", "one fault", "two faults", "three faults", "four faults"
 
 
 def spell_fingerprint(digest: bytes) -> str:
-    """Return a change's fingerprint as people read it out: eight groups of eight."""
+    """Format a change's fingerprint for reading aloud: eight groups of eight digits."""
     text = digest.hex()
     return "-".join(text[at : at + 8] for at in range(0, len(text), 8))
 
@@ -27,11 +27,11 @@ def _list_next(file: ChangeFile) -> dict[str, Member]:
     return {member.name: member for member in list_next_members(file.present, file.candidates, file.drop)}
 
 
-def _judge(file: ChangeFile) -> Membership | AdmissionError:
-    """Return the next members, or why what one member asks for cannot be by itself: with others it may.
+def _try_next_membership(file: ChangeFile) -> Membership | AdmissionError:
+    """Return the next membership, or the error if one member's request is valid only together with others.
 
     Raises:
-        ProtocolError: the file asks for more than that, and the next members break a rule.
+        ProtocolError: the file has more than one member's request, and the next membership breaks a rule.
     """
     try:
         return file.following
@@ -42,19 +42,19 @@ def _judge(file: ChangeFile) -> Membership | AdmissionError:
 
 
 def describe_file(file: ChangeFile) -> Iterator[str]:
-    """Yield what a change file says, as lines for people.
+    """Yield lines that describe a change file.
 
     Raises:
-        ProtocolError: the next members break a rule.
+        ProtocolError: the next membership breaks a rule.
     """
-    before, asked, after = file.present, _list_next(file), _judge(file)
+    before, requested, after = file.present, _list_next(file), _try_next_membership(file)
     yield f"A change of {file.founded.network}: it ends epoch {before.epoch}"
-    names = sorted({member.name for member in before.members} | {*asked})
-    lines = [line for name in names for line in _describe_member(before.member(name), asked.get(name))]
+    names = sorted({member.name for member in before.members} | {*requested})
+    lines = [line for name in names for line in _describe_member(before.member(name), requested.get(name))]
     yield from lines or ["  the members stay as they are"]
     yield f"  the rules are of version {file.version}"
     if isinstance(after, AdmissionError):
-        yield f"This can be only if other members join or leave by the same change. Alone: {after.code} {after.fact}"
+        yield f"This is valid only if other members join or leave by the same change. Alone: {after.code} {after.fact}"
         return
     yield describe_strength(before, after)
     yield from _describe_readers(file)
@@ -62,12 +62,14 @@ def describe_file(file: ChangeFile) -> Iterator[str]:
 
 
 def _describe_readers(file: ChangeFile) -> Iterator[str]:
-    """Say whose software will not follow the log past the change."""
+    """Warn of readers whose software cannot follow the log past the change."""
     if file.present.epoch == 1:
         yield "Auditors with software of release 0c148d4 will call the log broken: tell them to upgrade before it"
-    lost = {closing.name for closing in file.closings} - _list_kept(file)  # who is only off signs when it comes back
+    lost = {closing.name for closing in file.closings} - _list_kept(
+        file
+    )  # a validator that is merely off signs when it returns
     if file.change is not None and (file.change.by_copies or len(lost) > file.present.faults):
-        yield "Light clients will not follow by themselves: tell people to begin anew, and publish the new policy"
+        yield "Light clients will not follow by themselves: publish the new policy, and tell users to start from it"
 
 
 def _describe_progress(file: ChangeFile) -> Iterator[str]:
@@ -95,13 +97,13 @@ def _describe_progress(file: ChangeFile) -> Iterator[str]:
 
 
 def _list_kept(file: ChangeFile) -> set[str]:
-    """Return whose validators closed with all that they had said and known."""
+    """Return the validators that closed the epoch with their state intact."""
     lost = {closing.name for closing in file.closings if not closing.kept}
     return {closing.name for closing in file.closings} - lost
 
 
 def describe_strength(before: Membership, after: Membership) -> str:
-    """Return how many validators vote next, and how many may fail, set against today."""
+    """Return a line on the next epoch's number of validators, quorum and fault tolerance."""
     count, places = len(after.validators), len({member.jurisdiction for member in after.validators})
     still = "still " if before.faults == after.faults else ""
     faults = _NUMBERS[after.faults] if after.faults < len(_NUMBERS) else f"{after.faults} faults"
@@ -111,11 +113,11 @@ def describe_strength(before: Membership, after: Membership) -> str:
 
 def _describe_member(before: Member | None, after: Member | None) -> Iterator[str]:
     if after is None:
-        assert before is not None, "whoever is named is a member on one side"
+        assert before is not None, "each name is a member before or after the change"
         yield f"  {before.name} ({before.jurisdiction}) leaves: it was {_ROLES[before.role]}"
         return
     if before is None:
-        yield f"  {after.name} ({after.jurisdiction}) joins as {_ROLES[after.role]}, with {_spell_quota(after)}"
+        yield f"  {after.name} ({after.jurisdiction}) joins as {_ROLES[after.role]}, with {_format_quota(after)}"
         yield f"    its network key: {(after.network_key or b'').hex()}"
         return
     if before.role is not after.role:
@@ -132,25 +134,25 @@ def _describe_member(before: Member | None, after: Member | None) -> Iterator[st
     if gone:
         yield f"  {after.name} has these keys no more: {', '.join(gone)}"
     if (before.quota_entries, before.quota_bytes) != (after.quota_entries, after.quota_bytes):
-        yield f"  {after.name} may submit {_spell_quota(after)}: it was {_spell_quota(before)}"
+        yield f"  {after.name} may submit {_format_quota(after)}: it was {_format_quota(before)}"
 
 
-def _spell_quota(member: Member) -> str:
-    return f"{member.quota_entries} entries and {member.quota_bytes} bytes in a height"
+def _format_quota(member: Member) -> str:
+    return f"{member.quota_entries} entries and {member.quota_bytes} bytes per height"
 
 
 def change_value(file: ChangeFile) -> dict[str, Any]:
-    """Return what a change file says, for programs."""
-    before, asked, judged = file.present, _list_next(file), _judge(file)
-    after = judged if isinstance(judged, Membership) else None
-    names = [{member.name for member in before.members}, {*asked}]
+    """Return the JSON description of a change file."""
+    before, requested, outcome = file.present, _list_next(file), _try_next_membership(file)
+    after = outcome if isinstance(outcome, Membership) else None
+    names = [{member.name for member in before.members}, {*requested}]
     return {
         "network": file.founded.network,
         "ends": before.epoch,
         "rules": file.version,
         "joins": sorted(names[1] - names[0]),
         "leaves": sorted(names[0] - names[1]),
-        "changes": [name for name in sorted(names[0] & names[1]) if before.member(name) != asked[name]],
+        "changes": [name for name in sorted(names[0] & names[1]) if before.member(name) != requested[name]],
         "validators": None if after is None else len(after.validators),
         "quorum": None if after is None else after.quorum,
         "faults": None if after is None else after.faults,

@@ -1,4 +1,4 @@
-"""``glasslog network change show``: what a change file says, in words. No node is needed."""
+"""Describe a reconfiguration."""
 
 from __future__ import annotations
 
@@ -9,20 +9,21 @@ import typer
 
 from glasslog.policy import make_policy
 from glasslog_cli.network.describing import change_value, describe_file
-from glasslog_cli.output import print_json, print_line
+from glasslog_cli.options import JsonFlag
+from glasslog_cli.output import print_json, print_lines
 from glasslog_host.change_file import load_change
 from glasslog_host.errors import as_operating
 from glasslog_host.files import write_whole
 
-_NEW_POLICY = "Write the next epoch's policy here, for readers whom no hand-over reaches."
+_NEW_POLICY = "Write the next epoch's trust policy to this file, for readers that cannot follow the transition."
 
 
 def show(
-    file: Annotated[Path, typer.Argument(help="A change, or a part of one.")],
+    file: Annotated[Path, typer.Argument(help="A change file, complete or partial.")],
     new_policy: Annotated[Path | None, typer.Option(metavar="FILE", help=_NEW_POLICY)] = None,
-    json: Annotated[bool, typer.Option("--json", help="Print one JSON object.")] = False,
+    json: JsonFlag = False,
 ) -> None:
-    """Say in words who joins, leaves and gets new keys, what the network bears after it, and who cannot follow."""
+    """Describe a reconfiguration: who joins, leaves or rotates keys, and how many faults the network then tolerates."""
     change = load_change(file)
     with as_operating():
         if change.change is not None or new_policy is not None:
@@ -33,5 +34,4 @@ def show(
         if json:
             print_json(change_value(change))
             return
-        for line in describe_file(change):
-            print_line(line)
+        print_lines(describe_file(change))

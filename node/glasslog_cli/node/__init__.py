@@ -1,1 +1,1 @@
-"""Commands of whoever runs a node, or submits to one."""
+"""Commands that operate a node or talk to one."""

@@ -1,13 +1,14 @@
-"""How commands reach a node: by its configuration file, or by address and token file."""
+"""An HTTP client for a node, located by its configuration file or by an address and a token file."""
 
 from __future__ import annotations
 
 import json
 import time
 from collections.abc import Mapping
+from contextlib import suppress
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Self
+from typing import TYPE_CHECKING, Any, Self, cast
 
 from glasslog.errors import ProtocolError
 from glasslog_host.commands import spell_command
@@ -15,24 +16,21 @@ from glasslog_host.errors import RequestError
 from glasslog_host.node_address import ConfiguredNode
 
 if TYPE_CHECKING:
-    from glasslog_cli.node.exchange import Response
+    from glasslog_host.web import Answer
 
-CONFIG_HELP = "The node's configuration file."
-URL_HELP = "The node's address instead: http://127.0.0.1:8001 or unix:/path."
-STARTING_SECONDS = 60.0  # within which a node that was just started answers, also on a slow disk
-TOKEN_HELP = "With --url: the file that holds the node's token."  # noqa: S105 - a line of help
+STARTING_SECONDS = 60.0  # how long a node may take to answer after it starts, even on a slow disk
 
 
 class NodeClient:
-    """Asks one node. Every failure is a ``RequestError`` that says whose it is."""
+    """A client for one node. Every failure is a ``RequestError``."""
 
     def __init__(self, address: str, token: str | None, *, timeout: float = 30.0, config: Path | None = None) -> None:
-        """``config`` is the node's own, where its address comes from there."""
+        """``config`` is the configuration file that the address came from; error messages mention it."""
         self._address = address
-        self._if_silent = (
+        self._next_step = (
             "check the address, and that the node runs"
             if config is None
-            else f"read in its log what ended it, or start it again: {spell_command('node', 'run', config=config)}"
+            else f"read its log to see why it stopped, or start it again: {spell_command('node', 'run', node=config)}"
         )
         self._headers = {"accept": "*/*"} | ({} if token is None else {"authorization": f"Bearer {token}"})
         self._timeout = timeout
@@ -41,52 +39,66 @@ class NodeClient:
         return self
 
     def __exit__(self, *_: object) -> None:
-        """Nothing stays open: each request has a connection of its own."""
+        """Do nothing: each request has its own connection."""
 
-    def get(self, path: str, *, timeout: float | None = None, headers: Mapping[str, str] | None = None) -> Response:
-        """Return the answer to a GET.
+    def get(self, path: str, *, timeout: float | None = None, headers: Mapping[str, str] | None = None) -> Answer:
+        """Send a GET request and return the response.
 
         Raises:
-            RequestError: the node's own problem document, or CLIENT-01, it does not answer.
+            RequestError: the code of the node's problem document, or CLIENT-01 if the node does not answer.
         """
         return self._ask(path, None, headers or {}, self._timeout if timeout is None else timeout, again=True)
 
-    def post(self, path: str, body: bytes, headers: Mapping[str, str], *, again: bool = False) -> Response:
-        """Return the answer to a POST; errors as ``get``. ``again``: it does no harm if the node gets it twice."""
+    def post(self, path: str, body: bytes, headers: Mapping[str, str], *, again: bool = False) -> Answer:
+        """Send a POST request; errors as in ``get``. Set ``again`` if the request is safe to retry."""
         return self._ask(path, body, headers, self._timeout, again=again)
 
-    def _ask(
-        self, path: str, body: bytes | None, headers: Mapping[str, str], timeout: float, *, again: bool
-    ) -> Response:
-        from glasslog_cli.node.exchange import BrokenOffError, NoAnswerError, exchange  # `--help` does without HTTP
+    def get_json(self, path: str, *, timeout: float | None = None) -> dict[str, Any]:
+        """Send a GET request and parse the response; errors as in ``get``."""
+        return self._parse(self.get(path, timeout=timeout))
 
-        ask = partial(exchange, self._address, path, body, {**self._headers, **headers}, timeout)
+    def post_json(self, path: str, body: bytes, headers: Mapping[str, str]) -> dict[str, Any]:
+        """Send a POST request and parse the response; errors as in ``get``."""
+        return self._parse(self.post(path, body, headers))
+
+    def _parse(self, response: Answer) -> dict[str, Any]:
+        with suppress(ValueError):
+            if isinstance(value := json.loads(response.body), dict):
+                return cast("dict[str, Any]", value)
+        raise _problem(response, self._address)
+
+    def _ask(self, path: str, body: bytes | None, headers: Mapping[str, str], timeout: float, *, again: bool) -> Answer:
+        from glasslog_host.web import BrokenOffError, UnansweredError, ask_node  # lazy: help needs no HTTP
+
+        ask = partial(ask_node, self._address, path, body=body, headers={**self._headers, **headers}, timeout=timeout)
         try:
             try:
                 response = ask()
             except BrokenOffError:
                 if not again:
                     raise
-                response = ask()  # between two epochs a node ends its connections (specs/epochs.md, Y9)
-        except NoAnswerError as e:
-            raise RequestError("CLIENT-01", f"no answer from {self._address}: {e}", self._if_silent, status=0) from e
-        if response.status_code >= 400:
+                response = ask()  # a node closes its connections between two epochs (specs/epochs.md, Y9)
+        except UnansweredError as e:
+            raise RequestError("CLIENT-01", f"no answer from {self._address}: {e}", self._next_step, status=0) from e
+        if response.status >= 400:
             raise _problem(response, self._address)
         return response
 
 
 def connect(config: Path | None, url: str | None, token_file: Path | None, *, write: bool = False) -> NodeClient:
-    """Return a client for the node that a command's options name; errors as ``locate``."""
+    """Return a client for the node that a command's options name. Errors are those of ``locate``."""
     return NodeClient(*locate(config, url, token_file, write=write), config=config)
 
 
 def locate(
     config: Path | None, url: str | None, token_file: Path | None, *, write: bool = True
 ) -> tuple[str, str | None]:
-    """Return the address and the token of the node that a command's options name; no token unless for writing.
+    """Return the address and token of the node that a command's options name.
+
+    The token in a configuration is read only if ``write`` is set.
 
     Raises:
-        RequestError: CLIENT-03, the options name no node.
+        RequestError: CLIENT-03 if the options name no node, or two.
         OperatingError: the configuration or the token cannot be read.
     """
     if (config is None) == (url is None):
@@ -96,31 +108,25 @@ def locate(
         url, token_file = node.url, node.token_file if write else None
     if token_file is None:
         return url or "", None
-    from glasslog_host.keys import read_token  # not above: what only reads does without libsodium
+    from glasslog_host.keys import read_token  # lazy: commands that only read need no libsodium
 
     return url or "", read_token(token_file)
 
 
 def ask_status(node: NodeClient, *, is_starting: bool = False) -> dict[str, Any]:
-    """Return what a node says of itself. One that may be starting has a minute to answer.
-
-    Raises:
-        RequestError: as ``NodeClient.get``.
-    """
+    """Return a node's status. With ``is_starting``, retry for a minute while the node does not answer."""
     deadline = time.monotonic() + (STARTING_SECONDS if is_starting else 0)
     while True:
         try:
-            status: dict[str, Any] = node.get("/v1/status").json()
+            return node.get_json("/v1/status")
         except RequestError as error:
             if error.code != "CLIENT-01" or time.monotonic() >= deadline:
                 raise
             time.sleep(0.5)
-        else:
-            return status
 
 
 def find_policy(config: Path | None) -> Path | None:
-    """Return the policy beside the genesis that a node's configuration names, where `testnet new` puts it."""
+    """Return the trust policy stored next to a node's genesis file, if there is one."""
     if config is None:
         return None
     policy, here = ConfiguredNode.read(config).genesis.resolve().with_name("policy"), Path.cwd()
@@ -129,23 +135,23 @@ def find_policy(config: Path | None) -> Path | None:
     return policy.relative_to(here) if policy.is_relative_to(here) else policy
 
 
-def _problem(response: Response, address: str) -> RequestError:
+def _problem(response: Answer, address: str) -> RequestError:
     try:
         if response.headers.get("content-type") == "application/concise-problem-details+cbor":
             return _concise_problem(response)
-        value: dict[str, Any] = json.loads(response.content)
-        return RequestError(str(value["code"]), str(value["fact"]), str(value["next"]), status=response.status_code)
+        value: dict[str, Any] = json.loads(response.body)
+        return RequestError(str(value["code"]), str(value["fact"]), str(value["next"]), status=response.status)
     except (ValueError, TypeError, KeyError, ProtocolError):
-        fact = f"{address} answered {response.status_code}, not as a glasslog node does"
-        return RequestError("CLIENT-02", fact, status=response.status_code)
+        fact = f"{address} answered {response.status}, not as a glasslog node does"
+        return RequestError("CLIENT-02", fact, status=response.status)
 
 
-def _concise_problem(response: Response) -> RequestError:
-    """Read a problem of the SCITT paths (specs/scrapi.md, E7)."""
+def _concise_problem(response: Answer) -> RequestError:
+    """Parse a concise problem document, as the SCITT routes return it (specs/scrapi.md, E7)."""
     from glasslog import codec
 
-    value = codec.decode(response.content, size_max=1 << 16)
+    value = codec.decode(response.body, size_max=1 << 16)
     if not isinstance(value, dict):
         raise TypeError("a problem is a map")
     code, _, fact = str(value[-1]).partition(" ")
-    return RequestError(code, fact, str(value[-2]).removeprefix("Next: "), status=response.status_code)
+    return RequestError(code, fact, str(value[-2]).removeprefix("Next: "), status=response.status)

@@ -1,4 +1,4 @@
-"""``glasslog member new``, ``network found``, ``network sign`` and ``node init``: a network by exchanging files."""
+"""Bootstrap a network by exchanging files: create members, create and sign the genesis, initialise nodes."""
 
 from __future__ import annotations
 
@@ -13,8 +13,8 @@ import typer
 from glasslog.change.founding import list_founders
 from glasslog.entry import Role
 from glasslog.limits import BLOCK_BYTES_MAX, BLOCK_ENTRIES_MAX
-from glasslog_cli.node.connection import CONFIG_HELP
-from glasslog_cli.output import print_json, print_line
+from glasslog_cli.options import ConfigOption, JsonFlag
+from glasslog_cli.output import print_json, print_line, print_lines, print_result
 from glasslog_host.cards import Exchanged, print_card, print_signature, read_exchanged
 from glasslog_host.commands import spell_command
 from glasslog_host.errors import OperatingError, as_operating, refuse
@@ -35,55 +35,59 @@ from glasslog_node.founding import (
     sign_genesis,
 )
 
-_ADDRESS = "Where other members reach its node, as HOST:PORT. Validators need one."
-_PUBLIC = "Where anybody will read the log from it, as https://HOST."
-_GOVERNANCE = "The folder of the governance key, by default NAME.governance; or its pkcs11: URI in a token."
-_OWN_KEY = "The folder of your governance key, or its pkcs11: URI in a token."
-_FILES = "Cards, the genesis and signatures, in any order."
-_RESTORED = "The keys are from a backup, and were in use: the node asks the others before it votes."
-_JSON = "Print one JSON object."
+_ADDRESS = "The address at which other members reach your node. Validators need one."
+_PUBLIC = "The public address of your copy of the log, as https://HOST."
+_GOVERNANCE = "A folder for the governance key, or its pkcs11: URI in a hardware token. Default: NAME.governance."
+_OWN_KEY = "The folder of your governance key, or its pkcs11: URI in a hardware token."
+_FILES = "The member cards, the genesis and the founders' signatures, in any order."
+_RESTORED = "The keys come from a backup and were used before. The node then consults its peers before it votes."
 
 
 def new_member(  # noqa: PLR0913, PLR0917 - a command's options
-    name: Annotated[str, typer.Argument(help="The member's name for good, such as institute-de.example.")],
-    jurisdiction: Annotated[str, typer.Option(help="Whose law it is under, such as DE.")],
+    name: Annotated[str, typer.Argument(help="The member's permanent name, such as institute-de.example.")],
+    jurisdiction: Annotated[str, typer.Option(help="The member's jurisdiction, such as DE.")],
     address: Annotated[str | None, typer.Option(metavar="HOST:PORT", help=_ADDRESS)] = None,
     public: Annotated[str | None, typer.Option(metavar="URL", help=_PUBLIC)] = None,
     role: Annotated[
-        Literal["validator", "author", "observer"], typer.Option(help="Vote, only submit, or only read.")
+        Literal["validator", "author", "observer"],
+        typer.Option(help="A validator votes, an author only submits, an observer only reads."),
     ] = "validator",
-    quota_entries: Annotated[int, typer.Option(min=0, help="The most entries a height.")] = BLOCK_ENTRIES_MAX,
-    quota_bytes: Annotated[int, typer.Option(min=0, help="The most bytes a height.")] = BLOCK_BYTES_MAX,
+    quota_entries: Annotated[
+        int, typer.Option(min=0, help="The most entries that the member may submit per height.")
+    ] = BLOCK_ENTRIES_MAX,
+    quota_bytes: Annotated[
+        int, typer.Option(min=0, help="The most bytes that the member may submit per height.")
+    ] = BLOCK_BYTES_MAX,
     governance: Annotated[str | None, typer.Option(metavar="FOLDER|URI", help=_GOVERNANCE)] = None,
-    json: Annotated[bool, typer.Option("--json", help=_JSON)] = False,
+    json: JsonFlag = False,
 ) -> None:
-    """Make a member's keys here, and a card that proves who holds them. The card goes to the other members."""
+    """Create a member's keys, and a signed card with the public keys to send to the other members."""
     home, target = Path(name), Path(f"{name}.card")
     if target.exists():
         raise OperatingError("FILE-10", f"{target} is there already")
-    who = Applicant(name, Role[role.upper()], jurisdiction, address, public, quota_entries, quota_bytes)
+    applicant = Applicant(name, Role[role.upper()], jurisdiction, address, public, quota_entries, quota_bytes)
     with as_operating(), open_governance(governance or Path(f"{name}.governance")) as offline:
-        card, signature = create_member(home, offline, who, time.time_ns() // 1_000_000)
+        card, signature = create_member(home, offline, applicant, time.time_ns() // 1_000_000)
     text = print_card(card, signature)
     write_whole(target, text.encode("ascii"), replace=False)
     digest = text.split(maxsplit=3)[2]
     has_governance = card.member.governance_key is not None
     if json:
-        made = {"name": name, "card": str(target), "digest": digest, "keys": str(home / "keys")}
+        value = {"name": name, "card": str(target), "digest": digest, "keys": str(home / "keys")}
         print_json(
-            made
+            value
             | ({"governance": str(offline if isinstance(offline, Path) else offline.uri)} if has_governance else {})
         )
         return
     print_line(f"{target}: the card, {digest[:16]}…")
-    print_line(f"{home / 'keys'}: the node's keys. Keep a copy offline: nothing replaces them")
+    print_line(f"{home / 'keys'}: the node's keys. Keep a copy offline: they cannot be recreated")
     if has_governance and not isinstance(offline, Path):
         print_line(describe_token_key(offline))
         print_line(
-            "  By it the institute decides about the network. Keep the token and its PIN safe: no node needs them."
+            "  It approves reconfigurations of the network. Keep the token and its PIN safe: no node needs them."
         )
     elif has_governance:
-        print_line(f"{offline}: the governance key, by which the institute decides about the network.")
+        print_line(f"{offline}: the governance key, which approves reconfigurations of the network.")
         print_line("  Take this folder offline now, and keep a copy: no node needs it.")
     print_line("Next: send the card to the other members, and get theirs")
 
@@ -91,10 +95,10 @@ def new_member(  # noqa: PLR0913, PLR0917 - a command's options
 def found(
     network: Annotated[str, typer.Argument(help="The network's name, such as ai-log.example.")],
     files: Annotated[list[Path], typer.Argument(metavar="CARD...", help="The cards of all members, in any order.")],
-    output: Annotated[Path, typer.Option("--output", "-o", help="The genesis.")] = Path("genesis"),
-    json: Annotated[bool, typer.Option("--json", help=_JSON)] = False,
+    output: Annotated[Path, typer.Option("--output", "-o", help="The genesis file to write.")] = Path("genesis"),
+    json: JsonFlag = False,
 ) -> None:
-    """Found a network of these cards: the same genesis from the same cards, wherever this runs."""
+    """Create a network's genesis from the members' cards. The same cards always give the same genesis."""
     given = read_exchanged(files)
     check_time(given.cards.values(), time.time_ns() // 1_000_000)
     with as_operating():
@@ -105,8 +109,7 @@ def found(
     if json:
         print_json({"genesis": genesis.hash.hex(), "file": str(output), **_describe(genesis)})
         return
-    for line in describe_network(genesis):
-        print_line(line)
+    print_lines(describe_network(genesis))
     print_line(f"{output}: the genesis {genesis.hash.hex()}")
     print_line("Next: compare this number with the other founders, by telephone, before anybody signs")
 
@@ -114,10 +117,15 @@ def found(
 def sign(
     files: Annotated[list[Path], typer.Argument(metavar="FILE...", help="The genesis and your card, or all cards.")],
     governance: Annotated[str, typer.Option(metavar="FOLDER|URI", help=_OWN_KEY)],
-    output: Annotated[Path | None, typer.Option("--output", "-o", help="By default NAME.signature.")] = None,
-    json: Annotated[bool, typer.Option("--json", help=_JSON)] = False,
+    output: Annotated[
+        Path | None, typer.Option("--output", "-o", help="The signature file to write. Default: NAME.signature.")
+    ] = None,
+    json: JsonFlag = False,
 ) -> None:
-    """Sign a genesis as its founder, where the governance key lies. Your own card has to be in it whole."""
+    """Sign a genesis as a founder, on the machine with your governance key.
+
+    The genesis must contain your own card unchanged.
+    """
     given, genesis = _read_genesis(files)
     with open_governance(governance) as place:
         signed = sign_genesis(genesis, given.cards, place)
@@ -126,8 +134,7 @@ def sign(
     if json:
         print_json({"name": signed.name, "genesis": genesis.hash.hex(), "signature": str(target)})
         return
-    for line in describe_network(genesis):
-        print_line(line)
+    print_lines(describe_network(genesis))
     print_line(f"{target}: {signed.name} founds this network, {genesis.hash.hex()}")
     print_line("Next: send the signature to the other members, and get theirs")
 
@@ -136,13 +143,14 @@ def init(
     folder: Annotated[Path, typer.Argument(metavar="DIR", help="The node's folder, with its keys.")],
     files: Annotated[list[Path], typer.Argument(metavar="FILE...", help=_FILES)],
     listen: Annotated[
-        str | None, typer.Option(metavar="HOST:PORT", help="Where to listen for members; by default everywhere.")
+        str | None,
+        typer.Option(metavar="HOST:PORT", help="The address to listen on for other members. Default: all interfaces."),
     ] = None,
-    bind: Annotated[str, typer.Option(help="Where to listen for your own clients.")] = BIND,
+    bind: Annotated[str, typer.Option(help="The address to listen on for your own clients.")] = BIND,
     restored: Annotated[bool, typer.Option("--restored", help=_RESTORED)] = False,
-    json: Annotated[bool, typer.Option("--json", help=_JSON)] = False,
+    json: JsonFlag = False,
 ) -> None:
-    """Write a node's configuration, token, mark and policy, once all founders have signed."""
+    """Write a node's configuration, token, rollback guard and trust policy, once all founders have signed."""
     given, genesis = _read_genesis(files)
     check_time(given.cards.values(), time.time_ns() // 1_000_000)
     settings = Settings(listen, bind, restored=restored, explorer=True)
@@ -153,38 +161,40 @@ def init(
         return
     print_line(f"{config}: the node's settings, with the addresses of {len(given.cards) - 1} other members")
     print_line(f"{folder / 'policy'}: for auditors. Publish it where they find your institute")
-    print_line(f"Next: {spell_command('node', 'check', config=config)}")
+    print_line(f"Next: {spell_command('node', 'check', node=config)}")
 
 
 def move_key(
-    folder: Annotated[Path, typer.Argument(metavar="DIR", help="A new folder, which you then take offline.")],
-    config: Annotated[Path, typer.Option(help=CONFIG_HELP)],
-    json: Annotated[bool, typer.Option("--json", help=_JSON)] = False,
+    folder: Annotated[
+        Path, typer.Argument(metavar="DIR", help="A new folder for the key. Take it offline afterwards.")
+    ],
+    config: ConfigOption,
+    json: JsonFlag = False,
 ) -> None:
-    """Take the governance key out of a node's folder, where testnets of earlier releases have it."""
+    """Move the governance key out of a node's folder, where testnets of earlier releases stored it."""
     if is_uri(str(folder)):
         step = "name a folder. For a key in a token, ask for a new one in the next change, with --new-key governance"
-        refuse("PKCS11-10", "a key that lay in a file is not moved into a token", step)
+        refuse("PKCS11-10", "a key that was stored in a file cannot be moved into a token", step)
     settings = load_config(config)
     path = move_governance_key(settings.keys, folder, settings.name)
-    if json:
-        print_json({"governance": str(path)})
-        return
-    print_line(f"{path}: the governance key. Take this folder offline; the node does not need it")
+    line = f"{path}: the governance key. Take this folder offline; the node does not need it"
+    print_result({"governance": str(path)}, [line], json=json)
 
 
 def _read_genesis(files: list[Path]) -> tuple[Exchanged, NetworkGenesis]:
     given = read_exchanged(files)
     if given.genesis is None:
-        refuse("FOUND-07", "the genesis is not among the files", "name it too: `glasslog network found` makes it")
+        refuse(
+            "FOUND-07", "the genesis is not among the files", "name it too: `glasslog network genesis create` writes it"
+        )
     return given, given.genesis
 
 
-# --- in words ---------------------------------------------------------------------------------------
+# --- descriptions -----------------------------------------------------------------------------------
 
 
 def describe_network(genesis: NetworkGenesis) -> Iterator[str]:
-    """Yield what a genesis founds, in words: who decides, what it withstands, who submits how much."""
+    """Yield lines that describe a genesis: validators, fault tolerance, jurisdictions and quotas."""
     members = genesis.membership
     count, faults = len(members.validators), members.faults
     yield f"{genesis.genesis.network}: {count} validators, a quorum of {members.quorum}, {faults} may fail"
@@ -193,7 +203,7 @@ def describe_network(genesis: NetworkGenesis) -> Iterator[str]:
     founders = {founder.name for founder in list_founders(members)}
     for member in members.members:
         role = "founder, validator" if member.name in founders else member.role.name.lower()
-        quota = f"at most {member.quota_entries} entries and {member.quota_bytes / (1 << 20):.3g} MiB a height"
+        quota = f"at most {member.quota_entries} entries and {member.quota_bytes / (1 << 20):.3g} MiB per height"
         yield f"  {member.name} ({member.jurisdiction}): {role}{'' if member.author_key is None else f', {quota}'}"
 
 

@@ -1,8 +1,4 @@
-"""Receipts of one entry from several validators, all of one checkpoint, so that they can be counted (E10).
-
-Each is asked first for what it has: its receipt is of its own newest checkpoint, and these differ. The smallest that a
-trusted key signed is one that all others have passed or soon will, and so each is asked again, for that size.
-"""
+"""Collect receipts for one entry from several validators."""
 
 from __future__ import annotations
 
@@ -27,9 +23,9 @@ T = TypeVar("T")
 
 @dataclass(frozen=True, slots=True)
 class Candidate:
-    """An entry's bytes and log index by one validator's receipt or more, and the smallest size of such a receipt.
+    """An entry's bytes and log index according to at least one receipt, and the smallest log size of those.
 
-    A faulty one may have made it up; the same statement may also be in the log twice.
+    A faulty validator may have invented the entry, and the same attestation may be in the log twice.
     """
 
     leaf: bytes
@@ -38,21 +34,26 @@ class Candidate:
 
 
 class Gathering:
-    """Asks validators, all at once. ``silent`` says of each that gave nothing why, by address."""
+    """A parallel query of several validators for receipts of the same checkpoint, so that they can be counted (E10).
+
+    Each validator first answers for its own latest checkpoint. All validators have reached, or soon reach, the smallest
+    size that a trusted key signed, so each is then asked again for that size. ``failures`` holds the error of each
+    address that gave no receipt.
+    """
 
     def __init__(self, addresses: Sequence[str], keys: Mapping[str, Sequence[ReceiptKey]], *, seconds: float) -> None:
-        self.silent: dict[str, OperatingError | ProtocolError] = {}
+        self.failures: dict[str, OperatingError | ProtocolError] = {}
         self._addresses = tuple(dict.fromkeys(addresses))[:SOURCES_MAX]
-        self._keys = {key.kid: key for held in keys.values() for key in held}
+        self._keys = {key.kid: key for own_keys in keys.values() for key in own_keys}
         self._deadline = time.monotonic() + seconds
 
     def find(self, entry: str, leaf: bytes | None) -> list[Candidate]:
-        """Return what the trusted ones among them say the entry is, what most of them say first.
+        """Return the candidates for an entry that trusted keys vouch for, the best supported first.
 
-        ``entry`` is an id (E2); ``leaf`` are its bytes where they are known already.
+        ``entry`` is an entry id (E2); ``leaf`` is the entry's bytes, if they are already known.
 
         Raises:
-            RequestError: RECEIPT-09, nobody whose key is trusted gave a receipt for it.
+            RequestError: RECEIPT-09 if no validator with a trusted key gave a receipt.
         """
         supporters: dict[tuple[bytes, int], list[int]] = {}
         for address, receipt in self._ask_all(lambda node: self._receipt(node, entry)).items():
@@ -62,26 +63,29 @@ class Gathering:
                 found = leaf or self._leaf(address, entry, index)
                 receipt.verify_inclusion(found, key)
             except (OperatingError, ProtocolError) as error:
-                self.silent[address] = error
+                self.failures[address] = error
                 continue
             supporters.setdefault((found, index), []).append(size)
         if not supporters:
-            reasons = dict.fromkeys(f"{error.code} {error.fact}" for error in self.silent.values())
-            fact = f"nobody whose key is trusted gave a receipt for {entry}: {'; '.join(reasons)}"
+            reasons = dict.fromkeys(f"{error.code} {error.fact}" for error in self.failures.values())
+            fact = f"no validator with a trusted key gave a receipt for {entry}: {'; '.join(reasons)}"
             raise RequestError("RECEIPT-09", fact, "check the id, the addresses and the keys file", status=0)
         ranked = sorted(supporters.items(), key=lambda item: (-len(item[1]), item[0][1]))
         return [Candidate(leaf, index, min(sizes)) for (leaf, index), sizes in ranked]
 
     def collect(self, index: int, size: int) -> tuple[bytes, ...]:
-        """Return the receipts that all give for this entry at this size; who trusts whom is not looked at."""
+        """Return every validator's receipt for an entry at this log size, without verifying them."""
         receipts = self._ask_all(lambda node: self._receipt(node, f"{index}?size={size}"))
         return tuple(receipt.encode() for receipt in receipts.values())
 
     def _key(self, receipt: CoseReceipt) -> ReceiptKey:
         key = self._keys.get(receipt.kid)
         if key is None:
-            fact = f"a receipt of {receipt.issuer} by a key that is in no keys file here: {receipt.kid.hex()[:16]}"
-            step = "make the keys file anew with `glasslog trust receipt-keys`"
+            fact = (
+                f"a receipt of {receipt.issuer} is signed by a key that is not in the keys file: "
+                f"{receipt.kid.hex()[:16]}"
+            )
+            step = "write the keys file again with `glasslog log policy receipt-keys`"
             raise RequestError("RECEIPT-05", fact, step, status=0)
         return key
 
@@ -91,9 +95,9 @@ class Gathering:
                 with NodeClient(address, None, timeout=ANSWER_SECONDS) as node:
                     answer = question(node)
             except (OperatingError, ProtocolError) as error:
-                self.silent[address] = error
+                self.failures[address] = error
                 return None
-            self.silent.pop(address, None)
+            self.failures.pop(address, None)
             return answer
 
         with ThreadPoolExecutor(len(self._addresses)) as pool:
@@ -101,11 +105,11 @@ class Gathering:
             return {address: answer for address, answer in answers if answer is not None}
 
     def _receipt(self, node: NodeClient, entry: str) -> CoseReceipt:
-        """Ask until the entry is published there, or the time is over."""
+        """Poll until the node has published the entry or the deadline passes."""
         while True:
             answer = node.get(f"/entries/{entry}")
-            if answer.status_code == 200:
-                return CoseReceipt.parse(answer.content)
+            if answer.status == 200:
+                return CoseReceipt.parse(answer.body)
             pause = _read_pause(answer.headers.get("retry-after", ""))
             if time.monotonic() + pause > self._deadline:
                 raise RequestError("RECEIPT-09", "the entry is not published there yet", status=0)
@@ -113,9 +117,9 @@ class Gathering:
 
     def _leaf(self, address: str, entry: str, index: int) -> bytes:
         with NodeClient(address, None, timeout=ANSWER_SECONDS) as node:
-            leaf = node.get(f"/v1/entries/{index}", headers={"accept": "application/cbor"}).content
+            leaf = node.get(f"/v1/entries/{index}", headers={"accept": "application/cbor"}).body
         if not entry.isdecimal() and sha256(leaf).hexdigest() != entry:
-            raise RequestError("RECEIPT-09", f"leaf {index} there is not {entry}", "ask somebody else", status=0)
+            raise RequestError("RECEIPT-09", f"leaf {index} there is not {entry}", "ask another validator", status=0)
         return leaf
 
 

@@ -1,4 +1,4 @@
-"""``glasslog prove``: fetches the bundle of one entry."""
+"""``glasslog log prove``: fetch the proof bundle of an entry."""
 
 from __future__ import annotations
 
@@ -16,14 +16,18 @@ from glasslog.errors import ProtocolError
 from glasslog.sealing.openings import OPENINGS_BYTES_MAX, decode_openings, select_opening
 from glasslog.sealing.sealed import FieldOpening, Opening, open_field
 from glasslog_api.proving import make_from_log
-from glasslog_cli.node.connection import CONFIG_HELP, TOKEN_HELP, URL_HELP, connect, find_policy
+from glasslog_cli.node.connection import connect, find_policy
+from glasslog_cli.options import JsonFlag, OptionalConfig, TokenOption, UrlOption
 from glasslog_cli.output import print_json, print_line
 from glasslog_host.commands import spell_command
 from glasslog_host.errors import RequestError
 from glasslog_host.files import read_small, write_whole
 
 _UNSIGNED = "It carries no author signature: it shows what the log's quorum holds, not that the author signed it"
-_LOG_HELP = "No node: a replica's folder, a mirror, a URL. ID is an index, a statement's id or AUTHOR/NUMBER."
+_LOG_HELP = (
+    "Build the proof from a copy of the log instead of asking a node. ID is then a log index, an attestation id "
+    "or AUTHOR/NUMBER."
+)
 
 
 _DATED = (
@@ -33,7 +37,7 @@ _UNDATED = "The node is older and proves no dates: the bundle shows by when the 
 
 
 class Form(Enum):
-    """What a proof is written as: a bundle with or without the entry's date, or what C2SP has."""
+    """The format of a proof: a bundle with or without the entry's date, or a C2SP tlog-proof."""
 
     DATED_BUNDLE = "dated-bundle"
     BUNDLE = "bundle"
@@ -43,27 +47,31 @@ class Form(Enum):
 def command(  # noqa: PLR0913, PLR0917 - a command's options
     entry: Annotated[str, typer.Argument(metavar="ID", help="A log index, SUBMISSION, or SUBMISSION/POSITION.")],
     output: Annotated[Path, typer.Option("--output", "-o", help="Where to write the bundle.")],
-    config: Annotated[Path | None, typer.Option(help=CONFIG_HELP)] = None,
-    url: Annotated[str | None, typer.Option(help=URL_HELP)] = None,
-    token_file: Annotated[Path | None, typer.Option(help=TOKEN_HELP)] = None,
+    config: OptionalConfig = None,
+    url: UrlOption = None,
+    token_file: TokenOption = None,
     log: Annotated[str | None, typer.Option("--in", metavar="PATH|URL", help=_LOG_HELP)] = None,
     opening: Annotated[
-        Path | None, typer.Option(help="A file that opens the sealed entry; goes into the bundle.")
+        Path | None, typer.Option(help="The opening of a committed entry, to include in the bundle.")
     ] = None,
-    field: Annotated[str | None, typer.Option(help="With --opening of several fields: the one to show.")] = None,
+    field: Annotated[str | None, typer.Option(help="If --opening has several fields: the field to reveal.")] = None,
     form: Annotated[
         Form,
-        typer.Option("--format", help="bundle is without the date; tlog-proof is C2SP's, and has no author signature."),
+        typer.Option(
+            "--format",
+            help="dated-bundle proves the entry's date; bundle does not; tlog-proof is the C2SP format, without the "
+            "author's signature.",
+        ),
     ] = Form.DATED_BUNDLE,
     leaf: Annotated[
         Path | None,
-        typer.Option(metavar="FILE", help="Also write the entry's bytes: a tlog-proof lacks them."),
+        typer.Option(metavar="FILE", help="Also write the entry's bytes, which a tlog-proof does not contain."),
     ] = None,
-    json: Annotated[bool, typer.Option("--json", help="Print one JSON object.")] = False,
+    json: JsonFlag = False,
 ) -> None:
-    """Fetch the bundle that proves one entry and its date: all that an offline verifier needs besides the policy.
+    """Fetch the bundle that proves an entry and its date.
 
-    With --in it is made out of a copy of the log, without a node or a network.
+    The bundle and a trust policy are enough to verify the entry offline.
     """
     submission, _, position = entry.partition("/")
     if entry.isdigit():
@@ -74,7 +82,7 @@ def command(  # noqa: PLR0913, PLR0917 - a command's options
     dated = form is Form.DATED_BUNDLE
     if log is None:
         with connect(config, url, token_file) as node:
-            bundle = node.get(f"{path}?version=2" if dated else path).content
+            bundle = node.get(f"{path}?version=2" if dated else path).body
     else:
         bundle = make_from_log(log, entry, dated=dated)
     if chosen is not None:
@@ -91,17 +99,17 @@ def command(  # noqa: PLR0913, PLR0917 - a command's options
     else:
         policy = find_policy(config)
         step = spell_command("verify", output, policy=policy or "POLICY")
-        named = "" if policy else ", where POLICY is a file that says whose signatures you trust"
+        named = "" if policy else ", where POLICY is your trust policy file"
         print_line(f"{output}: {len(data)} bytes. Next: {step}{named}")
         if dated:
             print_line(_DATED if is_dated(data) else _UNDATED)
 
 
 def _select_opening(path: Path, field: str | None) -> Opening:
-    openings = decode_openings(read_small(path, OPENINGS_BYTES_MAX, "name a file that `glasslog opening` wrote"))
+    openings = decode_openings(read_small(path, OPENINGS_BYTES_MAX, "name a file that `glasslog vault reveal` wrote"))
     try:
         return select_opening(openings, field)
     except ProtocolError as error:
-        names = [open_field(each)[1][0] for each in openings if isinstance(each, FieldOpening)]
+        names = [open_field(opening)[1][0] for opening in openings if isinstance(opening, FieldOpening)]
         step = f"name one with --field: {', '.join(names)}" if names else "leave --field out"
         raise RequestError(error.code, error.fact, step, status=0) from error

@@ -1,67 +1,62 @@
-"""``glasslog node recover``: what a node that lost its state waits for (specs/agreement.md, A10)."""
+"""Show the recovery of a node that lost its state."""
 
 from __future__ import annotations
 
 import time
-from pathlib import Path
 from typing import Annotated, Any
 
 import typer
 
-from glasslog_cli.node.connection import CONFIG_HELP, NodeClient, ask_status, connect
-from glasslog_cli.output import print_json, print_line
+from glasslog_cli.node.connection import NodeClient, ask_status, connect
+from glasslog_cli.options import ConfigOption, JsonFlag
+from glasslog_cli.output import print_json, print_line, print_lines
 from glasslog_host.errors import OperatingError
 
 
 def command(
-    config: Annotated[Path, typer.Option(help=CONFIG_HELP)],
+    config: ConfigOption,
     wait: Annotated[bool, typer.Option("--wait", help="Wait until the node takes part again.")] = False,
-    json: Annotated[bool, typer.Option("--json", help="Print one JSON object.")] = False,
+    json: JsonFlag = False,
 ) -> None:
-    """After lost state: who has to answer this node, who has, and for how long it has asked."""
+    """Show which validators a node with lost state needs to hear from, and which have answered."""
     with connect(config, None, None) as node:
-        status = _ask(node, is_starting=wait)
+        status = _fetch_recovery(node, is_starting=wait)
         if waits := wait and status["recovery"] is not None:
             if not json:
-                _print(status)
-            status = _wait(node)
+                print_lines(describe(status))
+            status = _wait_for_recovery(node)
     if json:
         print_json({"name": status["name"], "state": status["state"], "recovery": status["recovery"]})
     elif waits:
         print_line(f"{status['name']} has recovered, and takes part again")
     else:
-        _print(status)
+        print_lines(describe(status))
 
 
-def _ask(node: NodeClient, *, is_starting: bool = False) -> dict[str, Any]:
+def _fetch_recovery(node: NodeClient, *, is_starting: bool = False) -> dict[str, Any]:
     status = ask_status(node, is_starting=is_starting)
     if "recovery" not in status:
         raise OperatingError(
-            "CLIENT-02", "the node runs older software, which does not say this", "start the node again"
+            "CLIENT-02", "the node runs an older release, which does not report recovery", "start the node again"
         )
     return status
 
 
-def _wait(node: NodeClient) -> dict[str, Any]:
-    """Ask until the node takes part again, or never will by itself.
+def _wait_for_recovery(node: NodeClient) -> dict[str, Any]:
+    """Poll until the node has recovered.
 
     Raises:
-        OperatingError: QUORUM-03.
+        OperatingError: QUORUM-03 if it can never recover by itself.
     """
-    while (recovery := (status := _ask(node))["recovery"]) is not None:
+    while (recovery := (status := _fetch_recovery(node))["recovery"]) is not None:
         if not recovery["is_possible"]:
             raise _beyond_repair(status)
         time.sleep(1)
     return status
 
 
-def _print(status: dict[str, Any]) -> None:
-    for line in describe(status):
-        print_line(line)
-
-
 def describe(status: dict[str, Any]) -> list[str]:
-    """Return what the node waits for: why, then each validator that may answer, then what comes next."""
+    """Return lines on a recovery: its cause, each validator's answer and the next step (A10)."""
     recovery: dict[str, Any] | None = status["recovery"]
     if recovery is None:
         return [f"{status['name']} has its state: there is nothing to recover"]
@@ -70,7 +65,7 @@ def describe(status: dict[str, Any]) -> list[str]:
     lines = [
         f"{status['name']} lost its state: {recovery['why'] or 'not known why'}",
         f"{len(answered)} of {recovery['needed']} validators needed have answered in {recovery['seconds']:.0f} s",
-        *(f"  {peer['name']} ({peer['jurisdiction']}): {_describe(peer, answered)}" for peer in peers),
+        *(f"  {peer['name']} ({peer['jurisdiction']}): {_describe_answer(peer, answered)}" for peer in peers),
     ]
     if not recovery["is_possible"]:
         return [*lines, str(_beyond_repair(status))]
@@ -85,7 +80,7 @@ def describe(status: dict[str, Any]) -> list[str]:
     return [*lines, step]
 
 
-def _describe(peer: dict[str, Any], answered: list[str]) -> str:
+def _describe_answer(peer: dict[str, Any], answered: list[str]) -> str:
     if peer["name"] in answered:
         return "answered"
     if peer["standing"] == "lost":

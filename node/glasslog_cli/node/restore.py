@@ -1,4 +1,4 @@
-"""``glasslog node restore``: a copy in the place of a lost store, once its audit says that it is the log."""
+"""Restore a node's store from a copy."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ import typer
 from glasslog.audit import Report
 from glasslog.errors import ProtocolError
 from glasslog.policy import Policy
-from glasslog_cli.node.connection import CONFIG_HELP
+from glasslog_cli.options import ConfigOption, JsonFlag
 from glasslog_cli.output import print_json, print_line
 from glasslog_host.commands import spell_command
 from glasslog_host.errors import OperatingError, StoreError
@@ -20,17 +20,18 @@ from glasslog_node.config import load_config
 
 
 def command(
-    copy: Annotated[Path, typer.Argument(metavar="COPY", help="A backup, or a copy of another member's replica.")],
-    config: Annotated[Path, typer.Option(help=CONFIG_HELP)],
+    copy: Annotated[Path, typer.Argument(metavar="COPY", help="A backup, or a copy of another member's store.")],
+    config: ConfigOption,
     policy: Annotated[
-        Path | None, typer.Option(help="Whose signatures confirm it; left out: the founders', and whom they lead to.")
+        Path | None,
+        typer.Option(help="The trust policy to audit the copy with. Default: derived from the genesis."),
     ] = None,
     ledger_only: Annotated[
-        bool, typer.Option("--ledger-only", help="Leave out what waited to be published in a full copy.")
+        bool, typer.Option("--ledger-only", help="Do not restore the unpublished entries of a full backup.")
     ] = False,
-    json: Annotated[bool, typer.Option("--json", help="Print one JSON object.")] = False,
+    json: JsonFlag = False,
 ) -> None:
-    """Put a copy of the log in the place of a store that was lost. It is audited first, and overwrites nothing."""
+    """Replace a lost store with a copy of the log. The copy is audited first, and nothing is overwritten."""
     from glasslog.policy import make_policy
     from glasslog_host.genesis import load_genesis
     from glasslog_reader.files import load_policy
@@ -51,11 +52,11 @@ def command(
         away = shlex.join(["mv", str(settings.data), f"{settings.data}.lost"])
         step = f"keep it if the node starts with it; else move it away first: {away}"
         raise StoreError(error.code, error.fact, step) from error
-    start = spell_command("node", "run", config=config)
-    watch = spell_command("node", "recover", config=config)
+    start = spell_command("node", "run", node=config)
+    watch = spell_command("node", "recover", node=config)
     if json:
-        said = {"size": staged.size, "height": staged.height, "waiting": staged.waiting, "left_out": staged.left_out}
-        print_json({"restored": str(settings.data), **said})
+        counts = {"size": staged.size, "height": staged.height, "waiting": staged.waiting, "left_out": staged.left_out}
+        print_json({"restored": str(settings.data), **counts})
         return
     print_line(f"{settings.data}: {staged.size} leaves, up to height {staged.height}. The audit found the copy intact.")
     if staged.waiting:
@@ -69,14 +70,17 @@ def command(
 
 
 def follow_copy(folder: Path, founders: Policy) -> Policy:
-    """Return whose signatures a copy has to have: the founders', or of those to whom its hand-overs lead."""
+    """Return the trust policy for a copy: the founders', followed through the copy's epoch transition proofs."""
     from glasslog.light.epochs import follow_policy, judge_note
     from glasslog_reader.sources import open_source
     from glasslog_reader.sources.reader import SourceReader
 
-    with open_source(str(folder)) as source, suppress(ProtocolError):  # a repair leads nowhere: the audit says more
+    with (
+        open_source(str(folder)) as source,
+        suppress(ProtocolError),
+    ):  # no proof leads past a repair; the audit reports that
         epochs, _ = follow_policy(founders, source, SourceReader(source).read_epoch())
-        for epoch in reversed(epochs):  # it may have been made where one ended
+        for epoch in reversed(epochs):  # the copy may have been made just as an epoch ended
             with suppress(ProtocolError):
                 judge_note(source.checkpoint() or b"", epoch.policy)
                 return epoch.policy
@@ -95,8 +99,8 @@ def _audit(folder: Path, policy: Policy) -> Report:
 
 def _require_intact(report: Report, copy: Path, policy: Path | None) -> None:
     if report.status:
-        more = spell_command("audit", copy, policy=policy)
+        more = spell_command("audit", log=copy, policy=policy)
         step = f"take another copy, or start the node without one; {more} says more"
         if report.outdated and policy is None:
-            step = "name the newest policy of the network, with --policy FILE: after a repair, nothing else leads to it"
+            step = "pass the network's latest trust policy with --policy FILE: after a repair it cannot be derived"
         raise OperatingError("STORE-11", f"{copy} is not put in place: {report.sentence.removesuffix('.')}", step)

@@ -1,6 +1,6 @@
-"""``glasslog node``: one node in the foreground, or the public's read-only view of it.
+"""Run a node or its public read-only server, check a node, and prepare it for a downgrade.
 
-A service manager goes by how it ends: status 75 asks for another start, 2 for a person (specs/monitoring.md).
+The exit status tells a service manager what to do: 75 means restart, 2 needs an operator (specs/monitoring.md).
 """
 
 from __future__ import annotations
@@ -18,38 +18,44 @@ import trio
 import typer
 
 from glasslog.codes import list_families
-from glasslog_cli.node.connection import CONFIG_HELP
-from glasslog_cli.output import EXIT_AGAIN, EXIT_BUG, EXIT_UNABLE, explain, single
+from glasslog_cli.options import ConfigOption
+from glasslog_cli.output import (
+    EXIT_AGAIN,
+    EXIT_BUG,
+    EXIT_UNABLE,
+    explain,
+    single,
+)
 from glasslog_host.errors import OperatingError
 from glasslog_host.version import read_version
 from glasslog_node.config import NodeConfig, load_config
 from glasslog_node.telemetry import configure_logging, log_what_python_prints
 
 Work = Callable[[NodeConfig], Awaitable[None]]
-STRANGERS_NICENESS = 10  # where both want the CPU, the node on the same machine goes first
-_WITH_PARENT = "Stop when standard input closes: the process that started this one has ended."
+PUBLIC_NICENESS = 10  # the node on the same machine gets the CPU before public readers
+_WITH_PARENT = "Stop when standard input closes, which means that the parent process has exited."
 
-# The one table of what another start may find mended. Whatever is not in it waits for a person.
-_PASSING_REASONS = {
+# Errors that may be gone after a restart. All others need an operator.
+_TRANSIENT_ERRNOS = {
     errno.EADDRINUSE,  # a process that is still stopping has the port
     errno.EADDRNOTAVAIL, errno.ENETDOWN, errno.ENETUNREACH, errno.ENODEV, socket.EAI_AGAIN,  # no interface or DNS yet
-    errno.ENOSPC, errno.EDQUOT,  # somebody frees the disk
-    errno.EIO, errno.ESTALE, errno.ETIMEDOUT, errno.ENXIO,  # a disk or its network is not there for the moment
-    errno.EAGAIN, errno.EBUSY, errno.EMFILE, errno.ENFILE, errno.ENOBUFS, errno.ENOMEM,  # others use up the machine
+    errno.ENOSPC, errno.EDQUOT,  # disk space may be freed
+    errno.EIO, errno.ESTALE, errno.ETIMEDOUT, errno.ENXIO,  # a disk or its network is briefly unavailable
+    errno.EAGAIN, errno.EBUSY, errno.EMFILE, errno.ENFILE, errno.ENOBUFS, errno.ENOMEM,  # the machine is overloaded
 }  # fmt: skip
-_PASSING_CODES = {
-    "STORE-05",  # LMDB tells no number: its commit failed, most often on a full disk
+_TRANSIENT_CODES = {
+    "STORE-05",  # LMDB gives no errno: its commit failed, most often on a full disk
     "STORE-08",  # a process that is still stopping owns the store
 }
 
 
 def run(
-    config: Annotated[Path, typer.Option(help=CONFIG_HELP)],
+    config: ConfigOption,
     with_parent: Annotated[bool, typer.Option("--with-parent", help=_WITH_PARENT)] = False,
 ) -> None:
-    """Run one node in the foreground until Ctrl-C or SIGTERM. What it is, the genesis membership says.
+    """Run a node in the foreground until Ctrl-C or SIGTERM. The network's membership determines its role.
 
-    Status: 0 stopped, 2 a person must act, 75 start it again.
+    Exit status: 0 stopped, 2 an operator must act, 75 a temporary failure: start it again.
     """
 
     async def work(settings: NodeConfig) -> None:
@@ -61,27 +67,27 @@ def run(
 
 
 def serve_public(
-    config: Annotated[Path, typer.Option(help=CONFIG_HELP)],
+    config: ConfigOption,
     with_parent: Annotated[bool, typer.Option("--with-parent", help=_WITH_PARENT)] = False,
 ) -> None:
-    """Serve a node's replica read-only at http.public_bind, in a process of its own, beside the node."""
+    """Serve a node's log read-only at http.public_bind, in a separate process next to the node."""
 
     async def work(settings: NodeConfig) -> None:
         from glasslog_node.api.app import run_public
 
         await run_public(settings)
 
-    os.nice(STRANGERS_NICENESS)
+    os.nice(PUBLIC_NICENESS)
     _run(config, work, with_parent=with_parent)
 
 
 def _run(path: Path, work: Work, *, with_parent: bool) -> None:
-    """Do the work until a signal ends it. From the configuration on, whatever there is to say is said in the log.
+    """Run ``work`` until a signal stops it. Once the configuration is loaded, all messages go to the node's log.
 
     Raises:
-        SystemExit: with the status of an error that ended it.
+        SystemExit: with the exit status of the error that stopped it.
     """
-    list_families()  # an error that is made later must not need a file
+    list_families()  # load now, so that reporting a later error needs no file
     config = load_config(path)
     configure_logging(config.log.level, config.log.format)
     log_what_python_prints()
@@ -98,7 +104,7 @@ def _run(path: Path, work: Work, *, with_parent: bool) -> None:
 
     try:
         trio.run(main)
-    except BaseException as error:  # noqa: BLE001 - the end of the process, in its own log
+    except BaseException as error:  # noqa: BLE001 - the process ends here, and logs why
         raise SystemExit(end(error)) from None
     log.info("stopped")
 
@@ -106,7 +112,7 @@ def _run(path: Path, work: Work, *, with_parent: bool) -> None:
 async def _until_signal(
     scope: trio.CancelScope, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED
 ) -> None:
-    """Stop at SIGINT or SIGTERM. SIGHUP comes when a terminal closes or logs are rotated: no reason to stop."""
+    """Cancel the scope on SIGINT or SIGTERM. Ignore SIGHUP, which a closed terminal or log rotation sends."""
     log: structlog.typing.FilteringBoundLogger = structlog.get_logger("node")
     with trio.open_signal_receiver(signal.SIGINT, signal.SIGTERM, signal.SIGHUP) as signals:
         task_status.started()
@@ -131,7 +137,7 @@ async def _until_orphaned(scope: trio.CancelScope) -> None:
 
 
 def end(error: BaseException) -> int:
-    """Log what ended the node, and return the exit status. What is no error goes on as it came."""
+    """Log the error that stopped the node and return the exit status. Re-raise interrupts and exits."""
     error = single(error)
     if isinstance(error, KeyboardInterrupt | SystemExit):
         raise error
@@ -150,11 +156,11 @@ def end(error: BaseException) -> int:
 
 
 def may_pass(error: BaseException) -> bool:
-    """Tell whether another start may help: by what the system said, or by our own code where it said nothing."""
+    """Return whether a restart may help, judging by the errno, or by the error code if there is none."""
     causes = [error]
     while (cause := causes[-1].__cause__) is not None:
         causes.append(cause)
     reasons = [cause.errno for cause in causes if isinstance(cause, OSError) and cause.errno is not None]
     if reasons:
-        return reasons[-1] in _PASSING_REASONS
-    return any(getattr(cause, "code", None) in _PASSING_CODES for cause in causes)
+        return reasons[-1] in _TRANSIENT_ERRNOS
+    return any(getattr(cause, "code", None) in _TRANSIENT_CODES for cause in causes)

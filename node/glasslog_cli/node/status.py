@@ -1,16 +1,16 @@
-"""``glasslog status``: where a node stands, and by name what it waits for."""
+"""``glasslog node status`` and ``recover``: show a node's state and what it is waiting for."""
 
 from __future__ import annotations
 
 import time
 from datetime import UTC, datetime
-from pathlib import Path
 from typing import Annotated, Any
 
 import typer
 
-from glasslog_cli.node.connection import CONFIG_HELP, URL_HELP, ask_status, connect
-from glasslog_cli.output import print_json, print_line
+from glasslog_cli.node.connection import ask_status, connect
+from glasslog_cli.options import JsonFlag, OptionalConfig, UrlOption
+from glasslog_cli.output import print_json, print_line, print_lines
 from glasslog_host.errors import RequestError
 
 _FAR_MS = 10 * 365 * 86_400_000
@@ -18,13 +18,15 @@ _STANDINGS = {"lost": "recovering lost state", "closed": "halted, or closed the 
 
 
 def command(
-    config: Annotated[Path | None, typer.Option(help=CONFIG_HELP)] = None,
-    url: Annotated[str | None, typer.Option(help=URL_HELP)] = None,
-    why: Annotated[bool, typer.Option("--why", help="Say why nothing is being finalized.")] = False,
-    json: Annotated[bool, typer.Option("--json", help="Print one JSON object.")] = False,
+    config: OptionalConfig = None,
+    url: UrlOption = None,
+    why: Annotated[
+        bool, typer.Option("--why", help="Explain why nothing is being finalized, or confirm that nothing is wrong.")
+    ] = False,
+    json: JsonFlag = False,
     wait: Annotated[bool, typer.Option("--wait", help="Wait until the node has started and is ready.")] = False,
 ) -> None:
-    """Show where a node stands, and what is wrong; with --why, also say so when nothing is."""
+    """Show a node's height, log size, disk space and peers, and any problem."""
     try:
         with connect(config, url, None) as node:
             status = ask_status(node, is_starting=wait)
@@ -36,19 +38,18 @@ def command(
             from glasslog_node.config import load_config
             from glasslog_store.environment import check_room
 
-            check_room(load_config(config).data)  # a node on a full disk does not stay up
+            check_room(load_config(config).data)  # a full disk is a likely reason why the node is down
         raise
     if json:
         print_json(status)
         return
-    for line in describe_status(status):
-        print_line(line)
+    print_lines(describe_status(status))
     if why and not status["why"]:
         print_line("nothing keeps this node from finalizing")
 
 
 def describe_status(status: dict[str, Any]) -> list[str]:
-    """Return a node's status as lines for people: first what is wrong, then the figures, then each peer."""
+    """Return a node's status as lines of text: problems first, then figures, then peers."""
     peers: list[dict[str, Any]] = status["peers"]
     connected = sum(bool(peer["connected"]) for peer in peers)
     return [
@@ -62,8 +63,8 @@ def describe_status(status: dict[str, Any]) -> list[str]:
         f"root {status['root']}",
         *_describe_disk(status),
         *(
-            f"{each['accused']} broke the rules: {each['fault']}, proved by its own signatures"
-            for each in status.get("evidence", ())
+            f"{evidence['accused']} broke the rules: {evidence['fault']}, proved by its own signatures"
+            for evidence in status.get("evidence", ())
         ),
         f"{connected} of {len(peers)} peers connected",
         *map(describe_peer, peers),
@@ -71,7 +72,7 @@ def describe_status(status: dict[str, Any]) -> list[str]:
 
 
 def _describe_disk(status: dict[str, Any]) -> list[str]:
-    """Return how long the disk will do; nothing where the node does not say what is free."""
+    """Return a line on free disk space and how long it lasts, if the node reports it."""
     free, growth, full = (status.get(name) for name in ("disk_free_bytes", "store_growth_bytes", "disk_full_ms"))
     if free is None:
         return []
@@ -88,7 +89,7 @@ def _describe_disk(status: dict[str, Any]) -> list[str]:
 
 
 def describe_peer(peer: dict[str, Any]) -> str:
-    """Return what a node knows of another member, as a line for people."""
+    """Return one line on a peer's connection, height and software."""
     state = "connected" if peer["connected"] else f"absent ({peer['last_error'] or 'not seen yet'})"
     facts = [state] if peer["height"] is None else [state, f"height {peer['height']}"]
     facts += [_STANDINGS[peer["standing"]]] if peer.get("standing") in _STANDINGS else []

@@ -1,4 +1,4 @@
-"""``glasslog submit``: hands statements to a node and says what became of them."""
+"""``glasslog log submit``: send attestations to a node and report the result."""
 
 from __future__ import annotations
 
@@ -11,7 +11,8 @@ import typer
 
 from glasslog.gate.faults import read_waivers, spell_query
 from glasslog.sealing.sealed import SEALED_ITEM
-from glasslog_cli.node.connection import CONFIG_HELP, TOKEN_HELP, URL_HELP, NodeClient, connect, locate
+from glasslog_cli.node.connection import NodeClient, connect, locate
+from glasslog_cli.options import JsonFlag, OptionalConfig, TokenOption, UrlOption
 from glasslog_cli.output import print_error, print_json, print_line
 from glasslog_host.commands import spell_command
 from glasslog_host.errors import RequestError, as_operating
@@ -20,7 +21,7 @@ from glasslog_host.texts import in_utf8
 from glasslog_node.batches import HeldBackError, hold_back, list_items
 
 POLL_SECONDS = 30
-AS_IS_HELP = "Send what the gate refuses: it is meant as it stands, and stays in the log for ever."
+AS_IS_HELP = "Skip the pre-submission check for secrets and typos. The log is permanent."
 _SUFFIXES = {
     ".cbor": "application/cbor",
     ".cose": "application/cose",
@@ -35,34 +36,40 @@ def command(  # noqa: PLR0913, PLR0917 - a command's options
     file: Annotated[
         str,
         typer.Argument(
-            help="JSON, NDJSON (.jsonl), CBOR (.cbor), one COSE_Sign1 (.cose), or sealed items (.sealed); "
-            "a spool's folder; - reads JSON."
+            help="A file of JSON, NDJSON (.jsonl), CBOR (.cbor), one COSE_Sign1 (.cose) or commitments (.sealed); "
+            "a spool folder; or - for JSON on standard input."
         ),
     ],
-    config: Annotated[Path | None, typer.Option(help=CONFIG_HELP)] = None,
-    url: Annotated[str | None, typer.Option(help=URL_HELP)] = None,
-    token_file: Annotated[Path | None, typer.Option(help=TOKEN_HELP)] = None,
-    key: Annotated[str | None, typer.Option(help="Idempotency key: sending again with it never submits twice.")] = None,
-    wait: Annotated[bool, typer.Option("--wait", help="Wait until a published checkpoint covers it.")] = False,
-    json: Annotated[bool, typer.Option("--json", help="Print one JSON object.")] = False,
+    config: OptionalConfig = None,
+    url: UrlOption = None,
+    token_file: TokenOption = None,
+    key: Annotated[
+        str | None,
+        typer.Option(help="An idempotency key: repeating the command with the same key submits nothing twice."),
+    ] = None,
+    wait: Annotated[
+        bool, typer.Option("--wait", help="Wait until the attestations are in a published checkpoint.")
+    ] = False,
+    json: JsonFlag = False,
     as_is: Annotated[bool, typer.Option("--as-is", help=AS_IS_HELP)] = False,
     waive: Annotated[
         list[str] | None,
-        typer.Option(metavar="ID", help="Let one finding of the pre-submission check pass. Repeatable."),
+        typer.Option(metavar="ID", help="Ignore one finding of the pre-submission check."),
     ] = None,
     show_public: Annotated[
-        bool, typer.Option("--show-public", help="Print the exact bytes that others will see, and send nothing.")
+        bool,
+        typer.Option("--dry-run", "--show-public", help="Print exactly what would become public, and send nothing."),
     ] = False,
     author: Annotated[
-        str | None, typer.Option(envvar="GLASSLOG_AUTHOR", help="With --show-public: your member name.")
+        str | None, typer.Option(envvar="GLASSLOG_AUTHOR", help="With --dry-run: your member name.")
     ] = None,
 ) -> None:
-    """Submit in-toto statements to your node: one, an array, one a line, or all that waits in a spool."""
+    """Submit attestations (in-toto statements) to your node, from a file or a spool folder."""
     with as_operating():
         waivers = read_waivers(waive)
     if show_public:
         items = [item for name in _list_files(file) for item in _read_items(name, waivers, as_is=as_is)]
-        _show(items, author, json=json)
+        _print_dry_run(items, author, json=json)
         return
     if Path(file).is_dir():
         if key is not None:
@@ -76,20 +83,20 @@ def command(  # noqa: PLR0913, PLR0917 - a command's options
     headers = {"content-type": media_type, **({} if key is None else {"idempotency-key": key})}
     with connect(config, url, token_file, write=True) as node:
         if not as_is:
-            _hold_unless_known(body, media_type, file, waivers, lambda: key is not None and _is_known(node, key))
+            _check_unless_known(body, media_type, file, waivers, lambda: key is not None and _is_known(node, key))
         path = "/v1/submissions" + spell_query(waivers, as_is=as_is)
-        answer: dict[str, Any] = node.post(path, body, headers).json()
+        answer = node.post_json(path, body, headers)
         submission = str(answer["submission"])
         if wait:
             answer |= wait_until_published(node, submission)
     if json:
         print_json(answer)
         return
-    print_line(f"submission {submission}: {answer['count']} statement(s) durably taken")
+    print_line(f"submission {submission}: {answer['count']} attestation(s) durably taken")
     if wait:
         runs = ", ".join(f"{run['index']} (x{run['count']})" for run in answer["runs"])
         print_line(f"published by the checkpoint of size {answer['checkpoint']}; log index {runs}")
-        print_line(f"Next: {spell_command('prove', f'{submission}/0', '-o', 'bundle', config=config, url=url)}")
+        print_line(f"Next: {spell_command('log', 'prove', f'{submission}/0', '-o', 'bundle', node=config or url)}")
 
 
 def _read(file: str) -> tuple[bytes, str]:
@@ -97,7 +104,7 @@ def _read(file: str) -> tuple[bytes, str]:
         return in_utf8(sys.stdin.buffer.read()), "application/json"
     path = Path(file)
     data = path.read_bytes()
-    other = ".sealed" if data.startswith(SEALED_ITEM) else ".json"  # whatever name `seal -o` was given
+    other = ".sealed" if data.startswith(SEALED_ITEM) else ".json"  # `vault seal -o` accepts any file name
     media_type = _SUFFIXES.get(path.suffix.lower(), _SUFFIXES[other])
     return in_utf8(data) if "json" in media_type else data, media_type
 
@@ -105,8 +112,8 @@ def _read(file: str) -> tuple[bytes, str]:
 # --- before anything is sent ----------------------------------------------------------------------
 
 
-def _hold(items: Sequence[bytes], file: str, waivers: frozenset[str]) -> None:
-    """Ask the gate here already: what is not to be published need not travel (specs/statements.md, V11).
+def _check_items(items: Sequence[bytes], file: str, waivers: frozenset[str]) -> None:
+    """Run the pre-submission check locally, so that secrets never leave the machine (specs/statements.md, V11).
 
     Raises:
         RequestError: GATE-nn, with the file's name.
@@ -118,16 +125,16 @@ def _hold(items: Sequence[bytes], file: str, waivers: frozenset[str]) -> None:
         raise RequestError(error.code, where + error.fact, error.next_step, status=error.status) from error
 
 
-def _hold_unless_known(
+def _check_unless_known(
     body: bytes, media_type: str, file: str, waivers: frozenset[str], is_known: Callable[[], bool]
 ) -> None:
-    """Ask the gate about what is to be sent, but for what the node has already: it answers as it did before."""
+    """Run the pre-submission check, but let a submission pass that the node has already accepted."""
     try:
         items = list_items(body, media_type)
     except RequestError:
-        return  # what is no statement is the node's to refuse, after it has seen the token
+        return  # the node rejects malformed input, after it has checked the token
     try:
-        _hold(items, file, waivers)
+        _check_items(items, file, waivers)
     except RequestError:
         if not is_known():
             raise
@@ -142,7 +149,7 @@ def _is_known(node: NodeClient, key: str) -> bool:
 
 
 def _list_files(file: str) -> Iterator[str]:
-    """Yield the file itself, or those that wait in a spool's folder, in the order in which they would be sent."""
+    """Yield the file itself, or a spool folder's files in the order in which they would be sent."""
     folder = Path(file)
     if file == "-" or not folder.is_dir():
         yield file
@@ -156,27 +163,27 @@ def _read_items(file: str, waivers: frozenset[str], *, as_is: bool) -> Sequence[
 
     items, path = list_items(*_read(file)), Path(file)
     if not as_is and not path.stem.endswith(AS_IS_ENDING):
-        _hold(items, file, waivers | Spool(path.parent).read_waivers(path.stem))
+        _check_items(items, file, waivers | Spool(path.parent).read_waivers(path.stem))
     return items
 
 
-def _show(items: Sequence[bytes], author: str | None, *, json: bool) -> None:
-    """Print what others will see, as ``attest --show-public`` does."""
+def _print_dry_run(items: Sequence[bytes], author: str | None, *, json: bool) -> None:
+    """Print what would become public, as ``attest --dry-run`` does."""
     shown = [show_entry(item, author) for item in items]
     if json:
         described = [{**describe_item(item), "public": entry} for item, (entry, _) in zip(items, shown, strict=True)]
         print_json({"statements": described, "sent": False})
         return
-    for entry, says in shown:
+    for entry, summary in shown:
         print_line(entry)
-        print_line(f"  {says}")
+        print_line(f"  {summary}")
     print_error("nothing was sent" if shown else "nothing waits there")
 
 
 def wait_until_published(node: NodeClient, submission: str) -> dict[str, Any]:
-    """Poll until published. Ctrl-C ends the waiting, not the submission."""
+    """Poll until the submission is published. Ctrl-C stops the polling, not the submission."""
     path = f"/v1/submissions/{submission}?wait=published&timeout={POLL_SECONDS}"
     while True:
-        state: dict[str, Any] = node.get(path, timeout=POLL_SECONDS + 10).json()
+        state = node.get_json(path, timeout=POLL_SECONDS + 10)
         if state["state"] == "published":
             return state

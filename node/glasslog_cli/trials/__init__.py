@@ -1,1 +1,1 @@
-"""Commands that show and measure glasslog on one machine."""
+"""Commands that demonstrate and benchmark glasslog on one machine."""

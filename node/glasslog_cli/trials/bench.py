@@ -1,4 +1,4 @@
-"""``glasslog bench``: what a real local network sustains, and how fast and in how much memory a long log is audited."""
+"""``glasslog bench load`` and ``audit``: measure a local network's throughput, and the speed of an audit."""
 
 from __future__ import annotations
 
@@ -12,6 +12,7 @@ from typing import Annotated
 import trio
 import typer
 
+from glasslog_cli.options import JsonFlag
 from glasslog_cli.output import print_error, print_json, print_line
 from glasslog_trials.bench.audit import AuditMeasured, measure_audits
 from glasslog_trials.bench.load import Load, Measured, measure
@@ -23,17 +24,18 @@ START_SECONDS = 60.0
 
 
 def load(
-    validators: Annotated[int, typer.Option(min=4, help="Validators to run.")] = 4,
-    labs: Annotated[int, typer.Option(min=1, help="Labs that submit.")] = 1,
-    size: Annotated[int, typer.Option(help="Bytes of one entry.")] = 256,
+    validators: Annotated[int, typer.Option(min=4, help="The number of validators.")] = 4,
+    labs: Annotated[int, typer.Option(min=1, help="The number of labs that submit.")] = 1,
+    size: Annotated[int, typer.Option(help="The size of one entry, in bytes.")] = 256,
     rate: Annotated[
-        float | None, typer.Option(min=0, help="Attestations a second, one a request; default: as many as go.")
+        float | None,
+        typer.Option(min=0, help="Attestations per second, one per request. Default: as many as possible."),
     ] = None,
     seconds: Annotated[float, typer.Option(min=1, help="How long to measure, after a warm-up.")] = 30,
     keep: Annotated[Path | None, typer.Option(help="Keep the network in this new folder.")] = None,
-    as_json: Annotated[bool, typer.Option("--json", help="Print one JSON object.")] = False,
+    as_json: JsonFlag = False,
 ) -> None:
-    """Put load on a real local network of processes and measure it from outside."""
+    """Start a local network of real processes, put it under load, and measure throughput and latency."""
     order = Load(size, rate, seconds)
     with tempfile.TemporaryDirectory(prefix="glasslog-bench-") as scratch:
         folder = keep or Path(scratch) / "network"
@@ -46,14 +48,14 @@ def load(
 
 async def _run(folder: Path, validators: int, labs: int, load: Load) -> Measured:
     testnet = new_testnet(folder, validators=validators, labs=labs, time_ms=time.time_ns() // 1_000_000)
-    _tell(f"starting {validators} validators and {labs} labs in {folder}")
+    _print_progress(f"starting {validators} validators and {labs} labs in {folder}")
     async with open_fleet(testnet) as fleet:
         await fleet.wait_until_connected(START_SECONDS)
-        return await measure(fleet, load, _tell)
+        return await measure(fleet, load, _print_progress)
 
 
-def _tell(line: str) -> None:
-    """Say what is going on, where somebody is watching."""
+def _print_progress(line: str) -> None:
+    """Print a progress line if standard error is a terminal."""
     if sys.stderr.isatty():
         print_error(line)
 
@@ -79,18 +81,18 @@ def _print(measured: Measured) -> None:
 
 
 def audit(
-    entries: Annotated[int, typer.Option(min=1, help="Attestations in the log.")] = 1_000_000,
-    rounds: Annotated[int, typer.Option(min=1, help="How often each is measured.")] = 9,
-    keep: Annotated[Path | None, typer.Option(help="Keep the log in this folder, or use the one there.")] = None,
-    as_json: Annotated[bool, typer.Option("--json", help="Print one JSON object.")] = False,
+    entries: Annotated[int, typer.Option(min=1, help="The number of attestations in the log.")] = 1_000_000,
+    rounds: Annotated[int, typer.Option(min=1, help="The number of measurements.")] = 9,
+    keep: Annotated[Path | None, typer.Option(help="Keep the log in this folder, or reuse the log there.")] = None,
+    as_json: JsonFlag = False,
 ) -> None:
-    """Make a replica, audit it with one process and with all processors, and compare with hashing its leaves alone."""
+    """Measure the audit of a generated log on one and on all processors, against only hashing its entries."""
     with tempfile.TemporaryDirectory(prefix="glasslog-bench-") as scratch:
         folder = keep or Path(scratch)
         if not (folder / "replica").exists():
-            _tell(f"making a log of {entries} attestations")
+            _print_progress(f"making a log of {entries} attestations")
             make_replica(folder, entries)
-        measured = measure_audits(folder, entries, rounds, _tell)
+        measured = measure_audits(folder, entries, rounds, _print_progress)
     if as_json:
         print_json(asdict(measured))
     else:
@@ -105,4 +107,4 @@ def _print_audits(measured: AuditMeasured) -> None:
         print_line(f"{processes} {word}: {rate:,.0f}/s, {rate / bare:.2f} of hashing the leaves alone, {bare:,.0f}/s")
         print_line(f"  anonymous memory {rss:.0f} MiB")
     print_line(f"all processors against one, round by round: {measured.speedup:.2f}x")
-    print_line(f"  hashing alone, which shares nothing: {measured.ceiling:.2f}x is what these processors are worth")
+    print_line(f"  hashing alone: {measured.ceiling:.2f}x, the most that these processors allow")

@@ -1,4 +1,4 @@
-"""``glasslog bench coins``: what sealed coins find, tried on small language models that are trained for it."""
+"""``glasslog bench watermark``, ``fingerprint`` and ``overlap``: measure the accuracy of the detection methods."""
 
 from __future__ import annotations
 
@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Annotated, Any, Literal
 
 import typer
 
+from glasslog_cli.options import JsonFlag
 from glasslog_cli.output import print_json, print_line
 from glasslog_host.errors import lacks_package
 
@@ -15,54 +16,58 @@ if TYPE_CHECKING:
 
 
 def coins(
-    texts: Annotated[Path, typer.Option(help="A folder with texts to learn from: .txt, .txt.gz or .dict.dz files.")],
-    output: Annotated[Path, typer.Option("--output", "-o", help="Where results go; those that are there stay.")],
+    texts: Annotated[Path, typer.Option(help="A folder of training texts: .txt, .txt.gz or .dict.dz files.")],
+    output: Annotated[
+        Path, typer.Option("--output", "-o", help="The results file. Results that it already has are kept.")
+    ],
     only: Annotated[
         Literal["power", "null", "evasions"] | None,
-        typer.Option(help="How many answers it takes; that and 1,000 wrong keys; or what hides a student."),
+        typer.Option(
+            help="Run one part: power (how many outputs detection needs), null (also 1,000 wrong keys) or evasions."
+        ),
     ] = None,
-    as_json: Annotated[bool, typer.Option("--json", help="Print one JSON object.")] = False,
+    as_json: JsonFlag = False,
 ) -> None:
-    """Train small language models on a teacher's answers, and see which ones sealed coins find.
+    """Distil small language models from a watermarked teacher, and measure how many are detected.
 
-    All of it takes about ten minutes of one processor. It may be stopped: what is done is in the file, and models are
-    kept beside it, in a folder whose name ends in .kept.
+    A full run takes about ten minutes on one processor. An interrupted run resumes: results are in the output file, and
+    models in a folder next to it whose name ends in .kept.
     """
     try:
         from glasslog_trials.calibration.trial import run_trial
     except ModuleNotFoundError as error:
-        raise lacks_package("bench coins", error.name or "torch") from None
+        raise lacks_package("bench watermark", error.name or "torch") from None
 
-    def tell(row: dict[str, Any]) -> None:
+    def report(row: dict[str, Any]) -> None:
         if not as_json:
-            print_line(_describe(row))
+            print_line(_describe_student(row))
 
-    results = run_trial(texts, output, only, tell)
+    results = run_trial(texts, output, only, report)
     if as_json:
         print_json({"about": results.about, "wrong_keys": results.wrong_keys, "students": results.students})
     else:
-        _print(results)
+        _print_students(results)
 
 
-def _describe(row: dict[str, Any]) -> str:
-    """Return what was found of one student, as it is done."""
+def _describe_student(row: dict[str, Any]) -> str:
+    """Return a progress line with one student model's z-scores."""
     measured = ", ".join(f"z {row[way]:.1f} {how}" for way, how in _WAYS.items() if way in row)
-    return f"teacher {row['teacher']}, {_name(row['evasion'], row['share'])}: {measured}"
+    return f"teacher {row['teacher']}, {_name_setting(row['evasion'], row['share'])}: {measured}"
 
 
 _WAYS = {"by_model": "by its probabilities", "by_text": "by its text"}
 
 
-def _name(evasion: str, share: float) -> str:
-    return f"{100 * share:.0f} % answers" + f", {evasion}" * bool(evasion)
+def _name_setting(evasion: str, share: float) -> str:
+    return f"{100 * share:.0f} % outputs" + f", {evasion}" * bool(evasion)
 
 
-def _print(results: Results) -> None:
+def _print_students(results: Results) -> None:
     print_line()
     for evasion, share, found in results.summarise():
-        print_line(f"{_name(evasion, share)}:")
-        for way, one in found.items():
-            print_line(f"  {_WAYS[way]:<21}{_sum_up(one)}")
+        print_line(f"{_name_setting(evasion, share)}:")
+        for way, scores in found.items():
+            print_line(f"  {_WAYS[way]:<21}{_summarise_scores(scores)}")
     for way, how in _WAYS.items():
         for who, under in results.wrong_keys.get(way, {}).items():
             print_line(
@@ -71,6 +76,6 @@ def _print(results: Results) -> None:
             )
 
 
-def _sum_up(found: Found) -> str:
+def _summarise_scores(found: Found) -> str:
     spread = f"z {found.smallest:.1f} to {found.largest:.1f}, median {found.median:.1f}"
     return f"{spread}; evidence against {found.if_named} of {found.students} if named before, {found.among_all} if not"

@@ -1,4 +1,4 @@
-"""``glasslog bench compare``: every goal of speed beside its floor or peer, as one table (specs/speed.md)."""
+"""``glasslog bench compare``: measure each performance goal against its baseline (specs/speed.md)."""
 
 from __future__ import annotations
 
@@ -31,21 +31,28 @@ _COLUMNS = {"row": 20, "ratio": 6, "pairs": 14, "goal": 7, "verdict": 12, "what,
 
 def command(
     against: Annotated[
-        str | None, typer.Option(metavar="PATH", help="The `glasslog` of another installation: a release.")
+        str | None,
+        typer.Option(
+            metavar="PATH", help="The `glasslog` program of another installation, such as an earlier release."
+        ),
     ] = None,
     only: Annotated[
-        list[str] | None, typer.Option(metavar="ROW", help="This row, or all that begin so; again for more.")
+        list[str] | None, typer.Option(metavar="ROW", help="Measure only the rows whose names begin with this.")
     ] = None,
-    slow: Annotated[bool, typer.Option("--slow", help="Also the slow rows, without naming them.")] = False,
-    scale: Annotated[float, typer.Option(min=0.00001, max=100, help="Times as much data as the goals name.")] = 1,
-    pairs: Annotated[int, typer.Option(min=1, max=100, help="How often both sides are measured.")] = 3,
-    seconds: Annotated[float, typer.Option(min=1, max=3600, help="How long a network is measured.")] = 8,
-    listing: Annotated[bool, typer.Option("--list", help="Name the rows, and measure nothing.")] = False,
+    slow: Annotated[bool, typer.Option("--slow", help="Include the slow rows.")] = False,
+    scale: Annotated[
+        float, typer.Option(min=0.00001, max=100, help="Multiply the goals' data sizes by this factor.")
+    ] = 1,
+    pairs: Annotated[int, typer.Option(min=1, max=100, help="The number of paired measurements.")] = 3,
+    seconds: Annotated[float, typer.Option(min=1, max=3600, help="How long to measure a network.")] = 8,
+    listing: Annotated[bool, typer.Option("--list", help="List the rows without measuring.")] = False,
     as_json: Annotated[bool, typer.Option("--json", help="Print one JSON object; the table goes to stderr.")] = False,
 ) -> None:
-    """Measure each goal of speed beside its floor or peer, in turn, and print the ratios as one table.
+    """Measure each performance goal against its baseline, and print the ratios as a table.
 
-    Status: 0 whether goals are met or not, 2 something that was measured failed. Its data goes to TMPDIR.
+    The generated data goes to TMPDIR.
+
+    Exit status: 0 whether or not the goals are met, 2 if a measured command failed.
     """
     rows = choose(only or (), slow=slow or listing)
     if listing:
@@ -64,7 +71,7 @@ def command(
     show(_line(*_COLUMNS))
     show(_line(*("-" * max(width, 3) for width in _COLUMNS.values())))
     results: list[Result] = []
-    signal.signal(signal.SIGTERM, signal.default_int_handler)  # as Ctrl-C: no process stays, and no data
+    signal.signal(signal.SIGTERM, signal.default_int_handler)  # like Ctrl-C, so that processes and data are cleaned up
     with tempfile.TemporaryDirectory(prefix="glasslog-bench-") as place:
         folder = Path(place)
         environment = make_environment(folder)
@@ -89,29 +96,29 @@ def _list(rows: Sequence[Row], *, as_json: bool) -> None:
         print_json({"rows": [{**asdict(row), "slow": row in slow} for row in rows]})
         return
     for row in rows:
-        print_line(f"{row.name:<20} {_show_goal(row):<7} {row.what}, beside {row.beside}{' (slow)' * (row in slow)}")
+        print_line(f"{row.name:<20} {_format_goal(row):<7} {row.what}, beside {row.beside}{' (slow)' * (row in slow)}")
 
 
 def describe(result: Result, scale: float) -> str:
-    """Return a row of the table, which is Markdown too."""
+    """Format a result as a row of a Markdown table."""
     row, outcome = result.row, result.outcome
     if isinstance(outcome, Unmeasured):
-        return _line(row.name, "", "", _show_goal(row), result.verdict.value, f"{row.what}: {outcome.why}")
+        return _line(row.name, "", "", _format_goal(row), result.verdict.value, f"{row.what}: {outcome.why}")
     ratios = outcome.ratios
     unit = row.unit if row.unit.startswith("/") else f" {row.unit}"
-    ours, other = (f"{_show(median(pair[side] for pair in outcome.figures))}{unit}" for side in (0, 1))
-    said = [f"{row.what}: {ours}", f"{row.beside}: {other}", outcome.note]
+    ours, other = (f"{_format_number(median(pair[side] for pair in outcome.figures))}{unit}" for side in (0, 1))
+    details = [f"{row.what}: {ours}", f"{row.beside}: {other}", outcome.note]
     if scale != 1:
-        said.append(f"AT SCALE {scale:g}")
+        details.append(f"AT SCALE {scale:g}")
     if result.was_quiet is False:
-        said.append(f"NOT QUIET: other work kept {result.others:.1f} processors busy")
-    spread = f"{_show(min(ratios))} to {_show(max(ratios))}" if len(ratios) > 1 else "one"
-    cells = (row.name, _show(median(ratios)), spread, _show_goal(row), result.verdict.value)
-    return _line(*cells, "; ".join(filter(None, said)))
+        details.append(f"NOT QUIET: other work kept {result.others:.1f} processors busy")
+    spread = f"{_format_number(min(ratios))} to {_format_number(max(ratios))}" if len(ratios) > 1 else "one"
+    cells = (row.name, _format_number(median(ratios)), spread, _format_goal(row), result.verdict.value)
+    return _line(*cells, "; ".join(filter(None, details)))
 
 
 def sum_up(results: Sequence[Result], scale: float) -> list[str]:
-    """Return how many rows came to what, and what takes from their worth."""
+    """Return lines that count the verdicts and list caveats."""
     counts = Counter(result.verdict for result in results)
     lines = [", ".join(f"{counts[verdict]} {verdict.value}" for verdict in Verdict if counts[verdict])]
     measured = [result for result in results if not isinstance(result.outcome, Unmeasured)]
@@ -129,14 +136,14 @@ def _line(*cells: str) -> str:
     return f"| {' | '.join(padded)} |"
 
 
-def _show_goal(row: Row) -> str:
+def _format_goal(row: Row) -> str:
     if row.at_most is not None:
         return f"<= {row.at_most:g}"
     return "" if row.at_least is None else f">= {row.at_least:g}"
 
 
-def _show(figure: float) -> str:
-    """Return a figure to three digits, or all that stand before its point."""
+def _format_number(figure: float) -> str:
+    """Format a number with three significant digits, keeping all digits before the decimal point."""
     if figure == int(figure):
         return f"{figure:,.0f}"
     return f"{figure:,.{max(0, 2 - math.floor(math.log10(abs(figure))))}f}"

@@ -1,6 +1,6 @@
-"""``glasslog demo``: watch a lab train a model and a network log it; with ``--tamper``, see six lies caught.
+"""``glasslog demo``: train, log and verify a model on a local network.
 
-With ``--taken`` a lab finds its answers again in another's model instead (specs/coins.md).
+``--tamper`` also shows six tampering attempts being caught. ``--distillation`` shows watermark detection instead.
 """
 
 from __future__ import annotations
@@ -27,30 +27,41 @@ from glasslog_trials.demo.screen import Screen, Tell, is_terminal
 from glasslog_trials.fleet import open_fleet
 from glasslog_trials.testnet import new_testnet
 
-EXIT_NOT_HELD = 1
+EXIT_FAILED = 1
 
 
 def command(
-    model: Annotated[str | None, location_option("Train nothing; attest this model instead.")] = None,
-    validators: Annotated[int, typer.Option(min=4, max=32, help="Validators, each in another jurisdiction.")] = 4,
-    once: Annotated[bool, typer.Option("--once", help="End after the checks; status 0 only if all held.")] = False,
-    tamper: Annotated[bool, typer.Option("--tamper", help="Then tell six lies, and end.")] = False,
-    taken: Annotated[
-        bool, typer.Option("--taken", help="Instead, see a lab find its answers again in another's model, and end.")
+    model: Annotated[str | None, location_option("Attest this model instead of training one.")] = None,
+    validators: Annotated[
+        int, typer.Option(min=4, max=32, help="The number of validators, each in a different jurisdiction.")
+    ] = 4,
+    once: Annotated[
+        bool, typer.Option("--once", help="Exit after the checks, with status 0 only if all passed.")
     ] = False,
-    keep: Annotated[Path | None, typer.Option(help="Where to keep the files; a new folder. [default: made up]")] = None,
+    tamper: Annotated[
+        bool, typer.Option("--tamper", help="Also show six tampering attempts being caught, then exit.")
+    ] = False,
+    taken: Annotated[
+        bool,
+        typer.Option(
+            "--distillation",
+            "--taken",
+            help="Show a lab detecting that another model was distilled from its outputs, then exit.",
+        ),
+    ] = False,
+    keep: Annotated[Path | None, typer.Option(help="A new folder for the files. Default: a temporary one.")] = None,
     as_json: Annotated[bool, typer.Option("--json", help="Print one JSON object; implies --once.")] = False,
 ) -> None:
-    """Watch a lab train a small model, every update logged by a network of validators; follow it back and audit all."""
+    """Watch a lab train a small model while validators log every update, then trace its lineage and audit the log."""
     location = None if model is None else _find_model(model)
     tell = print_error if as_json else print_line
     screen = Screen(tell, live=not as_json and is_terminal())
     if taken:
         if model is not None or tamper:
             other = "--tamper" if model is None else "--model"
-            raise OperatingError("DEMO-10", f"{other} is for another story than --taken")
-        if not _inquire(validators, keep, screen, tell, as_json=as_json):
-            sys.exit(EXIT_NOT_HELD)
+            raise OperatingError("DEMO-10", f"{other} cannot be combined with --distillation")
+        if not _run_watermark_demo(validators, keep, screen, tell, as_json=as_json):
+            sys.exit(EXIT_FAILED)
         return
     folder = _folder(keep)
     lies, scene = trio.run(_run, location, validators, folder, tamper, once or tamper or as_json, screen)
@@ -61,7 +72,7 @@ def command(
             value["lies"] = [lie.to_value() for lie in lies]
         print_json(value)
     if not held:
-        sys.exit(EXIT_NOT_HELD)
+        sys.exit(EXIT_FAILED)
 
 
 def _folder(keep: Path | None) -> Path:
@@ -97,27 +108,27 @@ async def _run(
         if tamper:
             lies = await tell_all(fleet, scene, folder)
             tell("")
-            tell(f"{len(lies)} lies:")
+            tell(f"{len(lies)} tampering attempts:")
             for number, lie in enumerate(lies, 1):
                 tell(f"{number}. {lie.told}")
                 tell(f"   {f'caught: {lie.code} {lie.name}' if lie.caught else f'NOT CAUGHT: {lie.name}'}. {lie.says}")
         if not ends:
-            _invite(scene, tell)
+            _suggest_commands(scene, tell)
             await trio.sleep_forever()
     command, address = spell_serving(scene.site)
     tell("")
     tell(f"The log stays in {scene.site}, with a page that verifies it in your browser. Serve it:")
     tell(f"  {command}")
-    tell(f"Then open {address} and {_say_drop(scene)}")
+    tell(f"Then open {address} and {_describe_drop(scene)}")
     return lies, scene
 
 
-def _inquire(validators: int, keep: Path | None, screen: Screen, tell: Tell, *, as_json: bool) -> bool:
-    """Play a case of coins on a network of its own, show it, and return whether it came out as it should."""
+def _run_watermark_demo(validators: int, keep: Path | None, screen: Screen, tell: Tell, *, as_json: bool) -> bool:
+    """Run the watermark demo on its own network, print it, and return whether the results were as expected."""
     try:
         from glasslog_trials.inquiry.case import Case
     except ModuleNotFoundError as error:
-        fact = f"--taken needs {error.name}, which is not installed"
+        fact = f"--distillation needs {error.name}, which is not installed"
         raise OperatingError("EXTRA-01", fact, advise_extra("detect")) from error
     from glasslog_trials.inquiry import telling
 
@@ -139,10 +150,10 @@ def _inquire(validators: int, keep: Path | None, screen: Screen, tell: Tell, *, 
     for line in telling.tell_case(case, entered):
         screen.tell(line)
     tell("")
-    tell("Anybody works that out again from the files alone, without a network:")
+    tell("Anyone can reproduce these results offline, from the files alone:")
     for suspect in case.suspects:
         tell(f"  {case.spell_test(suspect)}")
-    tell(f"For answers of your own, begin with {spell_command('coins', 'new', '--help')}")
+    tell(f"To watermark your own outputs, begin with {spell_command('watermark', 'init', '--help')}")
     tell(f"All files are in {folder}. The whole run took {seconds:.0f} s.")
     return case.held
 
@@ -151,9 +162,7 @@ def _show_lineage(story: Story, tell: Tell) -> None:
     lineage = story.lineage
     width = shutil.get_terminal_size().columns
     tell("")
-    tell(
-        f"where {story.trained.weights.name} comes from, by its SHA-256 {lineage.file[:16]}…, as {story.holder} has it:"
-    )
+    tell(f"lineage of {story.trained.weights.name} (SHA-256 {lineage.file[:16]}…), read from {story.holder}:")
     for link in lineage.links:
         head = f"  {link.index:3}  {link.kind:12}  "
         line = f"{head}{link.says}; {link.shows}"
@@ -164,36 +173,36 @@ def _show_lineage(story: Story, tell: Tell) -> None:
             tell(" " * len(head) + link.shows)
     tell(f"  all {lineage.bundles_verified} bundles verify offline")
     tell(
-        f"  steps 1 to {lineage.steps} in {lineage.segments} segments, head by head, down to the weights of the file: "
+        f"  steps 1 to {lineage.steps} in {lineage.segments} segments end in these weights: "
         "every update committed, 0 gaps"
     )
 
 
 def _show(scene: Scene, tell: Tell) -> None:
     tell("")
-    for one in scene.validators:
-        place = f"height {one['height']}  size {one['size']}  root {one['root'][:16]}…"
-        tell(f"{one['name']:28} {one['jurisdiction']}  {place}")
+    for validator in scene.validators:
+        place = f"height {validator['height']}  size {validator['size']}  root {validator['root'][:16]}…"
+        tell(f"{validator['name']:28} {validator['jurisdiction']}  {place}")
     for audit in scene.audits:
         tell(f"audit of {Path(audit['path']).parent.name}: {audit['verdict']}")
     tell(f"bundle: {scene.bundle}")
     tell(f"policy: {scene.testnet.policy_path}")
 
 
-def _invite(scene: Scene, tell: Tell) -> None:
+def _suggest_commands(scene: Scene, tell: Tell) -> None:
     network, policy = scene.testnet, scene.testnet.policy_path
     address = f"http://{network.validators[0].config.http.bind}"
     tell("")
-    tell("The network goes on until Ctrl-C. Try, in another terminal:")
-    tell(f"  {spell_command('status', config=network.labs[0].config_path)}")
+    tell("The network runs until Ctrl-C. Try, in another terminal:")
+    tell(f"  {spell_command('node', 'status', node=network.labs[0].config_path)}")
     tell(f"  {spell_command('verify', scene.bundle, policy=policy)}")
-    tell(f"  {spell_command('assess', scene.model, log=address, policy=policy)}")
-    tell(f"  {spell_command('audit', address, policy=policy)}")
+    tell(f"  {spell_command('model', 'assess', scene.model, log=address, policy=policy)}")
+    tell(f"  {spell_command('audit', log=address, policy=policy)}")
     tell("")
-    tell(f"Or see it in your browser: open {address}/ and {_say_drop(scene)}")
+    tell(f"Or see it in your browser: open {address}/ and {_describe_drop(scene)}")
 
 
-def _say_drop(scene: Scene) -> str:
+def _describe_drop(scene: Scene) -> str:
     what = "a file of weights from this folder" if scene.model.is_folder else "this file"
     if scene.model.path is None:
         return f"download {what} and drop it on the page: {scene.model}"

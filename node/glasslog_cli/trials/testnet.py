@@ -1,4 +1,4 @@
-"""``glasslog testnet``: founds a network on this machine, and runs its nodes in one view until Ctrl-C."""
+"""``glasslog network testnet``: create a network on this machine, and run its nodes until Ctrl-C."""
 
 from __future__ import annotations
 
@@ -17,6 +17,7 @@ from rich.console import Console
 from rich.live import Live
 from rich.table import Table
 
+from glasslog_cli.options import JsonFlag
 from glasslog_cli.output import print_json, print_line
 from glasslog_host.commands import spell_command
 from glasslog_host.errors import OperatingError
@@ -26,21 +27,23 @@ from glasslog_trials.testnet import TestnetNode, load_testnet, new_testnet
 
 REFRESH_SECONDS = 0.5
 WIDE_COLUMNS = 104
-_LEFT_OUT = {"role", "view"}  # on a terminal narrower than that
+_LEFT_OUT = {"role", "view"}  # columns dropped on a narrower terminal
 _COLUMNS = ("node", "role", "in", "state", "height", "leaves", "published", "view", "peers", "waiting")
 
 
 def new(
     folder: Annotated[Path, typer.Argument(metavar="DIR", help="A folder that does not exist yet.")],
-    validators: Annotated[int, typer.Option(help="How many institutes vote.")] = 4,
-    labs: Annotated[int, typer.Option(help="How many labs submit.")] = 1,
+    validators: Annotated[int, typer.Option(help="The number of validators.")] = 4,
+    labs: Annotated[int, typer.Option(help="The number of labs.")] = 1,
     network: Annotated[str, typer.Option(help="The network's name.")] = "testnet.example",
-    base_port: Annotated[int | None, typer.Option(help="First of two ports a node; free ones by default.")] = None,
-    json: Annotated[bool, typer.Option("--json", help="Print one JSON object.")] = False,
+    base_port: Annotated[
+        int | None, typer.Option(help="The first port; each node uses two. Default: any free ports.")
+    ] = None,
+    json: JsonFlag = False,
 ) -> None:
-    """Make a network's keys, genesis, policy and configurations. One person holds all its keys: for trials only."""
+    """Create a testnet's keys, genesis, trust policy and configurations. For trials only: you hold every key."""
     now = time.time_ns() // 1_000_000
-    made = new_testnet(
+    testnet = new_testnet(
         folder, validators=validators, labs=labs, time_ms=now, network=network, base_port=base_port, explorer=True
     )
     if json:
@@ -52,20 +55,22 @@ def new(
                 "config": str(node.config_path),
                 "http": node.config.http.bind,
             }
-            for node in made.nodes
+            for node in testnet.nodes
         ]
-        print_json({"genesis": made.genesis.hash.hex(), "policy": str(made.policy_path), "nodes": nodes})
+        print_json({"genesis": testnet.genesis.hash.hex(), "policy": str(testnet.policy_path), "nodes": nodes})
         return
-    for node in made.nodes:
+    for node in testnet.nodes:
         print_line(f"{node.name} ({node.role.name.lower()}, {node.jurisdiction}) http://{node.config.http.bind}")
-    print_line(f"Next: {spell_command('testnet', 'up', folder)}")
+    print_line(f"Next: {spell_command('network', 'testnet', 'up', folder)}")
 
 
 def up(
-    folder: Annotated[Path, typer.Argument(metavar="DIR", help="Made by `glasslog testnet new`.")],
-    seconds: Annotated[float | None, typer.Option(help="Stop by itself after this long.")] = None,
+    folder: Annotated[
+        Path, typer.Argument(metavar="DIR", help="A folder that `glasslog network testnet new` created.")
+    ],
+    seconds: Annotated[float | None, typer.Option(help="Stop after this many seconds.")] = None,
 ) -> None:
-    """Run a testnet until Ctrl-C. A node that ends is reported and left as it is."""
+    """Run a testnet until Ctrl-C. A node that exits is reported and not restarted."""
     testnet = load_testnet(folder)
 
     async def main() -> None:
@@ -91,11 +96,11 @@ async def _until_signal(scope: trio.CancelScope) -> None:
 
 
 async def _watch(fleet: Fleet) -> None:
-    """Show the nodes until all have ended, each end told once."""
-    told: set[str] = set()
+    """Show the nodes' status until all have exited, and report each exit once."""
+    reported: set[str] = set()
     console, nodes, shown = Console(), fleet.testnet.nodes, ""
     with Live(console=console, auto_refresh=False) if sys.stdout.isatty() else nullcontext() as live:
-        while len(told) < len(nodes):
+        while len(reported) < len(nodes):
             rows = [_row(node, await fleet.status(node), ended=node.name in fleet.ended()) for node in nodes]
             if live is not None:
                 live.update(_table(rows, console.width), refresh=True)
@@ -104,16 +109,16 @@ async def _watch(fleet: Fleet) -> None:
                 shown = line
             ended = fleet.ended()
             for node in nodes:
-                if node.name in ended and node.name not in told:
-                    told.add(node.name)
-                    _tell_end(fleet, node, ended[node.name])
+                if node.name in ended and node.name not in reported:
+                    reported.add(node.name)
+                    _report_exit(fleet, node, ended[node.name])
             await trio.sleep(REFRESH_SECONDS)
     raise OperatingError("FLEET-01", "every node has ended", f"read {LOG_FILE} in the nodes' folders")
 
 
-def _tell_end(fleet: Fleet, node: TestnetNode, status: int) -> None:
+def _report_exit(fleet: Fleet, node: TestnetNode, status: int) -> None:
     how = f"signal {-status}" if status < 0 else f"status {status}"
-    print_line(f"{node.name} ended with {how}; it is not restarted. Its last words ({node.folder / LOG_FILE}):")
+    print_line(f"{node.name} ended with {how}; it is not restarted. The end of its log ({node.folder / LOG_FILE}):")
     for line in fleet.last_words(node):
         print_line(f"  {line}")
 
@@ -129,7 +134,7 @@ def _row(node: TestnetNode, status: dict[str, Any] | None, *, ended: bool) -> tu
 
 
 def _table(rows: list[tuple[str, ...]], width: int) -> Table:
-    """Return the rows as a table; a narrow terminal gets fewer columns rather than names cut short."""
+    """Return the status table. A narrow terminal gets fewer columns instead of truncated names."""
     table = Table(box=box.SIMPLE_HEAD, pad_edge=False, padding=(0, 1, 0, 0))
     shown = [name not in _LEFT_OUT or width >= WIDE_COLUMNS for name in _COLUMNS]
     for name in compress(_COLUMNS, shown):
