@@ -14,7 +14,7 @@ Words: TypeAlias = "Mapping[str, tuple[str, str | Words]]"
 
 ENTRY_POINTS = "glasslog.commands"
 COMMANDS: Words = {
-    "demo": ("Watch a model being trained, logged and verified.", ".trials.demo"),
+    "demo": ("Watch a model being trained, logged and verified.", ".trials.demo:command"),
     "context": (
         "Choose your node, log and trust policy.",
         {
@@ -147,9 +147,9 @@ COMMANDS: Words = {
         {
             "search": ("Find all attestations about a model or digest.", ".reading.find"),
             "list": ("List entries by author, date and type.", ".reading.list"),
-            "submit": ("Submit attestations to your node.", ".node.submit"),
-            "prove": ("Fetch the inclusion proof of an entry.", ".node.prove"),
-            "receipt": ("Collect the validators' SCITT receipts for an entry.", ".node.receipt"),
+            "submit": ("Submit attestations to your node.", ".node.submit:command"),
+            "prove": ("Fetch the inclusion proof of an entry.", ".node.prove:command"),
+            "receipt": ("Collect the validators' SCITT receipts for an entry.", ".node.receipt:command"),
             "compare": ("Compare copies of a log to detect a fork.", ".reading.compare"),
             "report": ("Write, verify or reproduce an audit report.", ".reading.report"),
             "mirror": (
@@ -189,20 +189,20 @@ COMMANDS: Words = {
         "Run and repair a node.",
         {
             "init": ("Write a new node's configuration, token and trust policy.", ".node.founding:init"),
-            "check": ("Check keys, ports, clock, disk and peers.", ".node.check"),
+            "check": ("Check keys, ports, clock, disk and peers.", ".node.check:command"),
             "run": ("Run a node in the foreground.", ".node.run:run"),
-            "status": ("Show a node's state, and why it is not finalizing.", ".node.status"),
+            "status": ("Show a node's state, and why it is not finalizing.", ".node.status:command"),
             "serve-public": ("Serve a node's log read-only, in a separate process.", ".node.run:serve_public"),
             "beacon": ("Publish randomness beacon values for others' tests.", ".lab.beacon:attest_beacon"),
-            "backup": ("Back up a node's store, even while the node runs.", ".node.backup"),
-            "restore": ("Replace a lost store with a backup.", ".node.restore"),
-            "recover": ("Show the progress of recovery after lost state.", ".node.recover"),
-            "archive": ("Move old entries to cheaper storage.", ".node.archive"),
-            "prepare-downgrade": ("Prepare a validator for running an older release.", ".node.withdraw_rules"),
+            "backup": ("Back up a node's store, even while the node runs.", ".node.backup:command"),
+            "restore": ("Replace a lost store with a backup.", ".node.restore:command"),
+            "recover": ("Show the progress of recovery after lost state.", ".node.recover:command"),
+            "archive": ("Move old entries to cheaper storage.", ".node.archive:command"),
+            "prepare-downgrade": ("Prepare a validator for running an older release.", ".node.withdraw_rules:command"),
             "keys": (
                 "Manage a node's keys.",
                 {
-                    "encrypt": ("Encrypt a key folder with a passphrase.", ".node.encrypt_keys"),
+                    "encrypt": ("Encrypt a key folder with a passphrase.", ".node.encrypt_keys:command"),
                     "receipt": ("Show, create, rotate or declare the receipt key.", ".node.receipt_key:keep"),
                     "move-governance": ("Move the governance key out of a node's folder.", ".node.founding:move_key"),
                 },
@@ -259,7 +259,7 @@ COMMANDS: Words = {
         "Measure speed and detection accuracy.",
         {
             "load": ("Measure throughput and latency of a local network.", ".trials.bench:load"),
-            "compare": ("Measure each performance goal against its baseline.", ".trials.compare"),
+            "compare": ("Measure each performance goal against its baseline.", ".trials.compare:command"),
             "audit": ("Measure the audit of a log with a million attestations.", ".trials.bench:audit"),
             "overlap": ("Measure the accuracy of dataset overlap estimates.", ".trials.overlap:bench"),
             "fingerprint": ("Measure false and true match rates of weight fingerprints.", ".trials.imprints:calibrate"),
@@ -272,7 +272,7 @@ COMMANDS: Words = {
         {
             "exit-codes": ("List the exit codes.", ".errors:show_exit_codes"),
             "environment": ("List the environment variables.", ".errors:show_environment"),
-            "errors": ("Explain an error code.", ".errors"),
+            "errors": ("Explain an error code.", ".errors:command"),
         },
     ),
 }

@@ -20,7 +20,7 @@ from glasslog_host.errors import as_operating, refuse
 from glasslog_host.governance import open_governance
 
 _FINGERPRINT = "The reconfiguration's fingerprint, as compared with all other institutes."
-_GOVERNANCE = "The folder of your governance key, or its pkcs11: URI in a hardware token."
+_GOVERNANCE_HELP = "The folder of your governance key, or its pkcs11: URI in a hardware token."
 _STOPPED = (
     "Confirm that your validator no longer votes: it has closed the epoch, or stays off until it applies the change."
 )
@@ -32,7 +32,7 @@ def approve(
     file: Annotated[Path, typer.Argument(help="The change file.")],
     output: Annotated[Path, typer.Option("--output", "-o", help="Write the approval to this file.")],
     fingerprint: Annotated[str, typer.Option(help=_FINGERPRINT)],
-    governance: Annotated[str, typer.Option(metavar="FOLDER|URI", help=_GOVERNANCE)] = ".",
+    governance: Annotated[str, typer.Option(metavar="FOLDER|URI", help=_GOVERNANCE_HELP)] = ".",
     validator: Annotated[Literal["closed", "off"] | None, typer.Option(help=_STOPPED)] = None,
     nothing_above: Annotated[bool, typer.Option("--nothing-above", help=_TIP)] = False,
     json: JsonFlag = False,
