@@ -18,7 +18,7 @@ from glasslog.audit.rules import RULES
 from glasslog.claims import CUSTODY_RULES, Severity
 from glasslog.predicates import values
 from glasslog.predicates.vocabulary import PREDICATES
-from glasslog_cli.errors import list_all
+from glasslog_cli.help_topics import list_all
 
 SPECS = Path(__file__).resolve().parents[1] / "specs"
 SHARED = (values.Resource, values.Commitment, values.Organisation, values.Period, values.Quantity, values.File)

@@ -19,7 +19,7 @@ from glasslog_cli.output import (
     print_json,
     print_line,
     print_text,
-    single,
+    unwrap_group,
 )
 
 
@@ -50,7 +50,7 @@ def run(arguments: list[str]) -> int:
     except KeyboardInterrupt:
         return EXIT_INTERRUPTED
     except BaseExceptionGroup as group:
-        return _report(single(group))
+        return _report(unwrap_group(group))
     except Exception as error:  # noqa: BLE001 - every error becomes a message
         return _report(error)
     return 0

@@ -13,7 +13,7 @@ import typer
 from typer.core import TyperGroup
 
 from glasslog_cli.command_table import Entry, build_tree
-from glasslog_cli.plain_values import read_plainly
+from glasslog_cli.fast_parsing import read_plainly
 
 _SETTINGS = {"help_option_names": ["-h", "--help"]}
 
@@ -80,7 +80,7 @@ def _make_group(entry: Entry) -> typer.Typer:
 
 def load_command(entry: Entry) -> Any:  # noqa: ANN401 - a private type of Typer
     """Import a command's function and return it as a Typer command."""
-    from glasslog_cli.command import Command
+    from glasslog_cli.base_command import Command
 
     module, _, name = entry.target.partition(":")
     function = getattr(import_module(module, __package__), name or "command")

@@ -179,7 +179,7 @@ COMMANDS: Words = {
                     "update": ("Update a trust policy to the log's latest epoch.", ".reading.trust_update"),
                     "receipt-keys": (
                         "Collect the receipt keys that validators declared in the log.",
-                        ".node.receipt_key:collect",
+                        ".node.keys:collect_receipt_keys",
                     ),
                 },
             ),
@@ -188,23 +188,29 @@ COMMANDS: Words = {
     "node": (
         "Run and repair a node.",
         {
-            "init": ("Write a new node's configuration, token and trust policy.", ".node.founding:init"),
-            "check": ("Check keys, ports, clock, disk and peers.", ".node.check:command"),
-            "run": ("Run a node in the foreground.", ".node.run:run"),
+            "init": ("Write a new node's configuration, token and trust policy.", ".network.bootstrap:init"),
+            "check": ("Check keys, ports, clock, disk and peers.", ".node.lifecycle:check"),
+            "run": ("Run a node in the foreground.", ".node.lifecycle:run"),
             "status": ("Show a node's state, and why it is not finalizing.", ".node.status:command"),
-            "serve-public": ("Serve a node's log read-only, in a separate process.", ".node.run:serve_public"),
+            "serve-public": ("Serve a node's log read-only, in a separate process.", ".node.lifecycle:serve_public"),
             "beacon": ("Publish randomness beacon values for others' tests.", ".lab.beacon:attest_beacon"),
-            "backup": ("Back up a node's store, even while the node runs.", ".node.backup:command"),
-            "restore": ("Replace a lost store with a backup.", ".node.restore:command"),
-            "recover": ("Show the progress of recovery after lost state.", ".node.recover:command"),
-            "archive": ("Move old entries to cheaper storage.", ".node.archive:command"),
-            "prepare-downgrade": ("Prepare a validator for running an older release.", ".node.withdraw_rules:command"),
+            "backup": ("Back up a node's store, even while the node runs.", ".node.storage:backup"),
+            "restore": ("Replace a lost store with a backup.", ".node.storage:restore"),
+            "recover": ("Show the progress of recovery after lost state.", ".node.status:recover"),
+            "archive": ("Move old entries to cheaper storage.", ".node.storage:archive"),
+            "prepare-downgrade": (
+                "Prepare a validator for running an older release.",
+                ".node.lifecycle:prepare_downgrade",
+            ),
             "keys": (
                 "Manage a node's keys.",
                 {
-                    "encrypt": ("Encrypt a key folder with a passphrase.", ".node.encrypt_keys:command"),
-                    "receipt": ("Show, create, rotate or declare the receipt key.", ".node.receipt_key:keep"),
-                    "move-governance": ("Move the governance key out of a node's folder.", ".node.founding:move_key"),
+                    "encrypt": ("Encrypt a key folder with a passphrase.", ".node.keys:encrypt_keys"),
+                    "receipt": ("Show, create, rotate or declare the receipt key.", ".node.keys:manage_receipt_key"),
+                    "move-governance": (
+                        "Move the governance key out of a node's folder.",
+                        ".network.bootstrap:move_key",
+                    ),
                 },
             ),
         },
@@ -227,15 +233,15 @@ COMMANDS: Words = {
                 {
                     "new": (
                         "Create a member's keys, and a card to send to the other members.",
-                        ".node.founding:new_member",
+                        ".network.bootstrap:new_member",
                     ),
                 },
             ),
             "genesis": (
                 "Bootstrap a network with other members.",
                 {
-                    "create": ("Create the genesis from all members' cards.", ".node.founding:found"),
-                    "sign": ("Sign the genesis as a founder, offline.", ".node.founding:sign"),
+                    "create": ("Create the genesis from all members' cards.", ".network.bootstrap:create_genesis"),
+                    "sign": ("Sign the genesis as a founder, offline.", ".network.bootstrap:sign_as_founder"),
                 },
             ),
             "change": (
@@ -243,14 +249,17 @@ COMMANDS: Words = {
                 {
                     "propose": (
                         "Create a reconfiguration, or merge parts that others sent.",
-                        ".network.proposing:propose",
+                        ".network.propose_change:propose",
                     ),
-                    "show": ("Describe a reconfiguration.", ".network.showing:show"),
-                    "check": ("Check with your node that a reconfiguration is ready.", ".network.checking:check"),
-                    "close": ("Make your validator close the current epoch.", ".network.closing:close"),
-                    "approve": ("Approve a reconfiguration with your governance key.", ".network.approving:approve"),
-                    "apply": ("Make your node apply an approved reconfiguration.", ".network.closing:apply"),
-                    "status": ("Show the progress of the epoch transition.", ".network.checking:status"),
+                    "show": ("Describe a reconfiguration.", ".network.review_change:show"),
+                    "check": ("Check with your node that a reconfiguration is ready.", ".network.check_change:check"),
+                    "close": ("Make your validator close the current epoch.", ".network.epoch_transition:close"),
+                    "approve": (
+                        "Approve a reconfiguration with your governance key.",
+                        ".network.review_change:approve",
+                    ),
+                    "apply": ("Make your node apply an approved reconfiguration.", ".network.epoch_transition:apply"),
+                    "status": ("Show the progress of the epoch transition.", ".network.check_change:status"),
                 },
             ),
         },
@@ -258,21 +267,27 @@ COMMANDS: Words = {
     "bench": (
         "Measure speed and detection accuracy.",
         {
-            "load": ("Measure throughput and latency of a local network.", ".trials.bench:load"),
-            "compare": ("Measure each performance goal against its baseline.", ".trials.compare:command"),
-            "audit": ("Measure the audit of a log with a million attestations.", ".trials.bench:audit"),
-            "overlap": ("Measure the accuracy of dataset overlap estimates.", ".trials.overlap:bench"),
-            "fingerprint": ("Measure false and true match rates of weight fingerprints.", ".trials.imprints:calibrate"),
-            "watermark": ("Train small student models and measure watermark detection.", ".trials.calibration:coins"),
+            "load": ("Measure throughput and latency of a local network.", ".trials.bench_throughput:load"),
+            "compare": ("Measure each performance goal against its baseline.", ".trials.bench_compare:command"),
+            "audit": ("Measure the audit of a log with a million attestations.", ".trials.bench_throughput:audit"),
+            "overlap": ("Measure the accuracy of dataset overlap estimates.", ".trials.bench_detection:bench_overlap"),
+            "fingerprint": (
+                "Measure false and true match rates of weight fingerprints.",
+                ".trials.bench_detection:bench_fingerprint",
+            ),
+            "watermark": (
+                "Train small student models and measure watermark detection.",
+                ".trials.bench_detection:bench_watermark",
+            ),
         },
     ),
     "completion": ("Print a completion script for bash, zsh or fish.", ".completion"),
     "help": (
         "Explain a command, exit codes, environment variables or errors.",
         {
-            "exit-codes": ("List the exit codes.", ".errors:show_exit_codes"),
-            "environment": ("List the environment variables.", ".errors:show_environment"),
-            "errors": ("Explain an error code.", ".errors:command"),
+            "exit-codes": ("List the exit codes.", ".help_topics:show_exit_codes"),
+            "environment": ("List the environment variables.", ".help_topics:show_environment"),
+            "errors": ("Explain an error code.", ".help_topics:explain_error"),
         },
     ),
 }

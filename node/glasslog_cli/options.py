@@ -1,15 +1,38 @@
-"""Option declarations that many commands share."""
+"""Option declarations that many commands share.
+
+Declare parameters that name a model or dataset.
+"""
 
 from __future__ import annotations
 
 from pathlib import Path
-from typing import Annotated
+from typing import Annotated, Any
 
 import typer
 
+LOCATION_HELP = "A path, hf://ORG/NAME[@REVISION], or a URL such as s3://BUCKET/PREFIX."
+DATASET_LOCATION_HELP = "A path, hf://datasets/ORG/NAME[@REVISION], or a URL such as s3://BUCKET/PREFIX."
 JsonFlag = Annotated[bool, typer.Option("--json", help="Print the result as one JSON object.")]
 # A command with both of these gets one ``--node`` in their place (command.py).
 OptionalConfig = Annotated[Path | None, typer.Option("--config", help="The node's configuration file.")]
 UrlOption = Annotated[str | None, typer.Option("--url", help="The node's address.")]
 TokenOption = Annotated[Path | None, typer.Option(help="The file with the node's token, if --node is an address.")]
 ConfigOption = Annotated[Path, typer.Option("--node", "--config", help="The node's configuration file.")]
+
+
+def location_argument(about: str, *, dataset: bool = False, metavar: str | None = None) -> Any:  # noqa: ANN401 - Typer returns Any too
+    """Declare an argument that names a model or dataset. ``about`` is the start of its help.
+
+    Annotate it as ``str``, because ``Path`` collapses the two slashes of a URL. Resolve the value once with
+    ``glasslog_lab.locations.resolve`` and then use the ``Location``, which masks credentials.
+    """
+    return typer.Argument(help=_describe(about, dataset=dataset), metavar=metavar)
+
+
+def location_option(about: str, *names: str, dataset: bool = False, metavar: str = "LOCATION") -> Any:  # noqa: ANN401 - Typer returns Any too
+    """Declare an option that names a model or dataset, as ``location_argument`` does for an argument."""
+    return typer.Option(*names, help=_describe(about, dataset=dataset), metavar=metavar)
+
+
+def _describe(about: str, *, dataset: bool) -> str:
+    return f"{about} {DATASET_LOCATION_HELP if dataset else LOCATION_HELP}"

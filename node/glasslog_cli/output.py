@@ -184,7 +184,7 @@ def _lacks_unix(error: BaseException) -> str | None:
     return f"{module}.{getattr(error, 'name', '')}" if module in ("os", "signal", "socket") else None
 
 
-def single(error: BaseException) -> BaseException:
+def unwrap_group(error: BaseException) -> BaseException:
     """Unwrap an exception group: return its first unexpected error, or else its first error."""
     while isinstance(error, BaseExceptionGroup):
         parts = cast("BaseExceptionGroup[BaseException]", error).exceptions

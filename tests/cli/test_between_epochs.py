@@ -10,7 +10,7 @@ from contextlib import contextmanager
 
 import pytest
 
-from glasslog_cli.node.connection import NodeClient
+from glasslog_cli.node.client import NodeClient
 from glasslog_cli.node.submit import wait_until_published
 from glasslog_host.errors import RequestError
 

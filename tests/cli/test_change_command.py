@@ -14,8 +14,8 @@ from glasslog.change.deciding import check_approvals
 from glasslog.change.forms import Stopped
 from glasslog.membership import Membership
 from glasslog_cli.__main__ import run
-from glasslog_cli.network.checking import _find_open_ends, _Here, _list_old_keys
-from glasslog_cli.network.describing import spell_fingerprint
+from glasslog_cli.network.check_change import _find_open_ends, _Here, _list_old_keys
+from glasslog_cli.network.review_change import format_fingerprint
 from glasslog_host.approving import approve_change
 from glasslog_host.candidates import find_key
 from glasslog_host.change_file import load_change, write_change
@@ -44,7 +44,7 @@ def test_quorum_approves_offline(tmp_path: Path, capsys: pytest.CaptureFixture[s
     write_change(file, decided)
     assert run([*CHANGE, "show", str(file)]) == 0
     said = capsys.readouterr().out
-    fingerprint = spell_fingerprint(decided.decided().digest)
+    fingerprint = format_fingerprint(decided.decided().digest)
     assert "5 validators in 5 jurisdictions, a quorum of 4, still one fault tolerated" in said
     assert "v9 (ZA) joins as a validator" in said
     assert fingerprint in said

@@ -12,7 +12,7 @@ import pytest
 from glasslog.agreement.durable import Epoch
 from glasslog.entry import Member, Role
 from glasslog_cli.__main__ import run
-from glasslog_cli.network.checking import _find_missing, _find_old_rules, _Here, _warn_of_old_followers
+from glasslog_cli.network.check_change import _find_missing, _find_old_rules, _Here, _warn_of_old_followers
 from glasslog_trials.testnet import new_testnet
 from support.change_files import EMPTY, PRESENT
 from support.reconfigurations import candidate_of

@@ -22,7 +22,7 @@ import typer
 from glasslog.predicates.model import Model
 from glasslog_cli.__main__ import run
 from glasslog_cli.app import build_app
-from glasslog_cli.defaults import DEFAULTS, Default, find_decisions
+from glasslog_cli.context_defaults import DEFAULTS, Default, find_decisions
 from glasslog_host import contexts
 from glasslog_host.contexts import Setting
 from glasslog_host.files import write_private

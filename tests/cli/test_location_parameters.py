@@ -14,7 +14,7 @@ import typer
 
 from glasslog_cli.__main__ import run
 from glasslog_cli.app import build_app
-from glasslog_cli.location_parameters import DATASET_LOCATION_HELP, LOCATION_HELP
+from glasslog_cli.options import DATASET_LOCATION_HELP, LOCATION_HELP
 from glasslog_lab.locations import resolve
 from glasslog_lab.weights.measuring import measure
 from support.fingerprint_models import make_model, save

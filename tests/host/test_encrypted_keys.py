@@ -107,7 +107,7 @@ def test_systemd_gives_the_passphrase(tmp_path: Path, monkeypatch: pytest.Monkey
 def test_command_encrypts_changes_and_undoes(
     tmp_path: Path, given_passphrase: Callable[[bytes], None], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("glasslog_cli.node.encrypt_keys.Lock", lambda passphrase: Lock(passphrase, QUICK))
+    monkeypatch.setattr("glasslog_cli.node.keys.Lock", lambda passphrase: Lock(passphrase, QUICK))
     folder, run = tmp_path / "keys", CliRunner()
     made = [create_key(folder, purpose, OWNER) for purpose in (Purpose.VOTE, Purpose.AUTHOR)]
     (tmp_path / "first").write_bytes(b"first")

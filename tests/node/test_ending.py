@@ -13,7 +13,7 @@ import pytest
 import structlog
 
 from glasslog.errors import DecodeError
-from glasslog_cli.node.run import end
+from glasslog_cli.node.lifecycle import log_fatal_error
 from glasslog_cli.output import EXIT_AGAIN, EXIT_BROKEN, EXIT_BUG, EXIT_UNABLE
 from glasslog_host.errors import OperatingError, StoreError
 from glasslog_node.telemetry import configure_logging
@@ -65,7 +65,7 @@ ENDS = [
 
 @pytest.mark.parametrize(("error", "status"), ENDS, ids=[f"{error} {status}" for error, status in ENDS])
 def test_status_tells_whether_another_start_may_help(log: io.StringIO, error: Exception, status: int) -> None:
-    assert end(error) == status
+    assert log_fatal_error(error) == status
     (line,) = log.getvalue().splitlines()
     said = json.loads(line)
     assert (said["status"], said["level"]) == (status, "critical")
@@ -78,12 +78,12 @@ def test_bug_is_told_with_its_traceback_and_without_what_the_code_had_in_hand(lo
 
     with pytest.raises(ValueError) as failed:
         fail("hush" * 8)
-    assert end(failed.value) == EXIT_BUG
+    assert log_fatal_error(failed.value) == EXIT_BUG
     assert json.loads(log.getvalue())["exception"][0]["frames"][-1]["name"] == "fail"
     assert "hush" not in log.getvalue()
 
 
 def test_interruption_is_no_error(log: io.StringIO) -> None:
     with pytest.raises(KeyboardInterrupt):
-        end(BaseExceptionGroup("nursery", [KeyboardInterrupt()]))
+        log_fatal_error(BaseExceptionGroup("nursery", [KeyboardInterrupt()]))
     assert not log.getvalue()

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from glasslog.scitt.keys import EDDSA, ES256, parse_keyring
-from glasslog_cli.node.receipt_key import keep
+from glasslog_cli.node.keys import manage_receipt_key
 from glasslog_host.errors import OperatingError, RequestError
 from glasslog_host.keys import Purpose, key_path
 from glasslog_node.scitt.keys import read_signers
@@ -24,8 +24,8 @@ def test_older_installation_gets_its_first_key(node: testnets.TestnetNode, capsy
     path = key_path(node.config.keys, Purpose.RECEIPT_ES256)
     path.unlink()
     with pytest.raises(OperatingError, match=r"^KEY-10 .*Next: glasslog node receipt-key --new --config "):
-        keep(node.config_path)
-    keep(node.config_path, new=True)
+        manage_receipt_key(node.config_path)
+    manage_receipt_key(node.config_path, new=True)
     printed = capsys.readouterr()
     assert printed.err == "The node signs with it from its next start on.\n"
     (signer,) = read_signers(node.config.keys, node.name)
@@ -37,15 +37,15 @@ def test_key_in_use_is_not_replaced_before_the_log_has_it(node: testnets.Testnet
     """The old key's receipts could be verified by nobody else."""
     before = read_signers(node.config.keys, node.name)[0].public
     with pytest.raises(RequestError, match="CLIENT-01"):
-        keep(node.config_path, new=True)
+        manage_receipt_key(node.config_path, new=True)
     assert read_signers(node.config.keys, node.name)[0].public == before
 
 
 def test_there_is_one_key_of_either_kind(node: testnets.TestnetNode, monkeypatch: pytest.MonkeyPatch) -> None:
-    from glasslog_cli.node import receipt_key
+    from glasslog_cli.node import keys
 
     ignore: Callable[..., None] = lambda *_: None  # noqa: E731 - the log is not what this is about
-    monkeypatch.setattr(receipt_key, "_declare", ignore)
+    monkeypatch.setattr(keys, "_declare", ignore)
     for ed25519, algorithm in ((True, EDDSA), (False, ES256)):
-        keep(node.config_path, new=True, ed25519=ed25519)
+        manage_receipt_key(node.config_path, new=True, ed25519=ed25519)
         assert [signer.public.algorithm for signer in read_signers(node.config.keys, node.name)] == [algorithm]

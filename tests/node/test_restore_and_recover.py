@@ -12,7 +12,7 @@ from typer.testing import CliRunner
 
 from glasslog.agreement.messages import Participation, Status
 from glasslog_cli.app import build_app
-from glasslog_cli.node.recover import describe
+from glasslog_cli.node.status import describe_recovery
 from glasslog_host.errors import OperatingError
 from glasslog_node.batches import read_json_batch
 from glasslog_node.condition import status_value
@@ -46,7 +46,7 @@ def restore(copy: Path, node: testnets.TestnetNode, *words: str) -> str:
 
 def say(view: RuntimeView) -> str:
     """What ``node recover`` prints, by what the node answers over HTTP."""
-    return "\n".join(describe(json.loads(json.dumps(status_value(view.status())))))
+    return "\n".join(describe_recovery(json.loads(json.dumps(status_value(view.status())))))
 
 
 async def test_validator_comes_back_from_another_ones_copy(testnet: testnets.Testnet, tmp_path: Path) -> None:
@@ -76,7 +76,7 @@ async def test_validator_comes_back_from_another_ones_copy(testnet: testnets.Tes
         assert "Next: start those that are absent" in said
         status = json.loads(json.dumps(status_value(view.status())))
         linked = status | {"peers": [peer | {"connected": True} for peer in status["peers"]]}
-        assert describe(linked)[-1].startswith("Next: wait. ")
+        assert describe_recovery(linked)[-1].startswith("Next: wait. ")
         for other in testnet.validators[2:]:
             lost = Status(1, 1, 0, 0, 6, 0, None, Participation.LOST)
             nodes[victim.name].replica.catchup.heard(other.name, lost)

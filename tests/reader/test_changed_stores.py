@@ -9,7 +9,7 @@ import pytest
 from glasslog.audit import Verdict, audit
 from glasslog.bundle.making import make_bundle, make_dated_bundle
 from glasslog.light.epochs import follow_policy
-from glasslog_cli.node.restore import follow_copy
+from glasslog_cli.node.storage import follow_copy
 from glasslog_reader.mirror.syncing import sync_mirror
 from glasslog_reader.sources import open_source
 from glasslog_reader.sources.reader import SourceReader

@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 
 from glasslog_cli.__main__ import run
-from glasslog_cli.trials.compare import describe, sum_up
+from glasslog_cli.trials.bench_compare import format_result, summarise
 from glasslog_trials.bench.compare.rows import Pairs, Result, Row, Verdict
 from glasslog_trials.bench.compare.setting import Setting
 from glasslog_trials.bench.compare.table import choose
@@ -69,10 +69,10 @@ def test_verdict_is_that_of_the_median_pair_and_a_busy_machine_is_said() -> None
     goals: list[dict[str, float]] = [{"at_most": 3}, {"at_most": 2.9}, {"at_least": 3}, {"at_least": 3.1}, {}]
     results = [Result(Row("a", "b", "c", "s", **goal), pairs, 0.7) for goal in goals]
     assert [one.verdict for one in results] == [*[Verdict.MET, Verdict.MISSED] * 2, Verdict.NO_GOAL]
-    assert [cell.strip() for cell in describe(results[0], 1).split("|")[1:-1]] == [
+    assert [cell.strip() for cell in format_result(results[0], 1).split("|")[1:-1]] == [
         "a", "3", "1 to 4", "<= 3", "met", "b: 6 s; c: 2 s; NOT QUIET: other work kept 0.7 processors busy",
     ]  # fmt: skip
-    assert sum_up(results, 1)[0] == "2 met, 2 missed, 1 no goal"
+    assert summarise(results, 1)[0] == "2 met, 2 missed, 1 no goal"
 
 
 def test_pairs_are_taken_in_turn(tmp_path: Path) -> None:

@@ -16,7 +16,7 @@ from glasslog.errors import ProtocolError
 from glasslog.sealing.openings import OPENINGS_BYTES_MAX, decode_openings, select_opening
 from glasslog.sealing.sealed import FieldOpening, Opening, open_field
 from glasslog_api.proving import make_from_log
-from glasslog_cli.node.connection import connect, find_policy
+from glasslog_cli.node.client import connect, find_policy
 from glasslog_cli.options import JsonFlag, OptionalConfig, TokenOption, UrlOption
 from glasslog_cli.output import print_json, print_line
 from glasslog_host.commands import spell_command
@@ -36,7 +36,7 @@ _DATED = (
 _UNDATED = "The node is older and proves no dates: the bundle shows by when the entry was in the log, not its date"
 
 
-class Form(Enum):
+class ProofFormat(Enum):
     """The format of a proof: a bundle with or without the entry's date, or a C2SP tlog-proof."""
 
     DATED_BUNDLE = "dated-bundle"
@@ -56,13 +56,13 @@ def command(  # noqa: PLR0913, PLR0917 - a command's options
     ] = None,
     field: Annotated[str | None, typer.Option(help="If --opening has several fields: the field to reveal.")] = None,
     form: Annotated[
-        Form,
+        ProofFormat,
         typer.Option(
             "--format",
             help="dated-bundle proves the entry's date; bundle does not; tlog-proof is the C2SP format, without the "
             "author's signature.",
         ),
-    ] = Form.DATED_BUNDLE,
+    ] = ProofFormat.DATED_BUNDLE,
     leaf: Annotated[
         Path | None,
         typer.Option(metavar="FILE", help="Also write the entry's bytes, which a tlog-proof does not contain."),
@@ -79,7 +79,7 @@ def command(  # noqa: PLR0913, PLR0917 - a command's options
     else:
         path = f"/v1/submissions/{quote(submission, safe='')}/bundles/{quote(position or '0', safe='')}"
     chosen = None if opening is None else _select_opening(opening, field)
-    dated = form is Form.DATED_BUNDLE
+    dated = form is ProofFormat.DATED_BUNDLE
     if log is None:
         with connect(config, url, token_file) as node:
             bundle = node.get(f"{path}?version=2" if dated else path).body
@@ -87,14 +87,14 @@ def command(  # noqa: PLR0913, PLR0917 - a command's options
         bundle = make_from_log(log, entry, dated=dated)
     if chosen is not None:
         bundle = open_bundle(bundle, chosen)
-    data = export_tlog_proof(bundle) if form is Form.TLOG_PROOF else bundle
+    data = export_tlog_proof(bundle) if form is ProofFormat.TLOG_PROOF else bundle
     if leaf is not None:
         write_whole(leaf, Bundle.decode(bundle).entry)
     write_whole(output, data)
     if json:
-        name = "tlog_proof" if form is Form.TLOG_PROOF else "bundle"
+        name = "tlog_proof" if form is ProofFormat.TLOG_PROOF else "bundle"
         print_json({name: str(output), "bytes": len(data), "dated": is_dated(data)})
-    elif form is Form.TLOG_PROOF:
+    elif form is ProofFormat.TLOG_PROOF:
         print_line(f"{output}: {len(data)} bytes, a C2SP tlog-proof. {_UNSIGNED}; only a bundle shows that.")
     else:
         policy = find_policy(config)

@@ -11,7 +11,7 @@ import typer
 
 from glasslog.gate.faults import read_waivers, spell_query
 from glasslog.sealing.sealed import SEALED_ITEM
-from glasslog_cli.node.connection import NodeClient, connect, locate
+from glasslog_cli.node.client import NodeClient, connect, locate
 from glasslog_cli.options import JsonFlag, OptionalConfig, TokenOption, UrlOption
 from glasslog_cli.output import print_error, print_json, print_line
 from glasslog_host.commands import spell_command

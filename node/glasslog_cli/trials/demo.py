@@ -15,7 +15,7 @@ from typing import Annotated
 import trio
 import typer
 
-from glasslog_cli.location_parameters import location_option
+from glasslog_cli.options import location_option
 from glasslog_cli.output import print_error, print_json, print_line
 from glasslog_host.commands import spell_command, spell_serving
 from glasslog_host.errors import OperatingError

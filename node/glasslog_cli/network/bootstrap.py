@@ -92,7 +92,7 @@ def new_member(  # noqa: PLR0913, PLR0917 - a command's options
     print_line("Next: send the card to the other members, and get theirs")
 
 
-def found(
+def create_genesis(
     network: Annotated[str, typer.Argument(help="The network's name, such as ai-log.example.")],
     files: Annotated[list[Path], typer.Argument(metavar="CARD...", help="The cards of all members, in any order.")],
     output: Annotated[Path, typer.Option("--output", "-o", help="The genesis file to write.")] = Path("genesis"),
@@ -114,7 +114,7 @@ def found(
     print_line("Next: compare this number with the other founders, by telephone, before anybody signs")
 
 
-def sign(
+def sign_as_founder(
     files: Annotated[list[Path], typer.Argument(metavar="FILE...", help="The genesis and your card, or all cards.")],
     governance: Annotated[str, typer.Option(metavar="FOLDER|URI", help=_OWN_KEY)],
     output: Annotated[

@@ -15,7 +15,7 @@ from glasslog.entry import Role
 from glasslog.errors import ProtocolError
 from glasslog.membership import Membership
 from glasslog.rules import Rules
-from glasslog_cli.network.describing import change_value, describe_file
+from glasslog_cli.network.review_change import change_value, describe_file
 from glasslog_cli.options import ConfigOption, JsonFlag
 from glasslog_cli.output import print_error, print_line, print_result
 from glasslog_host.candidates import MEMBER_KEYS, Wish, alter_quota, ask_for, find_new_folder

@@ -1,6 +1,10 @@
 """Run a node or its public read-only server, check a node, and prepare it for a downgrade.
 
 The exit status tells a service manager what to do: 75 means restart, 2 needs an operator (specs/monitoring.md).
+
+``glasslog node check``: diagnose a node before it starts or while it runs.
+
+Prepare a validator for a downgrade.
 """
 
 from __future__ import annotations
@@ -10,26 +14,38 @@ import os
 import signal
 import socket
 from collections.abc import Awaitable, Callable
+from datetime import UTC, datetime
 from pathlib import Path
-from typing import Annotated
+from typing import TYPE_CHECKING, Annotated, Any
 
 import structlog
 import trio
 import typer
 
 from glasslog.codes import list_families
-from glasslog_cli.options import ConfigOption
+from glasslog.statement import encode_statement
+from glasslog_cli.node.client import connect
+from glasslog_cli.node.submit import wait_until_published
+from glasslog_cli.options import ConfigOption, JsonFlag
 from glasslog_cli.output import (
     EXIT_AGAIN,
     EXIT_BUG,
     EXIT_UNABLE,
+    Verdict,
     explain,
-    single,
+    print_json,
+    print_line,
+    unwrap_group,
 )
-from glasslog_host.errors import OperatingError
+from glasslog_host.commands import spell_command
+from glasslog_host.errors import OperatingError, RequestError
 from glasslog_host.version import read_version
 from glasslog_node.config import NodeConfig, load_config
 from glasslog_node.telemetry import configure_logging, log_what_python_prints
+
+if TYPE_CHECKING:
+    from glasslog_node.checking import Finding
+
 
 Work = Callable[[NodeConfig], Awaitable[None]]
 PUBLIC_NICENESS = 10  # the node on the same machine gets the CPU before public readers
@@ -47,6 +63,90 @@ _TRANSIENT_CODES = {
     "STORE-05",  # LMDB gives no errno: its commit failed, most often on a full disk
     "STORE-08",  # a process that is still stopping owns the store
 }
+
+
+def prepare_downgrade(config: ConfigOption, json: JsonFlag = False) -> None:
+    """Prepare a validator for running an older release.
+
+    The running node withdraws its declaration that it votes by the clock rule, which older releases do not follow.
+    """
+    from glasslog_host.genesis import load_genesis
+    from glasslog_node.declaring import withdrawal_of_rules
+
+    settings = load_config(config)
+    member = load_genesis(settings.genesis).member(settings.name)
+    if member.vote_key is None or member.author_key is None:
+        fact = f"{settings.name} is not a validator with an author key, so it has declared no voting rules"
+        step = (
+            "stop the node; after lost state, once it shows a new height: "
+            f"{spell_command('node', 'status', node=config)}"
+        )
+        raise OperatingError("CONFIG-21", fact, step)
+    body = encode_statement(withdrawal_of_rules(member.name, member.vote_key, datetime.now(UTC).date().isoformat()))
+    with connect(config, None, None, write=True) as node:
+        answer = node.post_json("/v1/submissions", body, {"content-type": "application/cbor"})
+        wait_until_published(node, str(answer["submission"]))
+    if json:
+        print_json({"name": settings.name, "submission": answer["submission"]})
+        return
+    print_line(f"{settings.name} no longer says that it votes by the clock rule.")
+    print_line(
+        "Next: stop the node, and start the older software. This release declares the rule again at every start."
+    )
+
+
+def check(
+    config: ConfigOption,
+    json: JsonFlag = False,
+) -> None:
+    """Check a node's keys, ports, clock, disk and peers, without changing anything.
+
+    Exit status: 0 all checks passed, 2 something here needs repair, 75 only some peers do not answer yet.
+    """
+    settings = load_config(config)
+    status = _fetch_own_status(config, settings)
+    found: list[Finding] = []
+
+    async def main() -> None:
+        from glasslog_node.checking import check_node
+
+        async for finding in check_node(config, settings, status):
+            found.append(finding)
+            if not json:
+                print_line(_describe_finding(finding), verdict=_find_verdict(finding))
+
+    trio.run(main)
+    wrong = [finding for finding in found if finding.code is not None]
+    ends = EXIT_UNABLE if any(not finding.is_open for finding in wrong) else EXIT_AGAIN if wrong else 0
+    if json:
+        checks = [
+            {"what": finding.what, "well": None if finding.is_open else finding.code is None, "fact": finding.fact}
+            | ({} if finding.code is None else {"code": finding.code, "next": finding.next_step})
+            for finding in found
+        ]
+        print_json({"name": settings.name, "runs": status is not None, "checks": checks})
+    raise SystemExit(ends)
+
+
+def _find_verdict(finding: Finding) -> Verdict:
+    return "pass" if finding.code is None else "warn" if finding.is_open else "fail"
+
+
+def _describe_finding(finding: Finding) -> str:
+    if finding.code is None:
+        return f"ok     {finding.what}: {finding.fact}"
+    word = "open " if finding.is_open else "WRONG"
+    return f"{word}  {finding.what}: {finding.code} {finding.fact}. Next: {finding.next_step}"
+
+
+def _fetch_own_status(config: Path, settings: NodeConfig) -> dict[str, Any] | None:
+    """Return the node's status, or None if it is not running or another node answers at its address."""
+    try:
+        with connect(config, None, None) as node:
+            status = node.get_json("/v1/status", timeout=5.0)
+    except RequestError:
+        return None
+    return status if status.get("name") == settings.name else None
 
 
 def run(
@@ -105,7 +205,7 @@ def _run(path: Path, work: Work, *, with_parent: bool) -> None:
     try:
         trio.run(main)
     except BaseException as error:  # noqa: BLE001 - the process ends here, and logs why
-        raise SystemExit(end(error)) from None
+        raise SystemExit(log_fatal_error(error)) from None
     log.info("stopped")
 
 
@@ -136,9 +236,9 @@ async def _until_orphaned(scope: trio.CancelScope) -> None:
     scope.cancel()
 
 
-def end(error: BaseException) -> int:
+def log_fatal_error(error: BaseException) -> int:
     """Log the error that stopped the node and return the exit status. Re-raise interrupts and exits."""
-    error = single(error)
+    error = unwrap_group(error)
     if isinstance(error, KeyboardInterrupt | SystemExit):
         raise error
     log: structlog.typing.FilteringBoundLogger = structlog.get_logger("node")
@@ -149,13 +249,13 @@ def end(error: BaseException) -> int:
         log.critical(event, status=EXIT_BUG, exc_info=error)
         return EXIT_BUG
     lines, status = explained
-    if status == EXIT_UNABLE and may_pass(error):
+    if status == EXIT_UNABLE and is_transient(error):
         status = EXIT_AGAIN
     log.critical(" ".join(lines), status=status)
     return status
 
 
-def may_pass(error: BaseException) -> bool:
+def is_transient(error: BaseException) -> bool:
     """Return whether a restart may help, judging by the errno, or by the error code if there is none."""
     causes = [error]
     while (cause := causes[-1].__cause__) is not None:

@@ -67,7 +67,7 @@ def _print_table(heading: str, field: str, rows: Mapping[str, str], *, json: boo
         output.print_text("\n".join(format_rows(heading, list(rows.items()))) + "\n")
 
 
-def command(
+def explain_error(
     code: Annotated[str | None, typer.Argument(help="A code such as FILE-01, or a family such as FILE.")] = None,
     json: JsonFlag = False,
 ) -> None:

@@ -1,23 +1,50 @@
-"""``glasslog network change show`` and ``approve``: describe and approve a reconfiguration, without a node."""
+"""``glasslog network change show`` and ``approve``: describe and approve a reconfiguration, without a node.
+
+Describe a reconfiguration.
+
+Approve a reconfiguration with a governance key.
+"""
 
 from __future__ import annotations
 
+import re
+import sys
 from collections.abc import Iterator
-from typing import Any
+from pathlib import Path
+from typing import Annotated, Any, Literal
+
+import typer
 
 from glasslog.agreement.change_file import ChangeFile
 from glasslog.agreement.closing import list_claims
 from glasslog.change.deciding import list_new_keys, list_next_members
+from glasslog.change.forms import Stopped
 from glasslog.entry import Member, Role
 from glasslog.errors import AdmissionError
 from glasslog.membership import Membership
+from glasslog.policy import make_policy
+from glasslog_cli.options import JsonFlag
+from glasslog_cli.output import print_error, print_json, print_line, print_lines, print_result
+from glasslog_host.approving import approve_change, find_governance_key
 from glasslog_host.candidates import MEMBER_KEYS
+from glasslog_host.change_file import load_change, write_change
+from glasslog_host.errors import as_operating, refuse
+from glasslog_host.files import write_whole
+from glasslog_host.governance import open_governance
 
 _ROLES = {Role.VALIDATOR: "a validator", Role.AUTHOR: "an author", Role.OBSERVER: "an observer"}
 _NUMBERS = ("no fault", "one fault", "two faults", "three faults", "four faults", "five faults", "six faults")
+_NEW_POLICY = "Write the next epoch's trust policy to this file, for readers that cannot follow the transition."
+_FINGERPRINT = "The reconfiguration's fingerprint, as compared with all other institutes."
+_GOVERNANCE_HELP = "The folder of your governance key, or its pkcs11: URI in a hardware token."
+_STOPPED = (
+    "Confirm that your validator no longer votes: it has closed the epoch, or stays off until it applies the change."
+)
+_TIP = "Confirm that you know of nothing certified or published above the epoch's last height."
+_STOPPED_BY_OPTION = {"closed": Stopped.CLOSED, "off": Stopped.SWITCHED_OFF}
 
 
-def spell_fingerprint(digest: bytes) -> str:
+def format_fingerprint(digest: bytes) -> str:
     """Format a change's fingerprint for reading aloud: eight groups of eight digits."""
     text = digest.hex()
     return "-".join(text[at : at + 8] for at in range(0, len(text), 8))
@@ -93,7 +120,7 @@ def _describe_progress(file: ChangeFile) -> Iterator[str]:
         yield "Too few validators kept their state: the log may miss what was published last"
     yield f"Approved by {len(file.approvals)} institutes, and {file.present.quorum} must"
     yield from [f"  {approval.name}" for approval in file.approvals]
-    yield f"Fingerprint: {spell_fingerprint(file.change.digest)}"
+    yield f"Fingerprint: {format_fingerprint(file.change.digest)}"
 
 
 def _list_kept(file: ChangeFile) -> set[str]:
@@ -164,3 +191,82 @@ def change_value(file: ChangeFile) -> dict[str, Any]:
         "fingerprint": None if file.change is None else file.change.digest.hex(),
         "approved_by": [approval.name for approval in file.approvals],
     }
+
+
+def show(
+    file: Annotated[Path, typer.Argument(help="A change file, complete or partial.")],
+    new_policy: Annotated[Path | None, typer.Option(metavar="FILE", help=_NEW_POLICY)] = None,
+    json: JsonFlag = False,
+) -> None:
+    """Describe a reconfiguration: who joins, leaves or rotates keys, and how many faults the network then tolerates."""
+    change = load_change(file)
+    with as_operating():
+        if change.change is not None or new_policy is not None:
+            change.decided()
+        if new_policy is not None:
+            founded = change.founded
+            write_whole(new_policy, make_policy(founded.origin, founded.network, change.following).format())
+        if json:
+            print_json(change_value(change))
+            return
+        print_lines(describe_file(change))
+
+
+def approve(
+    file: Annotated[Path, typer.Argument(help="The change file.")],
+    output: Annotated[Path, typer.Option("--output", "-o", help="Write the approval to this file.")],
+    fingerprint: Annotated[str, typer.Option(help=_FINGERPRINT)],
+    governance: Annotated[str, typer.Option(metavar="FOLDER|URI", help=_GOVERNANCE_HELP)] = ".",
+    validator: Annotated[Literal["closed", "off"] | None, typer.Option(help=_STOPPED)] = None,
+    nothing_above: Annotated[bool, typer.Option("--nothing-above", help=_TIP)] = False,
+    json: JsonFlag = False,
+) -> None:
+    """Approve a reconfiguration with your governance key. No node is needed.
+
+    A key approves at most one reconfiguration per epoch.
+    """
+    change = load_change(file)
+    with as_operating(), open_governance(governance) as place:
+        digest = change.decided().digest
+        if re.sub(r"[\s-]", "", fingerprint).lower() != digest.hex():
+            refuse("CHANGE-10", f"{file} has another fingerprint: {format_fingerprint(digest)}")
+        name = find_governance_key(change, place).owner
+        for line in describe_file(change):
+            (print_error if json else print_line)(line)  # the operator reads this before confirming
+        stopped = _ask_stopped(change, name, validator)
+        if not nothing_above and not _confirm(_describe_tip(change)):
+            refuse(
+                "CHANGE-11", "you did not confirm that nothing is certified or published above the change's last height"
+            )
+        approved = approve_change(change, place, stopped)
+    write_change(output, approved)
+    value = {"approval": str(output), "name": name, "fingerprint": digest.hex()}
+    print_result(value, [f"{output}: {name} approves. Next: send it to the others"], json=json)
+
+
+def _ask_stopped(change: ChangeFile, name: str, option: str | None) -> Stopped:
+    """Return why the institute's validator no longer votes, from the option or by asking the operator."""
+    has_closed = any(closing.name == name for closing in change.closings)
+    if option is None:
+        state = "has closed" if has_closed else "is switched off, and stays so until this change is applied there"
+        if not _confirm(f"{name} votes no more: it {state}"):
+            refuse("CHANGE-11", f"you did not confirm that {name} no longer votes in epoch {change.present.epoch}")
+        return Stopped.CLOSED if has_closed else Stopped.SWITCHED_OFF
+    if option == "closed" and not has_closed:
+        step = "put its closing statement into the change; or switch the machine off, and say --validator off"
+        refuse("CHANGE-11", f"the closing statement of {name} is not in this change", step)
+    return _STOPPED_BY_OPTION[option]
+
+
+def _describe_tip(change: ChangeFile) -> str:
+    if not change.run:
+        return "Your institute knows of no height that is certified or published"
+    tip = change.run[-1]
+    if change.decided().by_copies:
+        return f"Your institute knows of no copy with a complete height above view {tip.view}"
+    return f"Your institute knows of nothing certified above view {tip.view}, or published above {tip.size} leaves"
+
+
+def _confirm(statement: str) -> bool:
+    """Ask the operator to confirm a claim. Return False if there is no terminal."""
+    return sys.stdin.isatty() and typer.confirm(f"{statement}. Is this so?", err=True)

@@ -1,4 +1,7 @@
-"""Manage a node's receipt key, and collect all validators' receipt keys from a log."""
+"""``glasslog node keys``: encrypt a node's keys, and manage its receipt and governance keys.
+
+Manage a node's receipt key, and collect all validators' receipt keys from a log.
+"""
 
 from __future__ import annotations
 
@@ -12,18 +15,20 @@ from glasslog.audit.listening import AuditedBlock
 from glasslog.policy import Policy
 from glasslog.scitt.keys import TYPES, declare, format_keyring, read_declared, read_stated
 from glasslog.statement import Statement, encode_statement
-from glasslog_cli.node.connection import connect
+from glasslog_cli.node.client import connect
 from glasslog_cli.options import ConfigOption, JsonFlag
 from glasslog_cli.output import print_error, print_json, print_line, print_text
 from glasslog_host.commands import spell_command
-from glasslog_host.errors import OperatingError, RequestError
+from glasslog_host.errors import OperatingError, RequestError, refuse
 from glasslog_host.files import write_whole
-from glasslog_host.keys import Purpose
+from glasslog_host.keys import Lock, Purpose, check_private_folder, relock_keys
+from glasslog_host.passphrases import FILE_VARIABLE, ask_new_passphrase, read_passphrase
 from glasslog_node.config import NodeConfig, load_config
 from glasslog_reader.files import read_policy_file
 
 if TYPE_CHECKING:
     from glasslog.scitt.keys import ReceiptSigner
+
 
 _NEW = "Create or rotate the key. The old key is declared in the log before it is retired."
 _ED25519 = "With --new: use Ed25519 instead of P-256, which more SCITT clients support."
@@ -31,7 +36,7 @@ _DECLARE = "Publish the key in the log through the running node, so that a trust
 _LOG = "The log: a node's store, a mirror's folder, or a URL."
 
 
-def keep(
+def manage_receipt_key(
     config: ConfigOption,
     new: Annotated[bool, typer.Option("--new", help=_NEW)] = False,
     ed25519: Annotated[bool, typer.Option("--ed25519", help=_ED25519)] = False,
@@ -76,7 +81,7 @@ def _declare(path: Path, settings: NodeConfig, signers: list[ReceiptSigner]) -> 
             node.post("/v1/submissions", body, headers)
 
 
-def collect(
+def collect_receipt_keys(
     log: Annotated[str, typer.Argument(metavar="LOG", help=_LOG)],
     policy: Annotated[Path, typer.Option(help="The trust policy.")],
     output: Annotated[Path | None, typer.Option("--output", "-o", help="Write the keys to this file.")] = None,
@@ -88,7 +93,7 @@ def collect(
     """
     from glasslog_cli.reading.audit import run_audit
 
-    declared = Declared()
+    declared = ReceiptKeyListener()
     report, _ = run_audit(log, policy, (), declared)
     if report.verdict is not Verdict.INTACT:
         fact = f"{log} is not intact by {policy}: its keys may be forged or incomplete"
@@ -117,7 +122,7 @@ def collect(
         print_error(f"no key is declared by {', '.join(missing)}")
 
 
-class Declared(Listener):
+class ReceiptKeyListener(Listener):
     """An audit listener that collects the attestations about receipt keys."""
 
     def __init__(self) -> None:
@@ -133,10 +138,39 @@ class Declared(Listener):
                 if attestation is not None and attestation[1]["predicateType"] in TYPES
             ]
 
-    def part(self) -> Declared:
+    def part(self) -> ReceiptKeyListener:
         """Return an empty listener for another range of the log."""
-        return Declared()
+        return ReceiptKeyListener()
 
-    def join(self, part: Declared) -> None:
+    def join(self, part: ReceiptKeyListener) -> None:
         """Append the attestations that the next range's listener collected."""
         self.attestations += part.attestations
+
+
+def encrypt_keys(
+    folder: Annotated[
+        Path, typer.Argument(metavar="FOLDER", help="A node's key folder, or the folder of a governance key.")
+    ],
+    new: Annotated[
+        Path | None,
+        typer.Option(metavar="FILE", help="Read the new passphrase from this file's first line, instead of asking."),
+    ] = None,
+    undo: Annotated[bool, typer.Option("--undo", help="Decrypt the keys.")] = False,
+    json: JsonFlag = False,
+) -> None:
+    """Encrypt a folder of keys, or change their passphrase. The node needs the passphrase when it starts."""
+    if undo and new is not None:
+        refuse("PASS-04", "--undo and --new are both given")
+    check_private_folder(folder)  # before asking for a passphrase
+    lock = None if undo else Lock(ask_new_passphrase() if new is None else read_passphrase(new))
+    done = relock_keys(folder, lock)
+    if not done:
+        refuse("FILE-01", f"{folder} holds no keys", "name the folder that `keys` in the node's configuration names")
+    if json:
+        print_json({"folder": str(folder), "keys": len(done), "encrypted": lock is not None})
+        return
+    if lock is None:
+        print_line(f"{folder}: {len(done)} keys are in the clear again.")
+        return
+    print_line(f"{folder}: {len(done)} keys are encrypted. They cannot be recovered without the passphrase.")
+    print_line(f"Commands ask for it, or read it from the file that {FILE_VARIABLE} names.")

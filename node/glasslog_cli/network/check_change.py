@@ -16,8 +16,8 @@ from glasslog.agreement.durable import Epoch
 from glasslog.change.deciding import list_new_keys
 from glasslog.entry import Member
 from glasslog.rules import Rules
-from glasslog_cli.network.describing import change_value, describe_file, spell_fingerprint
-from glasslog_cli.node.connection import connect
+from glasslog_cli.network.review_change import change_value, describe_file, format_fingerprint
+from glasslog_cli.node.client import connect
 from glasslog_cli.node.status import describe_peer
 from glasslog_cli.options import ConfigOption, JsonFlag
 from glasslog_cli.output import print_json, print_line, print_lines
@@ -226,7 +226,7 @@ def status(
     print_line(f"{settings.name} {_STANDINGS[local.ending['standing']]}, at height {local.status['height']}")
     print_lines(local.status["why"])
     if local.ending["change"] is not None:
-        fingerprint = spell_fingerprint(bytes.fromhex(local.ending["change"]))
+        fingerprint = format_fingerprint(bytes.fromhex(local.ending["change"]))
         print_line(f"A change waits until this node has every height before it: {fingerprint}")
     if not local.has_transition_proof:
         print_line(

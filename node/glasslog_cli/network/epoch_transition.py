@@ -15,8 +15,8 @@ from glasslog.agreement.change_file import ChangeFile
 from glasslog.agreement.closing import decode_closing
 from glasslog.change.deciding import check_approvals
 from glasslog.rules import Rules
-from glasslog_cli.network.proposing import join_file
-from glasslog_cli.node.connection import NodeClient, connect
+from glasslog_cli.network.propose_change import join_file
+from glasslog_cli.node.client import NodeClient, connect
 from glasslog_cli.options import ConfigOption, JsonFlag
 from glasslog_cli.output import print_json, print_line, print_result
 from glasslog_host.change_file import load_change, write_change

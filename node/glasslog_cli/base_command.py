@@ -11,9 +11,9 @@ from typer.core import TyperCommand, TyperOption
 
 from glasslog.errors import ProtocolError
 from glasslog_cli.command_table import Entry
-from glasslog_cli.defaults import Default, find_decisions
+from glasslog_cli.context_defaults import Default, find_decisions
+from glasslog_cli.fast_parsing import read_plainly
 from glasslog_cli.output import print_error
-from glasslog_cli.plain_values import read_plainly
 from glasslog_host import contexts
 from glasslog_host.contexts import ADDRESS_PREFIXES, ENVIRONMENT, Setting
 from glasslog_host.errors import OperatingError

@@ -81,8 +81,8 @@ def command(
         setting.data.mkdir()
         for result in measure_rows(rows, setting):
             results.append(result)
-            show(describe(result, scale))
-    for line in ["", *sum_up(results, scale)]:
+            show(format_result(result, scale))
+    for line in ["", *summarise(results, scale)]:
         show(line)
     if as_json:
         print_json({**about, "rows": [result.to_value() for result in results]})
@@ -99,7 +99,7 @@ def _list(rows: Sequence[Row], *, as_json: bool) -> None:
         print_line(f"{row.name:<20} {_format_goal(row):<7} {row.what}, beside {row.beside}{' (slow)' * (row in slow)}")
 
 
-def describe(result: Result, scale: float) -> str:
+def format_result(result: Result, scale: float) -> str:
     """Format a result as a row of a Markdown table."""
     row, outcome = result.row, result.outcome
     if isinstance(outcome, Unmeasured):
@@ -117,7 +117,7 @@ def describe(result: Result, scale: float) -> str:
     return _line(*cells, "; ".join(filter(None, details)))
 
 
-def sum_up(results: Sequence[Result], scale: float) -> list[str]:
+def summarise(results: Sequence[Result], scale: float) -> list[str]:
     """Return lines that count the verdicts and list caveats."""
     counts = Counter(result.verdict for result in results)
     lines = [", ".join(f"{counts[verdict]} {verdict.value}" for verdict in Verdict if counts[verdict])]
