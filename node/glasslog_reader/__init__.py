@@ -1,1 +1,1 @@
-"""What reads a log without running a node: sources, audits, reports, lineage, mirrors, witnesses, a light client."""
+"""Read and verify a log without running a node: audits, search, lineage, reports, mirrors, witnesses, light client."""

@@ -1,4 +1,4 @@
-"""Small files that auditors hold: policies, and signed checkpoints by themselves or in a proof."""
+"""Read an auditor's small input files: trust policies, and signed checkpoints alone or inside a proof."""
 
 from __future__ import annotations
 
@@ -19,15 +19,15 @@ from glasslog_host.texts import plain_lines
 
 
 def read_policy_file(path: Path) -> bytes:
-    """Return the text of a policy file, as it was before an editor marked it or ended its lines otherwise."""
+    """Return a trust policy file's text, without a byte order mark and with normalised line endings."""
     return plain_lines(read_small(path, POLICY_BYTES_MAX), POLICY_BYTES_MAX)
 
 
 def load_policy(path: Path) -> Policy:
-    """Return the policy in a file.
+    """Load a trust policy from a file.
 
     Raises:
-        OperatingError: FILE-nn, it cannot be read; POLICY-nn, it is none.
+        OperatingError: FILE-nn, the file cannot be read; POLICY-nn, it is not a valid policy.
     """
     with about_file(path):
         return read_policy(read_policy_file(path))
@@ -35,7 +35,7 @@ def load_policy(path: Path) -> Policy:
 
 @contextmanager
 def about_file(path: Path, next_step: str | None = None) -> Generator[None]:
-    """Say of what is wrong in which file it is: one that a person named, so that this is no proof's fault."""
+    """Turn a protocol error about a user's file into an operating error that names the file, not a failed proof."""
     try:
         yield
     except ProtocolError as error:
@@ -43,25 +43,23 @@ def about_file(path: Path, next_step: str | None = None) -> Generator[None]:
 
 
 def read_checkpoint(data: bytes, where: str) -> tuple[Note, Checkpoint]:
-    """Return a signed note and the checkpoint that it states.
+    """Parse a signed checkpoint into its signed note and its content; ``where`` names it in errors.
 
     Raises:
-        MissingError: NOTE-nn or CHECKPOINT-nn, there is something else.
+        MissingError: NOTE-nn or CHECKPOINT-nn, the data is not a signed checkpoint.
     """
     try:
         note = Note.parse(data)
         return note, Checkpoint.parse(note.text)
     except ProtocolError as error:
-        raise MissingError(error.code, f"{where} is no checkpoint: {error.fact}") from error
+        raise MissingError(error.code, f"{where} is not a checkpoint: {error.fact}") from error
 
 
 def read_note_file(path: Path) -> bytes:
-    """Return the signed note in a file: the note itself, or the one in a bundle or a C2SP tlog-proof.
-
-    What it says is judged by whoever asked.
+    """Return the unverified signed checkpoint in a file: bare, in a bundle, or in a C2SP tlog-proof.
 
     Raises:
-        OperatingError: FILE-nn, it cannot be read; SOURCE-04, a bundle or proof that is not one.
+        OperatingError: FILE-nn, the file cannot be read; SOURCE-04, the bundle or proof is malformed.
     """
     data = read_small(path, max(BUNDLE_BYTES_MAX, PROOF_BYTES_MAX))
     try:
@@ -70,6 +68,6 @@ def read_note_file(path: Path) -> bytes:
         if data.startswith(FIRST_LINE.encode()):
             return TlogProof.parse(data).checkpoint
     except ProtocolError as error:
-        fact = f"{path} has no checkpoint that can be read: {error}"
-        raise StoreError("SOURCE-04", fact, "get it again from where it came from") from error
+        fact = f"{path} has no readable checkpoint: {error}"
+        raise StoreError("SOURCE-04", fact, "download or copy the file again") from error
     return data

@@ -1,7 +1,7 @@
-"""What authors entered into a log, newest first: read from the end backwards, and no further than is asked for.
+"""List a log's entries newest first, reading backwards only as far as needed.
 
-No audit is needed, and no leaf is returned that is not of the published checkpoint's tree (specs/mirror.md, P2). That
-authors signed their blocks, and that leaves follow one another as they should, is for an audit.
+Every returned leaf is verified against the published checkpoint (specs/mirror.md, P2). Block signatures and leaf order
+are not checked; that needs an audit.
 """
 
 from __future__ import annotations
@@ -50,13 +50,13 @@ from glasslog_reader.sources.reader import SourceReader, read_published
 _T = TypeVar("_T")
 _ENTRIES = STATEMENT_START, SEALED_START, SIGNED_START
 _PREDICATE_TYPE = codec.encode("predicateType")
-_FINDINGS: Mapping[str, type[Finding | GradedFinding]] = {one.type_uri(): one for one in (Finding, GradedFinding)}
-_KEPT = 4  # bundles: whoever looks for the end of a height reads on from where it was found
+_FINDINGS: Mapping[str, type[Finding | GradedFinding]] = {cls.type_uri(): cls for cls in (Finding, GradedFinding)}
+_KEPT = 4  # cached entry bundles: finding a height's end reads ahead of the current entry
 
 
 @dataclass(frozen=True, slots=True)
 class Wanted:
-    """Which entries: of these authors and kinds (none: of all), from ``begins`` on and before ``ends``.
+    """A filter for entries by author, kind and time (from ``begins``, before ``ends``). Empty sequences match all.
 
     Times are in milliseconds since 1970. Kinds are predicate types, ``SEALED_ENTRY`` and ``SIGNED_STATEMENT``.
     """
@@ -69,9 +69,9 @@ class Wanted:
 
 @dataclass(frozen=True)
 class Listed:
-    """One entry. ``date`` is None where its height is not published as a whole.
+    """A listed log entry. ``date`` is None if the end of its height is not yet published.
 
-    What it states is decoded when it is asked for: who counts entries needs no more than their kinds.
+    The statement is decoded lazily, because counting entries needs only their kinds.
     """
 
     index: int
@@ -81,7 +81,7 @@ class Listed:
 
     @cached_property
     def kind(self) -> str:
-        """What it is, as in ``Wanted``."""
+        """The entry's predicate type, or ``SEALED_ENTRY`` or ``SIGNED_STATEMENT``."""
         if not self.leaf.startswith(STATEMENT_START):
             return SEALED_ENTRY if self.leaf.startswith(SEALED_START) else SIGNED_STATEMENT
         parts = self.leaf.split(_PREDICATE_TYPE)
@@ -90,7 +90,7 @@ class Listed:
 
     @property
     def finding(self) -> Finding | GradedFinding | None:
-        """What an examiner came to, if that is what it states, and as its type declares."""
+        """The entry's finding, if it is a well-formed finding attestation."""
         predicate = _FINDINGS.get(self.kind)
         with suppress(DecodeError):
             return None if predicate is None else predicate.read(self._statement)
@@ -98,7 +98,7 @@ class Listed:
 
     @property
     def subjects(self) -> Sequence[Subject]:
-        """What it is about, as far as the log says."""
+        """The entry's subjects; none for a sealed entry."""
         if self.leaf.startswith(STATEMENT_START):
             return read_subjects(self._statement)
         claims = (
@@ -109,7 +109,7 @@ class Listed:
 
     @property
     def id(self) -> bytes | None:
-        """The statement's id, by which `prove` finds it too; None where it is sealed."""
+        """The statement's id, which `log prove` accepts too; None for a sealed entry."""
         if self.leaf.startswith(SEALED_START):
             return None
         return sha256(self._encoded if self.leaf.startswith(STATEMENT_START) else self.leaf).digest()
@@ -124,28 +124,28 @@ class Listed:
 
 
 class CheckedLog:
-    """The leaves below a published checkpoint, by the bundle of 256.
+    """A reader of a published log that verifies each bundle of 256 leaves against the checkpoint.
 
-    Raises, at once:
+    Raises:
         OperatingError: SOURCE-03, nothing is published.
-        ProtocolError: NOTE-nn or CHECKPOINT-nn, there is no checkpoint; MIRROR-01, its tree is not there.
+        ProtocolError: NOTE-nn or CHECKPOINT-nn, the checkpoint is malformed; MIRROR-01, its tiles are missing.
     """
 
     def __init__(self, source: Upstream) -> None:
         _, self.note, checkpoint = read_published(source)
         self.origin, self.size = checkpoint.origin, checkpoint.size
-        self.by_tables = False  # whether places were found by tables that nobody signed
+        self.by_tables = False  # whether entries were located through unsigned index tables
         self._source = source
         self._reader = SourceReader(source)
         self._tiles = TrustedTiles(checkpoint.size, checkpoint.root, self._reader.tile)
         self.leaves = lru_cache(_KEPT)(self._read)
 
     def _read(self, number: int) -> list[bytes]:
-        """Return the leaves from ``256 * number`` on: a bundle of them.
+        """Return the verified leaves of the entry bundle that starts at log index ``256 * number``.
 
         Raises:
-            MissingError: MIRROR-01, they are not there.
-            ProtocolError: MIRROR-01 or TILE-03, they are not of the checkpoint's tree.
+            MissingError: MIRROR-01, the bundle is missing.
+            ProtocolError: MIRROR-01 or TILE-03, the bundle does not match the checkpoint.
         """
         width = tile_width(self.size, 0, number)
         bundle = self._source.entries(number, width)
@@ -154,24 +154,24 @@ class CheckedLog:
         leaves = split_entries(bundle)
         if merkle.hash_leaves(leaves) != self._tiles.tile(0, number):
             raise ProofError(
-                "MIRROR-01", f"{entries_path(number, width)} has entries that the checkpoint's tree has not"
+                "MIRROR-01", f"{entries_path(number, width)} has entries that are not in the checkpoint's tree"
             )
         return leaves
 
     def read_on(self, start: int) -> Iterator[tuple[int, bytes]]:
-        """Yield the leaves from ``start`` on, with their places."""
+        """Yield each log index and leaf from ``start`` on."""
         for number in range(start // TILE_WIDTH, -(-self.size // TILE_WIDTH)):
             first = number * TILE_WIDTH
             yield from ((at, leaf) for at, leaf in enumerate(self.leaves(number), first) if at >= start)
 
     def find_ending(self, index: int) -> tuple[int, HeightEnd] | None:
-        """Return where the height ends that a leaf is in, and how; None where that height is not published."""
+        """Return the index and content of the leaf that ends a leaf's height; None if that is not published."""
         return next(
             ((at, _read_ending(leaf)) for at, leaf in self.read_on(index) if leaf.startswith(ENDING_START)), None
         )
 
     def members(self) -> list[str]:
-        """Return the names of all who ever were members."""
+        """Return the names of all past and present members."""
         if self.tenures:
             return sorted({member.name for tenure in self.tenures for member in tenure.members.members})
         names: list[str] = []
@@ -188,28 +188,28 @@ class CheckedLog:
         return read_tenures(self._reader, self.size)
 
     def followers(self) -> Followers | None:
-        """Return who says that it votes by the clock rule (O5), to be asked about any leaf; None if nothing tells."""
+        """Return which validators had declared the clock rule (O5) at each log index; None if the source lacks that."""
         if self._source.dates() is None:
             return None
         validators = list_validators(leaf for _, leaf in self.read_on(0))
         followers = Followers(validators, quorum_size(len(validators)))
-        changes: list[tuple[int, Said | Voting]] = [(one.begins - 1, one.voting) for one in self.tenures[1:]]
+        changes: list[tuple[int, Said | Voting]] = [(tenure.begins - 1, tenure.voting) for tenure in self.tenures[1:]]
         for index, _ in self._reader.votes_said(self.size):
-            said = read_said(self.leaves(index // TILE_WIDTH)[index % TILE_WIDTH])
-            ending = None if said is None else self.find_ending(index)
-            if said is not None and ending is not None:
-                changes.append((ending[0], said))
+            declaration = read_said(self.leaves(index // TILE_WIDTH)[index % TILE_WIDTH])
+            ending = None if declaration is None else self.find_ending(index)
+            if declaration is not None and ending is not None:
+                changes.append((ending[0], declaration))
         for index, change in sorted(changes, key=lambda each: each[0]):
             followers.add(index, change)
         return followers
 
     def find_blocks(self, authors: Sequence[str]) -> Iterator[range] | None:
-        """Yield the places of authors' blocks, newest first; None where there is no way but to read all leaves."""
+        """Yield the index ranges of the authors' blocks, newest first; None if the source has no author index."""
         found = self._ask_tables(self._source.blocks_of, authors)
         return None if found is None else merge(*found, key=lambda places: places.start, reverse=True)
 
     def find_statements(self, kinds: Sequence[str]) -> Iterator[range] | None:
-        """Yield the places of statements of these types, newest first, and what no table covers; None as above."""
+        """Yield the unindexed tail, then the indices of attestations of these types, newest first; None without an index."""
         found = self._ask_tables(self._source.statements_of, kinds)
         if found is None:
             return None
@@ -218,17 +218,17 @@ class CheckedLog:
         return chain([range(covered, self.size)], (range(at, at + 1) for at in listed if at < covered))
 
     def _ask_tables(self, ask: Callable[[str], _T | None], names: Sequence[str]) -> list[_T] | None:
-        """Return what the source's tables have of each name; None where it has none, or nobody is named."""
-        found = [one for name in dict.fromkeys(names) if (one := ask(name)) is not None]
+        """Look each name up in the source's index; None if there is no index or no name."""
+        found = [rows for name in dict.fromkeys(names) if (rows := ask(name)) is not None]
         self.by_tables = bool(names) and len(found) == len({*names})
         return found if self.by_tables else None
 
 
 def list_entries(log: CheckedLog, wanted: Wanted, followers: Followers | None) -> Iterator[Listed]:
-    """Yield the entries that are wanted, newest first; ``followers`` tell which dates have a lower bound (O5).
+    """Yield the matching entries, newest first; ``followers`` determines which dates have a lower bound (O5).
 
     Raises:
-        ProtocolError: MIRROR-01, what is read is not of the published log; LIST-02, blocks of an author are missing.
+        ProtocolError: MIRROR-01, the data does not match the checkpoint; LIST-02, an author's blocks are missing.
         OperatingError: the log cannot be read.
     """
     stop = log.size if wanted.ends is None else _find_end(log, wanted.ends)
@@ -255,15 +255,15 @@ def list_entries(log: CheckedLog, wanted: Wanted, followers: Followers | None) -
                     yield entry
 
 
-def _list_places(log: CheckedLog, wanted: Wanted, stop: int) -> Iterator[range]:
-    """Yield where to read below ``stop``, newest first: where tables say that it stands, or else everywhere."""
-    kinds = () if {SEALED_ENTRY, SIGNED_STATEMENT} & {*wanted.kinds} else wanted.kinds
-    found = log.find_statements(kinds) or log.find_blocks(wanted.authors) or iter([range(log.size)])
+def _list_places(log: CheckedLog, selection: Wanted, stop: int) -> Iterator[range]:
+    """Yield the index ranges to read below ``stop``, newest first: from an index if possible, else the whole log."""
+    kinds = () if {SEALED_ENTRY, SIGNED_STATEMENT} & {*selection.kinds} else selection.kinds
+    found = log.find_statements(kinds) or log.find_blocks(selection.authors) or iter([range(log.size)])
     return (range(places.start, min(places.stop, stop)) for places in found if places.start < stop and places)
 
 
 def _find_end(log: CheckedLog, time: int) -> int:
-    """Return up to where heights ended before a time: their ends follow one another in time, so few are looked at."""
+    """Return the log size at the end of the last height before ``time``, by binary search over the heights' times."""
 
     def next_ending(number: int) -> int:
         found = log.find_ending(number * TILE_WIDTH)
@@ -282,16 +282,19 @@ def _find_end(log: CheckedLog, time: int) -> int:
 
 def _read_ending(leaf: bytes) -> HeightEnd:
     ending = decode_leaf(leaf)
-    assert isinstance(ending, HeightEnd), "no other leaf begins so"
+    assert isinstance(ending, HeightEnd), "only a height's end has this prefix"
     return ending
 
 
 def _follow(leaf: bytes, at: int, firsts: dict[str, int]) -> str:
-    """Return the author of the block that ends here, and require that the one after it, if any, goes on from it."""
+    """Return a block header's author, checking that its entry numbers join up with the author's next block."""
     header = decode_header_leaf(leaf)[0]
     following = firsts.get(header.author, header.first + header.count)
     if header.first + header.count != following:
-        fact = f"entries of {header.author} before number {following} are missing: its block before ends at leaf {at}"
+        fact = (
+            f"entries of {header.author} before number {following} are missing: its previous block ends at log "
+            f"index {at}"
+        )
         raise ProofError("LIST-02", fact)
     firsts[header.author] = header.first
     return header.author

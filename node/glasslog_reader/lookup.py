@@ -96,7 +96,7 @@ class Lookup:
 
     @property
     def basis(self) -> str:
-        """A sentence that says what "not found" rests on."""
+        """A sentence that says how the log was searched, and so how reliable an empty result is."""
         indexed = sum(span.leaves for span in self._index.ranges)
         how = "by reading every entry"
         if indexed:
@@ -123,8 +123,8 @@ class Lookup:
         Raises:
             OperatingError: LOOKUP-01 to LOOKUP-03, the result would be incomplete; SOURCE-nn, the log cannot be read.
         """
-        wanted, roles = frozenset(digests), SUBJECT_ROLES if subjects_only else DIGEST_ROLES
-        return self.search(Query(wanted, roles, types=_list_uris(types), author=author)) if wanted else []
+        unique, roles = frozenset(digests), SUBJECT_ROLES if subjects_only else DIGEST_ROLES
+        return self.search(Query(unique, roles, types=_list_uris(types), author=author)) if unique else []
 
     def find_named(self, name: str, *, types: Types, author: str) -> list[Entry]:
         """Return an author's attestations whose names contain all words of ``name`` (J4). Errors as ``find``.
@@ -135,11 +135,11 @@ class Lookup:
         return self.search(Query(words=words, types=_list_uris(types), author=author))
 
     def lineage(self, root: bytes, author: str | None = None, *, segments: bool = True) -> list[Entry]:
-        """Return the attestations that the lineage of a content root rests on, in log order (J16).
+        """Return the attestations that make up the lineage of a content root, in log order (J16).
 
         The part by ``author``, by default the first to attest the root, is complete. Other members' attestations are
-        included up to a limit; ``omitted`` says if it was reached. Without ``segments``, a run comes with only
-        those segments that attest a model of the lineage, so that its length costs nothing. Errors as ``find``.
+        included up to a limit; ``omitted`` says if it was reached. Without ``segments``, a run comes with only those
+        segments that attest a model of the lineage, so that its length costs nothing. Errors as ``find``.
         """
         from glasslog_reader.searching.related import find_lineage  # imports the custody rules
 
@@ -166,7 +166,7 @@ class Lookup:
             if label.startswith(UNIX_PREFIX):
                 step += "give the node's data folder as the log"
             else:
-                copy = spell_command("mirror", "sync", label, "log-copy", site=True, policy=self._policy)
+                copy = spell_command("log", "mirror", "sync", label, "log-copy", site=True, policy=self._policy)
                 step += f"download the log with `{copy}` and give log-copy as the log"
             refuse("LOOKUP-01", f"{fact} ({causes or 'the index is behind the log'})", step)
         return named, unindexed
@@ -243,7 +243,7 @@ def _is_address(target: str) -> bool:
 
 
 class _OpenedLog:
-    """A source at one checkpoint, with an index head that is not ahead of it."""
+    """A log source opened at one checkpoint, with a search index head that is not newer than it."""
 
     source: Upstream
     head: Head | None

@@ -94,7 +94,7 @@ def find_problems(claims: Claims) -> list[Problem]:
     """Run the custody rules on an arbitrary part of a log, such as a proof file."""
     return [
         _describe(rule, judged, is_certain=_is_decided(rule, judged))
-        for rule, judged in _judge(claims)
+        for rule, judged in _run_rules(claims)
         if rule.name != "dangling-reference"
     ]
 
@@ -140,10 +140,10 @@ def _make_entry(index: int, author: str, statement: Statement | bytes) -> Entry:
 
 def _list_added(before: Claims, after: Claims, related: Related, author: str) -> list[Problem]:
     """Return the author's problems that only ``after`` has. The view is complete, except where ``related`` omits."""
-    known = {(rule.name, judged) for rule, judged in _judge(before.by(author))}
+    known = {(rule.name, judged) for rule, judged in _run_rules(before.by(author))}
     others = {entry.index for entry in related.entries if entry.author != author}
     problems: list[Problem] = []
-    for rule, judged in _judge(after.by(author)):
+    for rule, judged in _run_rules(after.by(author)):
         if (rule.name, judged) not in known:
             is_own = rule.name in _DECIDED_BY_ONE_AUTHOR and others.isdisjoint(judged.indices)
             is_certain = not related.omitted or is_own or _is_decided(rule, judged)
@@ -151,19 +151,19 @@ def _list_added(before: Claims, after: Claims, related: Related, author: str) ->
     return problems
 
 
-def _judge(claims: Claims) -> Iterator[tuple[CustodyRule, Judged]]:
+def _run_rules(claims: Claims) -> Iterator[tuple[CustodyRule, Judged]]:
     """Yield each failed or undetermined instance once, the most severe rules first."""
     case = Case(claims.effective(), cast("Report", None))  # only rules about the ledger and signers read the report
     for severity in Severity:
         for rule in CUSTODY_RULES.values():
             if rule.severity is severity and rule.question is Question.CLAIMS and rule.name not in _SKIPPED:
-                for judged in dict.fromkeys(rule.judge(case)):
+                for judged in dict.fromkeys(rule.check(case)):
                     if judged.outcome in (Outcome.FAIL, Outcome.UNABLE):
                         yield rule, judged
 
 
 def _is_decided(rule: CustodyRule, judged: Judged) -> bool:
-    """Say whether a failure stands whatever other attestations the log has, withdrawals aside."""
+    """Return whether a failure is certain whatever other attestations the log has, withdrawals aside."""
     return judged.outcome is Outcome.FAIL and rule.name in _DECIDED_BY_ANY_VIEW
 
 

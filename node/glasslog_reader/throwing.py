@@ -1,6 +1,6 @@
-"""Coins thrown anew: how far a measured table leans to keys that nobody served with (specs/coins.md, B18).
+"""Simulate a watermark test's null distribution by scoring a measurement under random keys (specs/coins.md, B18).
 
-It is a check on the table, and no part of the bound, which follows from the coins alone.
+This is a sanity check of the measurement table. The p-value bound does not depend on it.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ SECONDS = 10.0
 
 @dataclass(frozen=True, slots=True)
 class Thrown:
-    """How far a table leaned to ``count`` fresh keys: on average, how widely, at most, and how often as far as z."""
+    """Statistics of the z-scores under ``count`` random keys; ``as_far`` counts those that reach the observed z."""
 
     count: int
     mean: float
@@ -30,29 +30,29 @@ class Thrown:
 
 
 def throw(table: Table, z: float, *, count: int = THROWS, seconds: float = SECONDS) -> Thrown:
-    """Throw all coins of a table anew, ``count`` times or as often as fits into so many ``seconds``."""
-    lean, ends = _prepare(table), time.monotonic() + seconds
-    found = list[float]()
-    while len(found) < count and (not found or time.monotonic() < ends):
-        found.append(lean())
-    mean = sum(found) / len(found) if found else 0.0
-    deviation = math.sqrt(sum((one - mean) ** 2 for one in found) / len(found)) if found else 0.0
-    return Thrown(len(found), mean, deviation, max(found, default=0.0), sum(one >= z for one in found))
+    """Score a table under ``count`` random keys, or as many as fit into ``seconds``, and compare with ``z``."""
+    sample, ends = _prepare(table), time.monotonic() + seconds
+    scores = list[float]()
+    while len(scores) < count and (not scores or time.monotonic() < ends):
+        scores.append(sample())
+    mean = sum(scores) / len(scores) if scores else 0.0
+    deviation = math.sqrt(sum((score - mean) ** 2 for score in scores) / len(scores)) if scores else 0.0
+    return Thrown(len(scores), mean, deviation, max(scores, default=0.0), sum(score >= z for score in scores))
 
 
 def _prepare(table: Table) -> Callable[[], float]:
-    """Return what throws once and says how far the table leans. With numpy it is twenty times as fast."""
+    """Return a function that samples random g-values and returns the z-score. With numpy it is 20 times faster."""
     size, layers = len(table), table.layers
-    ones = bytes([2 * (coins & (1 << layers) - 1).bit_count() - layers & 255 for coins in range(256)])
+    sums = bytes([2 * (g_sums & (1 << layers) - 1).bit_count() - layers & 255 for g_sums in range(256)])
     try:
         import numpy as np
     except ImportError:
         values = read_columns(table.packed)[2].tolist()
         norm = math.sqrt(layers * sum(map(mul, values, values))) or 1.0
-        above = bytes([one + layers & 255 for one in ones])  # so that bytes have no sign
+        above = bytes([total + layers & 255 for total in sums])  # shifted to be unsigned
         rest = layers * sum(values)
         return lambda: (sum(map(mul, values, secrets.token_bytes(size).translate(above))) - rest) / norm
     measured = np.frombuffer(table.packed, ">i4")[2::3].astype(np.float64)
     measured /= math.sqrt(layers) * float(np.linalg.norm(measured)) or 1.0
-    coins, generator = np.frombuffer(ones, np.int8).astype(np.float64), np.random.default_rng()
-    return lambda: float(measured @ coins[np.frombuffer(generator.bytes(size), np.uint8)])
+    bits, generator = np.frombuffer(sums, np.int8).astype(np.float64), np.random.default_rng()
+    return lambda: float(measured @ bits[np.frombuffer(generator.bytes(size), np.uint8)])

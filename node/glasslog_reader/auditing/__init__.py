@@ -1,1 +1,1 @@
-"""Audits of large logs: by many processes or machines, in bounded memory, and resumed (specs/auditing.md)."""
+"""Audit large logs in parallel, in bounded memory, and resumably (specs/auditing.md)."""

@@ -1,4 +1,4 @@
-"""One audit with the means at hand: this process, all processors, a cluster, a state file."""
+"""Run an audit in this process, in a process pool or on a Dask cluster, optionally resuming from a state file."""
 
 from __future__ import annotations
 
@@ -33,17 +33,17 @@ from glasslog_reader.auditing.state import AuditState, open_database
 if TYPE_CHECKING:
     from glasslog.report.document import Software
 
-_LARGE_BYTES = 4 << 20  # of a replica: some thousand statements, read in the time in which processes are forked
-_LEAF_BYTES = 128  # few are shorter
+_LARGE_BYTES = 4 << 20  # store size at which forking workers pays off: a few thousand attestations
+_LEAF_BYTES = 128  # a low estimate of a leaf's size
 
 
 def measure_software() -> Software:
-    """Return name, version and digest of the packages that audit and make reports (specs/report.md, G6).
+    """Return the name, version and digest of the packages that audit and build reports (specs/report.md, G6).
 
-    The digest is SHA-256 over lines as ``sha256sum`` prints them, of every file below these packages but compiled ones,
-    in the order of their paths' bytes.
+    The digest is SHA-256 over ``sha256sum``-style lines for every file in these packages except bytecode, sorted by
+    path.
     """
-    # Few audits ask, and both take long to import.
+    # Imported late: both are slow to load, and few audits need them.
     from glasslog.report.document import Software
     from glasslog_host.version import NAME, read_version
 
@@ -55,15 +55,15 @@ def measure_software() -> Software:
             if path.is_file() and "__pycache__" not in path.parts and path.suffix != ".pyc":
                 with path.open("rb") as file:
                     lines.append((name, file_digest(file, "sha256").hexdigest().encode()))
-    whole = b"".join(b"%b  %b\n" % (digest, name) for name, digest in sorted(lines))
-    return Software(NAME, read_version(), sha256(whole).hexdigest())
+    manifest = b"".join(b"%b  %b\n" % (digest, name) for name, digest in sorted(lines))
+    return Software(NAME, read_version(), sha256(manifest).hexdigest())
 
 
 @dataclass(frozen=True, slots=True)
 class Means:
-    """What an audit may use: ``processes`` of this machine (None: all processors), or a Dask ``scheduler``'s workers.
+    """The resources for an audit: local ``processes`` (None: one per CPU), or a Dask ``scheduler``'s workers.
 
-    ``state`` is a file from which it goes on, and in which it keeps how far it has come.
+    ``state`` is a file that records the audit's progress, so that a later audit can resume.
     """
 
     processes: int | None = None
@@ -72,24 +72,24 @@ class Means:
 
     @property
     def count(self) -> int:
-        """How many processes of this machine walk ahead; 1: none but the audit itself."""
+        """The number of local worker processes; 1 means that the audit runs in this process alone."""
         return 1 if self.scheduler is not None else self.processes or count_processors()
 
 
 @dataclass(slots=True)
 class Auditor:
-    """Audits logs. ``claims`` are kept where there is room for them."""
+    """An audit runner that collects attestations in SQLite, so that they need not fit in memory."""
 
     means: Means
     processes: Executor | None
     database: sqlite3.Connection
     shelf: SqliteShelf
-    heard: Claims | None = None
+    collected: Claims | None = None
 
     def claims(self, up_to: int | None = None) -> Claims:
-        """Return claims to be filled by the next audit: one for each auditor."""
-        self.heard = Claims(self.shelf, up_to, PackingReader)
-        return self.heard
+        """Return the claims that the next audit will fill. Call this at most once per auditor."""
+        self.collected = Claims(self.shelf, up_to, PackingReader)
+        return self.collected
 
     def audit(
         self,
@@ -99,31 +99,33 @@ class Auditor:
         listener: Listener | None = None,
         progress: Callable[[int], None] | None = None,
     ) -> Report:
-        """Audit a log; ``target`` is what ``source`` was opened as, for others to open it too.
+        """Audit a log. ``target`` is the path or URL of ``source``, so that workers can open it too.
 
         Raises:
             OperatingError: as ``open_source``; STATE-nn, CLUSTER-nn.
-            ProofError: the policy is not of the shape that glasslog writes.
+            ProofError: the trust policy is not in the form that glasslog writes.
         """
         with ExitStack() as stack:
-            scouts = self._send_scouts(stack, source, target)
-            ahead: Ahead | None = scouts
+            workers = self._start_workers(stack, source, target)
+            ahead: Ahead | None = workers
             state: AuditState | None = None
             if self.means.state is not None:
-                ahead = state = AuditState(source, self._name_maker(), self.database, self.shelf, self.heard, scouts)
+                ahead = state = AuditState(
+                    source, self._state_key(), self.database, self.shelf, self.collected, workers
+                )
             report = audit(source, policy, listener=listener, progress=progress, ahead=ahead)
-            search = None if self.heard is None or not report.is_whole else self.heard.search_foreign()
-            if self.heard is not None and search is not None:
-                again = audit(source, listener=search, progress=progress, ahead=scouts)
+            search = None if self.collected is None or not report.is_whole else self.collected.search_foreign()
+            if self.collected is not None and search is not None:
+                again = audit(source, listener=search, progress=progress, ahead=workers)
                 if (again.root, again.findings.count) == (report.root, 0):
-                    self.heard.add_foreign(search)
+                    self.collected.add_foreign(search)
         if state is not None and state.resumed is not None:
             size, seconds = state.resumed
             day = datetime.fromtimestamp(seconds, UTC).strftime("%Y-%m-%d %H:%M UTC")
-            report.notices.append(f"leaves 0 to {size - 1} were read by an audit of {day}, and not again")
+            report.notices.append(f"leaves 0 to {size - 1} were verified by the audit of {day} and not read again")
         return report
 
-    def _send_scouts(self, stack: ExitStack, source: Source, target: str) -> Scouts | None:
+    def _start_workers(self, stack: ExitStack, source: Source, target: str) -> Scouts | None:
         if self.means.scheduler is not None:
             executor, count_threads = stack.enter_context(open_cluster(self.means.scheduler))
             return Scouts(target, source.size, executor, count_threads(), count_threads)
@@ -133,14 +135,14 @@ class Auditor:
         processes = self.processes or stack.enter_context(open_processes(count))
         return None if processes is None else Scouts(target, source.size, processes, count)
 
-    def _name_maker(self) -> str:
-        """Return what tells a state that this audit can go on from: the same software, listening for the same."""
-        return f"{measure_software().digest} {'ledger' if self.heard is None else 'claims'}"
+    def _state_key(self) -> str:
+        """Return the key of a resumable state file: the software digest, and whether attestations are collected."""
+        return f"{measure_software().digest} {'ledger' if self.collected is None else 'claims'}"
 
 
 @contextmanager
 def open_auditor(means: Means | None = None, *, log: str = "") -> Generator[Auditor]:
-    """Open what an audit keeps. Who helps with a large replica, *log*, is started before that is opened.
+    """Open an auditor and its database. If ``log`` is a large store, start the workers before that is opened.
 
     Raises:
         StoreError: STATE-01 to STATE-03.
@@ -149,16 +151,16 @@ def open_auditor(means: Means | None = None, *, log: str = "") -> Generator[Audi
     with ExitStack() as stack:
         is_large = _is_large(log)
         if is_large:
-            import_module("glasslog_reader.sources.replica")  # once, not in every process
+            import_module("glasslog_reader.sources.replica")  # import once, before forking
         processes = stack.enter_context(open_processes(means.count)) if means.count > 1 and is_large else None
         database = stack.enter_context(open_database(means.state))
         yield Auditor(means, processes, database, SqliteShelf(database))
 
 
 def _is_large(log: str) -> bool:
-    """Say whether this is an LMDB folder that is worth more processes than this one."""
+    """Return whether ``log`` is an LMDB folder that is large enough to audit in parallel."""
     try:
         size = (Path(log) / "data.mdb").stat().st_size if log else 0
     except (OSError, ValueError):
-        return False  # or nothing that could be read, which is said when it is opened
+        return False  # an unreadable path is reported when the log is opened
     return size >= (_LARGE_BYTES if can_fork() else WORTH_LEAVES * _LEAF_BYTES)

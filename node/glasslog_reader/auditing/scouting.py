@@ -1,7 +1,6 @@
-"""Processes that walk ahead of an audit, here or on a Dask cluster (specs/auditing.md, Large logs).
+"""Audit ranges of a log in parallel, in local processes or on a Dask cluster (specs/auditing.md, Large logs).
 
-Either is a ``concurrent.futures.Executor``, so there is one way to use both. A stretch holds what its statements are
-found by, so only a few are under way at a time.
+A range's result includes its attestations, so only a few ranges are in flight at a time to bound memory.
 """
 
 from __future__ import annotations
@@ -31,45 +30,45 @@ from glasslog.claims.shelf import Batch
 from glasslog_host.processors import can_fork, count_processors
 from glasslog_reader.sources import open_source
 
-STRETCH_LEAVES = 1 << 16  # or one height, where that is longer
-_SHORTEST = 1 << 13  # to begin a stretch costs as much as to walk 1,500 leaves
-_AHEAD_LEAVES = 2 * STRETCH_LEAVES  # sent out for each who walks; what is found in them waits in memory for its turn
-_PATIENCE_SECONDS = 5.0  # then it is asked whether anybody is there at all
-WORTH_LEAVES = 1 << 17  # below this a log is audited before another process has been spawned
+STRETCH_LEAVES = 1 << 16  # leaves per range, or one whole height if that is longer
+_SHORTEST = 1 << 13  # starting a range costs as much as auditing 1,500 leaves
+_AHEAD_LEAVES = 2 * STRETCH_LEAVES  # leaves in flight per worker; finished results wait in memory for their turn
+_PATIENCE_SECONDS = 5.0  # how long to wait before checking that any worker is still alive
+WORTH_LEAVES = 1 << 17  # a smaller log is audited faster than a process is spawned
 
 
-_UNPACKED = 2_048  # things read that may wait as objects, ten times as large as packed
+_UNPACKED = 2_048  # rows kept as objects before packing, which makes them ten times smaller
 
 
 def pack(value: object) -> bytes:
-    """Return any value of ours as bytes for another process of the same audit."""
+    """Pickle and compress a value for another process of the same audit."""
     return zlib.compress(pickle.dumps(value), level=1)
 
 
 def unpack(packed: bytes) -> object:
-    """Return what was packed. Only for what came from the audit's own processes."""
-    return pickle.loads(zlib.decompress(packed))  # noqa: S301 - as an executor's messages are
+    """Unpickle a packed value. Use this only for data from the audit's own workers."""
+    return pickle.loads(zlib.decompress(packed))  # noqa: S301 - executors pickle their messages anyway
 
 
 class PackingReader(ClaimsReader):
-    """Reads claims as any reader does, and keeps them packed."""
+    """A claims reader that compresses its batches to save memory."""
 
     def __init__(self, up_to: int | None = None) -> None:
         super().__init__(up_to)
         self._packed: list[bytes] = []
 
     def take_block(self, block: AuditedBlock) -> None:
-        """Take the statements of the next block."""
+        """Collect the attestations of the next block."""
         super().take_block(block)
         self._pack()
 
     def close_height(self, closed: ClosedHeight) -> None:
-        """Note until which leaf a height goes, and its time."""
+        """Record a height's log size, time and root."""
         super().close_height(closed)
         self._pack()
 
     def batches(self) -> Iterator[Batch]:
-        """Yield all that was read, in its order."""
+        """Yield the collected batches in log order."""
         for packed in self._packed:
             batch = unpack(packed)
             assert isinstance(batch, Batch), "packed here"
@@ -84,9 +83,9 @@ class PackingReader(ClaimsReader):
 
 @dataclass(slots=True)
 class Scouts:
-    """Implements ``Ahead`` for one audit: stretches of a log of ``size`` leaves are walked by ``width`` at a time.
+    """A scheduler that audits ranges of a log of ``size`` leaves on ``width`` workers, ahead of the main audit.
 
-    ``count_others`` says how many there are by now, for an executor that waits until somebody comes.
+    ``count_others`` returns the current number of workers, for an executor that would otherwise wait for one forever.
     """
 
     target: str
@@ -94,94 +93,94 @@ class Scouts:
     executor: Executor
     width: int
     count_others: Callable[[], int] | None = None
-    _taken: int = 0  # where the last stretch that was taken back ends
-    _first: int = 0  # leaf of the next one to be sent out
-    _least: int = 0  # leaves of one height, where that is more than a stretch has
-    _is_deserted: bool = False
-    _under_way: deque[tuple[int, Future[bytes] | None]] = field(default_factory=deque[Any])
+    _taken: int = 0  # the end of the last range whose result was consumed
+    _first: int = 0  # the first leaf of the next range to submit
+    _least: int = 0  # the length of the last height, if that exceeds a normal range
+    _has_no_workers: bool = False
+    _in_flight: deque[tuple[int, Future[bytes] | None]] = field(default_factory=deque[Any])
 
-    def stretches(self, errand: Errand) -> Iterator[tuple[int, Stretch | None]]:
-        """Yield every stretch."""
-        return self.from_leaf(len(errand.founding), errand)
+    def stretches(self, task: Errand) -> Iterator[tuple[int, Stretch | None]]:
+        """Yield the end and result of every range after the genesis."""
+        return self.from_leaf(len(task.founding), task)
 
     def keep(self, walked: Stretch) -> None:
-        """Remember nothing."""
+        """Do nothing: progress is not saved without a state file."""
 
-    def from_leaf(self, first: int, errand: Errand) -> Iterator[tuple[int, Stretch | None]]:
-        """Yield the stretches from ``first`` on, in order; None for what nobody could walk."""
+    def from_leaf(self, first: int, task: Errand) -> Iterator[tuple[int, Stretch | None]]:
+        """Yield the end and result of each range from leaf ``first`` on, in order; the result is None if a worker failed."""
         self._taken = self._first = first
-        self._send(errand)  # before anybody asks: the audit has something to do first
-        return self._take(errand)
+        self._send(task)  # submit now, so that the workers run while the caller does other work
+        return self._take(task)
 
-    def _send(self, errand: Errand) -> None:
+    def _send(self, task: Errand) -> None:
         while self._first < min(self.size, self._taken + _AHEAD_LEAVES * self.width):
             last = min(self._first + max(self._least, self._length(self.size - self._first)), self.size)
-            self._under_way.append((last, self._submit(errand, last)))
+            self._in_flight.append((last, self._submit(task, last)))
             self._first = last
 
-    def _submit(self, errand: Errand, last: int) -> Future[bytes] | None:
-        if self._is_deserted:
+    def _submit(self, task: Errand, last: int) -> Future[bytes] | None:
+        if self._has_no_workers:
             return None
         try:
-            return self.executor.submit(scout, self.target, errand, self._first, last)
-        except Exception:  # noqa: BLE001 - each executor has its own way to say that it is no more
+            return self.executor.submit(scout, self.target, task, self._first, last)
+        except Exception:  # noqa: BLE001 - each executor reports its shutdown differently
             return None
 
-    def _take(self, errand: Errand) -> Iterator[tuple[int, Stretch | None]]:
+    def _take(self, task: Errand) -> Iterator[tuple[int, Stretch | None]]:
         try:
-            while self._under_way:
-                self._taken, future = self._under_way.popleft()
-                stretch = None if future is None else self._wait(future)
-                if stretch is not None:
-                    leaves = stretch.end.edge.size - stretch.start.edge.size
-                    is_one = stretch.end.height == stretch.start.height + 1  # the next ones are as long, most often
+            while self._in_flight:
+                self._taken, future = self._in_flight.popleft()
+                result = None if future is None else self._wait(future)
+                if result is not None:
+                    leaves = result.end.edge.size - result.start.edge.size
+                    is_one = result.end.height == result.start.height + 1  # the next heights are probably as long
                     self._least = leaves if is_one and leaves > STRETCH_LEAVES else 0
-                self._send(errand)
-                yield self._taken, stretch
+                self._send(task)
+                yield self._taken, result
         finally:
-            for _, future in self._under_way:
+            for _, future in self._in_flight:
                 if future is not None:
                     future.cancel()
-            self._under_way.clear()
+            self._in_flight.clear()
 
     def _wait(self, future: Future[bytes]) -> Stretch | None:
-        """Return what somebody walked. Where nobody could, the audit walks itself, and has its own say."""
+        """Wait for a worker's result. Return None if it failed, so that the main audit checks the range itself."""
         packed: bytes | None = None
-        while packed is None and not self._is_deserted:
+        while packed is None and not self._has_no_workers:
             try:
                 packed = future.result(_PATIENCE_SECONDS)
             except Exception:  # noqa: BLE001 - killed, cut off, out of memory, or not done yet
                 if future.done():
                     return None
-                self._is_deserted = not self._are_others_there()
-        stretch = unpack(packed) if packed else None
-        assert stretch is None or isinstance(stretch, Stretch), "as scout packs it"
-        return stretch
+                self._has_no_workers = not self._has_workers()
+        result = unpack(packed) if packed else None
+        assert result is None or isinstance(result, Stretch), "the worker packs a range result"
+        return result
 
-    def _are_others_there(self) -> bool:
+    def _has_workers(self) -> bool:
         try:
             return self.count_others is None or self.count_others() > 0
-        except Exception:  # noqa: BLE001 - who cannot even be asked is not there
+        except Exception:  # noqa: BLE001 - an unreachable scheduler has no usable workers
             return False
 
     def _length(self, rest: int) -> int:
-        """Return how long the next stretch is: shorter towards the end, so that nobody is left waiting for the last."""
+        """Return the next range's length, which shrinks towards the end so that all workers finish together."""
         return min(STRETCH_LEAVES, max(_SHORTEST, rest // (2 * self.width)))
 
 
-def scout(target: str, errand: Errand, first: int, last: int) -> bytes:
-    """Walk one stretch of the log that ``target`` names, and return it packed: until its turn comes it only waits."""
-    stretch = walk_stretch(_open(target), errand, first, last)
-    return b"" if stretch is None else pack(stretch)
+def scout(target: str, task: Errand, first: int, last: int) -> bytes:
+    """Audit one range of the log at ``target`` in a worker, and return the result packed to save memory."""
+    result = walk_stretch(_open(target), task, first, last)
+    return b"" if result is None else pack(result)
 
 
-_held = ExitStack()
+_open_sources = ExitStack()
 
 
 @lru_cache(1)
 def _open(target: str) -> Source:
-    """Open a log once in each process; it ends with the process."""
-    return _held.enter_context(open_source(target, is_proven=True))  # by the audit, before it sent anybody
+    """Open a log once per worker process, and keep it open until the process exits."""
+    return _open_sources.enter_context(open_source(target, is_proven=True))  # the main process has validated the store
 
 
 class _HiddenMain(ModuleType):

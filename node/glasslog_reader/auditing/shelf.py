@@ -1,7 +1,7 @@
-"""The claims of a ledger in SQLite: as many as there is disk for, in little memory (specs/auditing.md, Large logs).
+"""Store a log's attestations in SQLite, so that large logs need little memory (specs/auditing.md, Large logs).
 
-SQLite, for the standard library has it and it sorts what does not fit into memory. Rows go in without indexes, which
-are made once, when somebody first asks: a sorted build takes a fraction of the time.
+SQLite is in the standard library and sorts on disk. Indexes are built once, at the first query, because a bulk build is
+several times faster than updating them on every insert.
 """
 
 from __future__ import annotations
@@ -35,11 +35,11 @@ _INDEXES = (
     "height_root ON height (root)",
 )
 CACHE_KIB = 32 << 10
-_TIME_BYTES = 8  # a height's end may state any time of 64 bits, and SQLite's integers have a sign
+_TIME_BYTES = 8  # stored as bytes: a height's time is an unsigned 64-bit number, and SQLite's integers are signed
 
 
 class SqliteShelf:
-    """A ``Shelf`` in a database that the caller opens, with ``isolation_level=None``, and commits."""
+    """A claim store in a SQLite database, which the caller opens with ``isolation_level=None`` and commits."""
 
     def __init__(self, database: sqlite3.Connection) -> None:
         self._db = database
@@ -52,10 +52,7 @@ class SqliteShelf:
         for table in filter(str.strip, _TABLES.split(";")):
             self._db.execute(table)
 
-    # --- filling --------------------------------------------------------------------------------
-
     def add(self, batch: Batch) -> None:
-        """Take what the next leaves add."""
         many = self._db.executemany
         many("INSERT INTO statement VALUES (?, ?, ?, ?)", ((s.at, s.type, s.id, s.leaf) for s in batch.statements))
         subjects = ((value, algorithm, s.at) for s in batch.statements for algorithm, value in s.subjects)
@@ -71,31 +68,25 @@ class SqliteShelf:
             self._db.execute("INSERT INTO others VALUES (?)", (batch.others,))
 
     def clear(self) -> None:
-        """Forget everything: the tables too, which another version of glasslog may have made otherwise."""
+        """Drop and recreate all tables, since another glasslog version may have used a different schema."""
         for table in re.findall(r"EXISTS (\w+)", _TABLES):
             self._db.execute(f"DROP TABLE IF EXISTS {table}")
         self._create()
         self._indexed = False
 
-    # --- asking ---------------------------------------------------------------------------------
-
     def counts(self) -> ShelfCounts:
-        """Return how much there is."""
-        asked = ("count(*) FROM statement", "count(*) FROM unreadable", "coalesce(sum(count), 0) FROM others")
-        statements, unreadable, others = (self._one(f"SELECT {one}")[0] for one in asked)
-        sealed = self._one("SELECT count(*) FROM (SELECT DISTINCT commitment, author FROM sealed)")[0]
+        queries = ("count(*) FROM statement", "count(*) FROM unreadable", "coalesce(sum(count), 0) FROM others")
+        statements, unreadable, others = (self._first_row(f"SELECT {query}")[0] for query in queries)
+        sealed = self._first_row("SELECT count(*) FROM (SELECT DISTINCT commitment, author FROM sealed)")[0]
         return ShelfCounts(statements, sealed, unreadable, others)
 
     def has(self, index: int) -> bool:
-        """Return whether the leaf at a log index is a statement that is here."""
         return bool(self._all("SELECT idx FROM statement WHERE idx = ?", index))
 
     def leaf(self, index: int) -> bytes:
-        """Return the leaf of a statement that is here."""
-        return bytes(self._one("SELECT leaf FROM statement WHERE idx = ?", index)[0])
+        return bytes(self._first_row("SELECT leaf FROM statement WHERE idx = ?", index)[0])
 
     def every(self, type_uri: str | None = None) -> Iterator[int]:
-        """Yield the statements, or those of one type."""
         self._index()
         if type_uri is None:
             rows = self._db.execute("SELECT idx FROM statement ORDER BY idx")
@@ -104,19 +95,15 @@ class SqliteShelf:
         yield from (index for (index,) in rows)
 
     def named(self, statement: bytes) -> Sequence[int]:
-        """Return the entries of a statement, by its id."""
         return [index for (index,) in self._all("SELECT idx FROM statement WHERE id = ? ORDER BY idx", statement)]
 
     def about(self, digest: Digest, type_uri: str | None = None) -> Sequence[int]:
-        """Return the statements, or those of one type, that have a subject of this digest."""
         return self._with("subject", digest, type_uri)
 
     def mentioning(self, digest: Digest, type_uri: str | None = None) -> Sequence[int]:
-        """Return the statements, or those of one type, that refer to this digest."""
         return self._with("mention", digest, type_uri)
 
     def unknown(self) -> Iterator[bytes]:
-        """Yield the ids of statements that are referred to, are not here, and were not looked for elsewhere."""
         self._index()
         rows = self._db.execute(
             """
@@ -130,20 +117,16 @@ class SqliteShelf:
         yield from (digest for (digest,) in rows)
 
     def add_foreign(self, ids: Mapping[bytes, bool]) -> None:
-        """Know of statements that are not here whether the log has them, of another type."""
         self._db.executemany("INSERT OR REPLACE INTO foreign_statement VALUES (?, ?)", ids.items())
 
     def is_foreign(self, statement: bytes) -> bool | None:
-        """Say whether the log has a statement of another type with this id; None: it was not looked for."""
         found = self._all("SELECT found FROM foreign_statement WHERE id = ?", statement)
         return bool(found[0][0]) if found else None
 
     def sealed(self, author: str, commitment: bytes) -> int | None:
-        """Return an author's first sealed entry with this commitment."""
-        return self._one("SELECT min(idx) FROM sealed WHERE commitment = ? AND author = ?", commitment, author)[0]
+        return self._first_row("SELECT min(idx) FROM sealed WHERE commitment = ? AND author = ?", commitment, author)[0]
 
     def seals(self) -> Iterator[tuple[str, int, bool]]:
-        """Yield each sealed commitment once: author, first index, whether a statement of that author opens it."""
         self._index()
         rows = self._db.execute(
             """
@@ -156,22 +139,16 @@ class SqliteShelf:
             yield author, index, bool(is_open)
 
     def unreadable(self) -> Iterator[tuple[int, str]]:
-        """Yield the statements that are not as their type declares, with the reason."""
         yield from self._db.execute("SELECT idx, fact FROM unreadable ORDER BY idx")
 
     def last_height(self) -> Height | None:
-        """Return the end of the last height."""
         return _height(self._all("SELECT size, time, root FROM height ORDER BY size DESC LIMIT 1"))
 
     def height_of(self, index: int) -> Height | None:
-        """Return the end of the height that a leaf is in, None where it is not there."""
         return _height(self._all("SELECT size, time, root FROM height WHERE size > ? ORDER BY size LIMIT 1", index))
 
     def height_with(self, root: bytes) -> Height | None:
-        """Return the height that ended with this root."""
         return _height(self._all("SELECT size, time, root FROM height WHERE root = ? ORDER BY size LIMIT 1", root))
-
-    # ----------------------------------------------------------------------------------------------
 
     def _with(self, table: str, digest: Digest, type_uri: str | None) -> Sequence[int]:
         found = f"SELECT idx FROM {table} WHERE digest = ? AND algorithm = ?"  # noqa: S608 - our tables
@@ -183,16 +160,16 @@ class SqliteShelf:
 
     def _index(self) -> None:
         if not self._indexed:
-            for one in _INDEXES:
-                self._db.execute(f"CREATE INDEX IF NOT EXISTS by_{one}")
+            for definition in _INDEXES:
+                self._db.execute(f"CREATE INDEX IF NOT EXISTS by_{definition}")
             self._indexed = True
 
-    def _all(self, question: str, *values: object) -> list[tuple[int, ...]]:
+    def _all(self, query: str, *values: object) -> list[tuple[int, ...]]:
         self._index()
-        return self._db.execute(question, values).fetchall()
+        return self._db.execute(query, values).fetchall()
 
-    def _one(self, question: str, *values: object) -> tuple[int, ...]:
-        return self._all(question, *values)[0]
+    def _first_row(self, query: str, *values: object) -> tuple[int, ...]:
+        return self._all(query, *values)[0]
 
 
 def _height(found: Sequence[tuple[Any, ...]]) -> Height | None:

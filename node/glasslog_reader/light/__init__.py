@@ -1,4 +1,11 @@
-"""A light client: five calls over ``glasslog.light``'s checks (specs/light-client.md). The base package is enough."""
+"""A light client that verifies log entries without storing the log (specs/light-client.md).
+
+It needs only the base installation. Example::
+
+    client = LightClient.open("state", policy="policy")
+    client.update("https://log.example")
+    entry = client.fetch("https://log.example", 42)
+"""
 
 from glasslog.light.epochs import Head
 from glasslog.light.refusals import Claim, EpochError, ForkError, LightError, RollbackError, UnknowableError

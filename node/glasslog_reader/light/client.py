@@ -1,7 +1,7 @@
-"""The light client: ``open``, ``update``, ``fetch``, ``verify``, ``require`` (specs/light-client.md).
+"""Fetch and verify checkpoints and entries, keeping the trusted state in one file (specs/light-client.md).
 
-Every check is ``glasslog.light``'s. Here bytes are fetched, and what was seen is kept in one file. What does not hold
-raises a ``LightError``, what cannot be read an ``OperatingError``; both have ``code``, ``fact`` and ``next_step``.
+The checks themselves are in ``glasslog.light``. A failed check raises ``LightError`` and an I/O problem
+``OperatingError``; both have ``code``, ``fact`` and ``next_step``.
 """
 
 from __future__ import annotations
@@ -38,8 +38,8 @@ _T = TypeVar("_T")
 
 
 @contextmanager
-def _told(path: str | Path, code: str = "LIGHT-13") -> Generator[None]:
-    """Say by the code on which programs branch that a file or log cannot be read or written."""
+def _translate_errors(path: str | Path, code: str = "LIGHT-13") -> Generator[None]:
+    """Report file errors under the given error code, which the released API promises to callers."""
     try:
         yield
     except OSError as error:
@@ -52,24 +52,23 @@ def _told(path: str | Path, code: str = "LIGHT-13") -> Generator[None]:
 
 
 def _read_file(path: str | Path, size_max: int) -> bytes:
-    """Return a file's bytes, one more than may be at most: whoever parses them refuses these."""
-    with _told(path), Path(path).open("rb") as file:
+    """Read at most ``size_max`` + 1 bytes of a file, so that the parser can detect and refuse an oversized one."""
+    with _translate_errors(path), Path(path).open("rb") as file:
         return file.read(size_max + 1)
 
 
 class StateFile:
-    """Bytes under a path, replaced whole, and only where they still are what a step began with (U8).
+    """A file that is updated by atomic compare-and-swap, so that several processes can share it (U8).
 
-    Any number of processes may use one; a lock beside it is held for no longer than a write. What cannot be read or
-    written raises ``StoreError`` LIGHT-13.
+    A lock file is held only during a write. I/O errors raise ``StoreError`` LIGHT-13.
     """
 
     def __init__(self, path: Path) -> None:
-        self.path = Path(os.path.realpath(path))  # one file has one lock, by whatever name
+        self.path = Path(os.path.realpath(path))  # resolve links, so that each file has exactly one lock
 
     def read(self) -> bytes | None:
-        """Return what is there, or None."""
-        with _told(self.path):
+        """Return the file's content; None if it does not exist."""
+        with _translate_errors(self.path):
             try:
                 with self.path.open("rb") as file:
                     return file.read(TRUSTED_BYTES_MAX + 1)
@@ -77,7 +76,7 @@ class StateFile:
                 return None
 
     def swap(self, old: bytes | None, new: bytes) -> bool:
-        """Write *new* if *old* is still what is there, durably and whole; tell whether it was."""
+        """Atomically and durably write ``new`` if the file still contains ``old``, and return whether it did."""
         with self._locked():
             if self.read() != old:
                 return False
@@ -85,7 +84,7 @@ class StateFile:
             return True
 
     def keep(self, name: str, files: Mapping[str, bytes]) -> Path:
-        """Write files into the folder *name* beside the state, and return it: what a refusal rests on."""
+        """Save evidence files in the folder ``name`` next to the state file, and return that folder."""
         folder = self.path.with_name(f"{self.path.name}.{name}")
         with self._locked():
             for place, data in files.items():
@@ -95,16 +94,17 @@ class StateFile:
 
     @contextmanager
     def _locked(self) -> Generator[None]:
-        with _told(self.path):
+        with _translate_errors(self.path):
             self.path.parent.mkdir(parents=True, exist_ok=True)
             with hold_lock(self.path.with_name(f".{self.path.name}.lock"), wait=True):
                 yield
 
 
 class LightClient:
-    """Verifies what a log says without holding it. Made by ``open``; any number may use one state file.
+    """A client that verifies a log's entries without storing the log. Create it with ``open``.
 
-    A *log* is whatever serves one: the address of a node or mirror, a mirror's folder, a replica's folder.
+    Several clients may share one state file. A ``log`` argument is the URL of a node or mirror, a mirror's folder, or a
+    node's data folder.
     """
 
     def __init__(self, state: StateFile, patience: float) -> None:
@@ -121,36 +121,50 @@ class LightClient:
         checkpoint: str | Path | None = None,
         patience: float = PATIENCE_SECONDS,
     ) -> LightClient:
-        """Go on from a state file, or begin one that trusts a policy or a genesis, a checkpoint, or both (U1, U2).
+        """Resume from a state file, or create one that trusts a policy or genesis, a checkpoint, or both (U1, U2).
 
-        What is named is read again each time, and has to agree with the state. ``patience`` is how many seconds an
-        address may take in one call.
+        The named files are read on every call, and must match the state file.
+
+        Args:
+            state: The state file. It is created if it does not exist.
+            policy: A trust policy file with the validators' keys.
+            genesis: The network's genesis. With ``policy``, it only identifies the network.
+            checkpoint: A file with a signed checkpoint, bundle or tlog-proof that the log must extend.
+            patience: The time limit for reading from a URL in one call, in seconds.
+
+        Returns:
+            The client.
 
         Raises:
-            LightError: LIGHT-01 nothing to trust, or no state file; LIGHT-02 the state is of something else.
+            LightError: LIGHT-01, there is no valid state file or trust anchor; LIGHT-02, the state file has another
+                trust anchor.
             OperatingError: a file cannot be read or written.
         """
         named = _begin(policy, genesis, checkpoint)
         client = cls(StateFile(Path(state)), patience)
         if client._state.read() is None:
             if named == TrustedLog():
-                fact = f"{state} does not exist, and neither a policy, a genesis nor a checkpoint is named"
-                raise LightError("LIGHT-01", fact, "name what you trust: LightClient.open(state, policy=FILE)")
+                fact = f"{state} does not exist, and no trust policy, genesis or checkpoint was given"
+                raise LightError("LIGHT-01", fact, "give a trust policy: LightClient.open(state, policy=FILE)")
             client._state.swap(None, encode_trusted(named))
         client._read()[1].check_begun_with(named)
         return client
 
     def update(self, log: str | Path, *, max_age: float | None = None, hand_overs: Sequence[str | Path] = ()) -> Head:
-        """Take in the newest checkpoint of *log* and return it; it has to go on from all that was seen (U3 to U5).
+        """Fetch the log's latest checkpoint, verify that it extends the trusted one, and trust it (U3 to U5).
 
-        ``max_age`` refuses one that honest validators cosigned longer than so many seconds ago. ``hand_overs`` are
-        files that lead from epoch to epoch, where *log* does not have them itself. ``caution`` in what is returned says
-        if keys of the past could have led here.
+        Args:
+            log: The URL or folder of the log.
+            max_age: Refuse a checkpoint that the validators cosigned more than this many seconds ago.
+            hand_overs: Files with epoch transition proofs, for a log that does not serve them itself.
+
+        Returns:
+            The new trusted checkpoint. Its ``caution`` is set if retired keys could have forged the path to it.
 
         Raises:
-            LightError: LIGHT-03 to LIGHT-09, LIGHT-12 and LIGHT-14; what was trusted stays. Of a fork, and of a log
-                that went back, the notes are kept beside the state file.
-            OperatingError: *log* or a file cannot be read, or not in time.
+            LightError: LIGHT-03 to LIGHT-09, LIGHT-12 or LIGHT-14; the trusted state is unchanged. After a fork or
+                rollback, the conflicting checkpoints are saved next to the state file.
+            OperatingError: the log or a file cannot be read, or not in time.
         """
         files = [_read_file(each, HANDOVER_BYTES_MAX) for each in hand_overs]
 
@@ -159,9 +173,11 @@ class LightClient:
                 after = _follow(trusted, source, files)
             assert after.head is not None
             if max_age is not None and time() - after.head.time > max_age:
-                fact = f"the newest checkpoint there was cosigned {time() - after.head.time:.0f} s ago, not {max_age:g}"
+                fact = f"the latest checkpoint is {time() - after.head.time:.0f} s old, but max_age is {max_age:g} s"
                 raise LightError("LIGHT-12", fact)
-            has_crossed = len(after.epochs) > max(1, len(trusted.epochs))  # a pinned checkpoint begins with one
+            has_crossed = len(after.epochs) > max(
+                1, len(trusted.epochs)
+            )  # a state with only a checkpoint gains its first epoch here
             seen = 0 if trusted.head is None else trusted.head.time
             caution = warn_of_past_keys(seen, int(time())) if has_crossed else ""
             return after, replace(after.head, caution=caution)
@@ -169,14 +185,21 @@ class LightClient:
         return self._step(follow)
 
     def fetch(self, log: str | Path, index: int) -> Verified:
-        """Return what the entry at log index *index* shows, proved out of *log* as ``update`` leaves it.
+        """Update to the log's latest checkpoint, then fetch one entry and verify its inclusion.
+
+        Args:
+            log: The URL or folder of the log.
+            index: The entry's log index, from 0.
+
+        Returns:
+            The verified entry, with its author and date.
 
         Raises:
-            LightError: as ``update`` and ``verify``; LIGHT-10, there is no published entry.
+            LightError: as ``update`` and ``verify``; LIGHT-10, there is no published entry at this index.
             OperatingError: as ``update``.
         """
         if index < 0:
-            raise LightError("LIGHT-10", f"{index} is no place in a log", "count leaves from 0")
+            raise LightError("LIGHT-10", f"{index} is not a log index", "give a log index of 0 or more")
 
         def prove(trusted: TrustedLog) -> tuple[TrustedLog, Verified]:
             with self._open(log) as source:
@@ -185,20 +208,27 @@ class LightClient:
                 try:
                     bundle = make_dated_bundle(reader, index)
                 except ProtocolError as error:
-                    fact = f"no proof can be made of leaf {index} there: {error.fact} ({error.code})"
-                    raise LightError("LIGHT-10", fact, "name a published entry, or ask another replica") from error
+                    fact = f"cannot build a proof for log index {index}: {error.fact} ({error.code})"
+                    raise LightError(
+                        "LIGHT-10", fact, "give the index of a published entry, or try another node or mirror"
+                    ) from error
                 return after.verify(bundle, reader)
 
         return self._step(prove)
 
     def verify(self, bundle: bytes | str | Path, log: str | Path | None = None) -> Verified:
-        """Return what a bundle shows: its bytes, or the file that it is in (U6, U7).
+        """Verify a proof bundle against the trusted state (U6, U7).
 
-        Offline, its checkpoint is compared with the trusted one where they are of one size. With *log* both are shown
-        to be of one history, whatever their sizes.
+        Args:
+            bundle: The bundle's bytes, or the path of its file.
+            log: The URL or folder of the log. With it, the bundle's checkpoint is proved consistent with the trusted
+                one. Without it, the two are compared only if they have the same size.
+
+        Returns:
+            The verified entry, with its author and date.
 
         Raises:
-            LightError: LIGHT-02, LIGHT-04, LIGHT-06 to LIGHT-08, LIGHT-10 or LIGHT-11; with *log* also as ``update``.
+            LightError: LIGHT-02, LIGHT-04, LIGHT-06 to LIGHT-08, LIGHT-10 or LIGHT-11; with ``log`` also as ``update``.
             OperatingError: as ``update``.
         """
         data = bundle if isinstance(bundle, bytes) else _read_file(bundle, BUNDLE_BYTES_MAX)
@@ -212,22 +242,26 @@ class LightClient:
         return self._step(check)
 
     def require(self, claim: Claim, said: Verified) -> None:
-        """Return if *said* shows *claim*, else refuse and say who can tell (U9).
+        """Check that a verified entry proves a claim, to guard against concluding too much from it (U9).
+
+        Args:
+            claim: The conclusion that the caller wants to rely on.
+            said: An entry returned by ``fetch`` or ``verify``.
 
         Raises:
-            UnknowableError: LIGHT-20 to LIGHT-25.
+            UnknowableError: LIGHT-20 to LIGHT-25, the entry does not prove the claim; ``next_step`` says what could.
         """
         TrustedLog.require(claim, said)
 
     @contextmanager
     def _open(self, log: str | Path) -> Generator[Upstream]:
         with ExitStack() as stack:
-            with _told(log, "SOURCE-01"):
+            with _translate_errors(log, "SOURCE-01"):
                 source = stack.enter_context(open_source(str(log), patience=self._patience))
             yield source
 
     def _step(self, work: Callable[[TrustedLog], tuple[TrustedLog, _T]]) -> _T:
-        """Do *work* on what is trusted now, and keep what comes of it unless another process was first: then again."""
+        """Apply ``work`` to the trusted state and save the result, retrying if another process changed the state."""
         for _ in range(_TRIES):
             data, before = self._read()
             try:
@@ -237,33 +271,33 @@ class LightClient:
                 raise
             if after == before or self._state.swap(data, encode_trusted(after)):
                 return result
-        fact = f"{self._state.path} was changed by others {_TRIES} times meanwhile"
+        fact = f"other processes changed {self._state.path} during each of {_TRIES} attempts"
         raise StoreError("LIGHT-13", fact)
 
     def _read(self) -> tuple[bytes, TrustedLog]:
         data = self._state.read()
         if data is None:
-            raise LightError("LIGHT-01", f"{self._state.path} is gone")
+            raise LightError("LIGHT-01", f"{self._state.path} no longer exists")
         try:
             return data, decode_trusted(data)
         except LightError as error:
             raise LightError(error.code, f"{self._state.path}: {error.fact}") from error
 
     def _keep(self, error: ForkError | RollbackError, trusted: TrustedLog) -> None:
-        """Keep beside the state what ``glasslog compare`` needs, and say so in the refusal."""
+        """Save the evidence of a fork or rollback for ``glasslog log compare``, and put that command in the error."""
         files = {"policy": trusted.epochs[-1].policy.format()} if trusted.epochs else {}
         if isinstance(error, ForkError):
             files |= {"smaller.note": error.fork.smaller, "larger/checkpoint": error.fork.larger}
             files |= {f"larger/{path}": tile for path, tile in error.tiles.items()}
-            # Named by the text alone: its signatures are made anew every few seconds.
+            # Name the folder by the checkpoint's text, because its signatures are renewed every few seconds.
             stated = error.fork.larger.rpartition(b"\n\n")[0]
             folder = self._state.keep(f"fork-{sha256(stated).hexdigest()[:12]}", files)
             sides = (folder / "smaller.note", folder / "larger")
-            error.next_step = f"rely on neither: {_spell_compare(files, folder, *sides)}"
-        elif b"\n\n" in error.seen:  # a pinned checkpoint may have no signature, and convicts nobody
+            error.next_step = f"trust neither checkpoint, and run: {_compare_command(files, folder, *sides)}"
+        elif b"\n\n" in error.seen:  # a pinned checkpoint may be unsigned, and then proves no misbehaviour
             folder = self._state.keep("older", files | {"seen.note": error.seen, "served.note": error.served})
-            step = _spell_compare(files, folder, folder / "seen.note", folder / "served.note", "LOG")
-            error.next_step = f"ask another replica or mirror, and compare: {step}, where LOG is its address"
+            step = _compare_command(files, folder, folder / "seen.note", folder / "served.note", "LOG")
+            error.next_step = f"compare with another node or mirror: {step}, where LOG is its address"
 
 
 def verify_checkpoint(policy: Path, source: Upstream, reader: SourceReader) -> TrustedLog:
@@ -279,7 +313,7 @@ def verify_checkpoint(policy: Path, source: Upstream, reader: SourceReader) -> T
 def _follow(
     trusted: TrustedLog, source: Upstream, hand_overs: Sequence[bytes] = (), reader: SourceReader | None = None
 ) -> TrustedLog:
-    """Follow a log, by its own hand-overs where it is in a later epoch than is known. They are believed in nothing."""
+    """Advance the trusted state to a log's checkpoint, fetching and verifying epoch transition proofs if needed."""
     reader = reader or SourceReader(source)
     try:
         return trusted.follow(reader, hand_overs)
@@ -295,27 +329,27 @@ def _follow(
         return trusted.follow(reader, lead.hand_overs)
 
 
-def _spell_compare(files: Mapping[str, bytes], folder: Path, *sides: Path | str) -> str:
-    """Return the command that compares what is kept in a folder; POLICY is the reader's own where none was known."""
-    return spell_command("compare", *sides, policy=folder / "policy" if "policy" in files else "POLICY")
+def _compare_command(files: Mapping[str, bytes], folder: Path, *sides: Path | str) -> str:
+    """Return the command that compares the saved checkpoints, with a POLICY placeholder if no policy was saved."""
+    return spell_command("log", "compare", *sides, policy=folder / "policy" if "policy" in files else "POLICY")
 
 
 def _begin(policy: str | Path | None, genesis: str | Path | None, checkpoint: str | Path | None) -> TrustedLog:
-    """Return what the named files say to trust. Given both, keys are the policy's and the network is the genesis's."""
+    """Build the initial trusted state. Given both, keys come from the policy and the network from the genesis."""
     trusted = TrustedLog()
     if genesis is not None:
-        with _told(genesis, "GENESIS-06"):
+        with _translate_errors(genesis, "GENESIS-06"):
             trusted = TrustedLog.from_genesis(load_genesis(Path(genesis)).leaves)
     try:
         if policy is not None:
             data = plain_lines(_read_file(policy, POLICY_BYTES_MAX), POLICY_BYTES_MAX)
             trusted = replace(TrustedLog.from_policy(read_policy(data)), genesis_hash=trusted.genesis_hash)
         if checkpoint is not None:
-            with _told(checkpoint, "STORE-05"):
+            with _translate_errors(checkpoint, "STORE-05"):
                 note = read_note_file(Path(checkpoint))
             trusted = trusted.pin(note)
     except LightError:
         raise
     except ProtocolError as error:
-        raise LightError("LIGHT-01", f"what is named to be trusted is not readable: {error}") from error
+        raise LightError("LIGHT-01", f"the trust policy or checkpoint is invalid: {error}") from error
     return trusted

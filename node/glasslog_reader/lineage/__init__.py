@@ -1,1 +1,1 @@
-"""A model's lineage as text, as a drawing, and as PROV-JSON for other tools."""
+"""Export a model's lineage as an SVG drawing or as PROV-JSON."""

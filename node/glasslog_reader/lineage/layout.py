@@ -1,8 +1,7 @@
-"""Where everything in the drawing of a lineage stands: what was first on top, the model below what it was made from.
+"""Lay out a lineage graph for SVG and PDF, with sources at the top and the model at the bottom.
 
-networkx sorts into layers (its BSD licence goes with ours, which igraph's does not); what stands beside what is
-settled here, by the mean place of a part's neighbours (Sugiyama, Tagawa and Toda 1981, barycentre method). SVG and PDF
-draw what this returns and move nothing.
+networkx assigns the layers (its BSD licence is compatible with ours, unlike igraph's). Nodes within a layer are ordered
+by the barycentre method (Sugiyama, Tagawa and Toda 1981).
 """
 
 from __future__ import annotations
@@ -16,35 +15,36 @@ from unicodedata import east_asian_width
 
 import networkx as nx
 
+from glasslog.claims.lineage import PartKind
 from glasslog.report.document import ShownLineage, ShownPart, TestedLink
 from glasslog.sentences import say
 from glasslog_reader.reporting.legible import show
 
 BOX_WIDTH = 216
 LINE_HEIGHT = 17
-_ROOM = 9  # above and below the lines of a box, together
-_LINES = 4  # no box is lower
+_ROOM = 9  # total vertical padding of a box
+_LINES = 4  # the minimum height of a box, in lines
 _GAP_X, _GAP_Y, _MARGIN = 28, 66, 16
-_BEND = 130  # room for a line that passes a layer, with its label
+_BEND = 130  # width reserved for a labelled edge that passes through a layer
 _SWEEPS = 6
-_LETTERS = 26  # beside one another in the name in a box, 36 in its small lines
+_LETTERS = 26  # characters per line of a box's name; 36 for its small print
 _SMALL = 36
 _BREAKS = frozenset(" -./_,:@")
-_NAMED = "name:"  # begins the key of a part that has no digest
+_NAMED = "name:"  # key prefix of a node that has no digest
 _WIDE = frozenset("MWmw@%—")
 
 Spot: TypeAlias = "tuple[float, float]"
-Stand: TypeAlias = "tuple[float, float, float]"
-"""Of what stands in a layer: the middle, the upper end and the lower one."""
+Position: TypeAlias = "tuple[float, float, float]"
+"""The position of an item in a layer: its horizontal centre, top and bottom."""
 Key: TypeAlias = "tuple[str, str, int]"
-"""What stands in a layer: a part as (digest, "", 0), or where the line of a link passes, as (source, target, row)."""
+"""An item in a layer: a node as (digest, "", 0), or a passing edge as (source, target, row)."""
 
 
 @dataclass(frozen=True, slots=True)
 class Box:
-    """A part, by its upper left corner. ``stated`` is false where the log has no statement of it.
+    """A node's box, positioned by its top left corner. ``stated`` is false if the node has no attestation.
 
-    What it is stands above its name, who entered it and when below.
+    Its kind is shown above the name, and its author and date below.
     """
 
     x: float
@@ -59,7 +59,7 @@ class Box:
 
     @property
     def lines(self) -> list[tuple[str, bool]]:
-        """All lines from above, and whether each is of the name."""
+        """All text lines from top to bottom, each with whether it is part of the name."""
         return [
             *((line, False) for line in self.above),
             *((line, True) for line in self.name),
@@ -69,9 +69,9 @@ class Box:
 
 @dataclass(frozen=True, slots=True)
 class Arrow:
-    """From what went in, down to what came of it: cubic curves of four points each; the label begins at ``spot``.
+    """An edge from a source down to its product, as cubic Bézier curves; the label starts at ``spot``.
 
-    ``declared`` is false where only a test links the two, which does not say that one went into the other.
+    ``declared`` is false if only a test links the two nodes, which implies no direction.
     """
 
     curves: tuple[tuple[Spot, Spot, Spot, Spot], ...]
@@ -82,7 +82,7 @@ class Arrow:
 
 @dataclass(frozen=True, slots=True)
 class Layout:
-    """A drawing in units that are pixels at 96 to the inch. ``left_out`` counts the parts that are not in it."""
+    """A finished layout in pixels at 96 per inch. ``left_out`` counts the nodes that did not fit."""
 
     width: float
     height: float
@@ -94,28 +94,28 @@ class Layout:
 def lay_out(
     lineage: ShownLineage, *, parts_max: int, row_max: int, name_lines: int = 2, terms: Mapping[str, str] | None = None
 ) -> Layout:
-    """Return where the nearest ``parts_max`` parts stand, at most ``row_max`` beside one another.
+    """Lay out the ``parts_max`` nodes nearest to the model, with at most ``row_max`` in a row.
 
-    A name takes up to ``name_lines`` lines. ``terms`` are put behind what a part is, by its digest.
+    A name wraps to at most ``name_lines`` lines. ``terms`` maps digests to text that is shown after a node's kind.
     """
     parts = {part.digest: part for part in lineage.parts[:parts_max]}
-    said: dict[tuple[str, str], dict[str, list[int]]] = {}
+    labels: dict[tuple[str, str], dict[str, list[int]]] = {}
     for link in lineage.links:
         if link.source in parts and link.target in parts and link.source != link.target:
             relation = f"{link.relation}, by digest" if link.is_matched else link.relation
             relation += f" as {show(link.resolved_to, 60)}" if link.resolved_to else ""
-            said.setdefault((link.source, link.target), {}).setdefault(relation, []).append(link.index)
+            labels.setdefault((link.source, link.target), {}).setdefault(relation, []).append(link.index)
     for number, named in enumerate(link for link in lineage.named_only if link.target in parts):
         key = f"{_NAMED}{number}"
         parts[key] = ShownPart(named.kind, key, named.name, "", 0)
-        said[key, named.target] = {named.relation: [named.index]}
-    declared = {*said}
-    for test in _strongest([one for one in lineage.tested if one.part in parts]):
+        labels[key, named.target] = {named.relation: [named.index]}
+    declared = {*labels}
+    for test in _strongest([link for link in lineage.tested if link.part in parts]):
         parts.setdefault(test.other.digest, test.other)
         relation = say("finding.drawn", grade=say(f"finding.grade.{test.grade}"))
-        said.setdefault((test.other.digest, test.part), {}).setdefault(relation, []).append(test.index)
-    lines, layers = _sort(list(parts), list(said), row_max)
-    written = {digest: _write(part, (terms or {}).get(digest, ""), name_lines) for digest, part in parts.items()}
+        labels.setdefault((test.other.digest, test.part), {}).setdefault(relation, []).append(test.index)
+    lines, layers = _sort(list(parts), list(labels), row_max)
+    written = {digest: _box_text(part, (terms or {}).get(digest, ""), name_lines) for digest, part in parts.items()}
     tall = {digest: _ROOM + LINE_HEIGHT * max(_LINES, sum(map(len, lines))) for digest, lines in written.items()}
     places, width, height = _place(layers, tall)
     boxes = [
@@ -126,7 +126,7 @@ def lay_out(
         for digest, part in parts.items()
     ]  # fmt: skip
     arrows = [
-        replace(_arrow([places[key] for key in keys], said[ends]), declared=ends in declared)
+        replace(_arrow([places[key] for key in keys], labels[ends]), declared=ends in declared)
         for ends, keys in lines.items()
     ]
     left_out = lineage.parts_count - min(parts_max, len(lineage.parts))
@@ -134,23 +134,23 @@ def lay_out(
 
 
 def _strongest(tested: Sequence[TestedLink]) -> list[TestedLink]:
-    """Return of the tests that link one pair those with the best grade: a line has room for no more."""
-    graded = {(one.part, one.other.digest) for one in tested if one.grade == "evidence"}
-    known = [one for one in tested if one.other.digest not in ("", one.part)]
-    return [one for one in known if one.grade == "evidence" or (one.part, one.other.digest) not in graded]
+    """Keep only the best-graded tests of each linked pair, because an edge label has no room for more."""
+    graded = {(link.part, link.other.digest) for link in tested if link.grade == "evidence"}
+    known = [link for link in tested if link.other.digest not in ("", link.part)]
+    return [link for link in known if link.grade == "evidence" or (link.part, link.other.digest) not in graded]
 
 
 def describe_lineage(lineage: ShownLineage, parts_max: int) -> str:
-    """Return the drawing in words, for who cannot see it."""
+    """Describe the drawing in words, for screen readers."""
     names = {part.digest: show(part.name, 60) or part.digest[:16] for part in lineage.parts[:parts_max]}
-    said = [
+    sentences = [
         f"{show(link.resolved_to, 160) + ',' if link.resolved_to else names[link.source]} went into"
         f" {names[link.target]} ({show(link.relation, 40)}, log index {link.index}"
         f"{', matched by digest' if link.is_matched else ''})."
         for link in lineage.links
         if link.source in names and link.target in names
     ]
-    said += [
+    sentences += [
         f"{show(named.name, 60)}, by name only, went into {names[named.target]} ({named.relation}, log index"
         f" {named.index})."
         for named in lineage.named_only
@@ -160,13 +160,13 @@ def describe_lineage(lineage: ShownLineage, parts_max: int) -> str:
         if test.part in names:
             pair = {"suspect": names[test.part], "reference": show(test.other.name, 60) or test.other.digest[:16]}
             grade = say(f"finding.grade.{test.grade}")
-            said.append(say("finding.drawn.in-words", grade=grade, index=test.index, **pair))
+            sentences.append(say("finding.drawn.in-words", grade=grade, index=test.index, **pair))
     stated = [
-        f"{names[part.digest]} was entered by {show(part.author, 80)} on {part.date}, {part.date_basis}."
+        f"{names[part.digest]} was attested by {show(part.author, 80)} on {part.date}, {part.date_basis}."
         for part in lineage.parts[:parts_max]
         if part.date is not None
     ]
-    return " ".join([*(said or ["Nothing in the log says what went into it."]), *stated])
+    return " ".join([*(sentences or ["The log has no information on the model's inputs."]), *stated])
 
 
 # --- layers -----------------------------------------------------------------------------------------
@@ -175,7 +175,7 @@ def describe_lineage(lineage: ShownLineage, parts_max: int) -> str:
 def _sort(
     digests: list[str], ends: list[tuple[str, str]], row_max: int
 ) -> tuple[dict[tuple[str, str], list[Key]], list[list[Key]]]:
-    """Return the way of each link, layer by layer, and the layers with what stands in them, in order."""
+    """Return each edge's path through the layers, and the ordered items of each layer."""
     rows = _rows(digests, ends, row_max)
     layers: list[list[Key]] = [[] for _ in range(max(rows.values()) + 1)]
     for digest in digests:
@@ -191,23 +191,23 @@ def _sort(
 
 
 def _rows(digests: list[str], ends: list[tuple[str, str]], row_max: int) -> dict[str, int]:
-    """Return the row of each part, sources first and as low as they can be; a wide layer takes several rows.
+    """Assign each node a row, placing sources as low as possible and splitting wide layers into several rows.
 
-    What names itself in a circle is in one layer.
+    Nodes in a cycle share a layer.
     """
     graph: nx.DiGraph[str] = nx.DiGraph()
     graph.add_nodes_from(digests)
     graph.add_edges_from(ends)
-    circles = nx.condensation(graph)
-    generations = [list(one) for one in nx.topological_generations(circles)]
-    layer_of = {circle: layer for layer, generation in enumerate(generations) for circle in generation}
+    components = nx.condensation(graph)
+    generations = [list(layer) for layer in nx.topological_generations(components)]
+    layer_of = {component: layer for layer, generation in enumerate(generations) for component in generation}
     for generation in reversed(generations):
-        for circle in generation:
-            below = [layer_of[other] for other in circles.successors(circle)]
-            layer_of[circle] = min(below) - 1 if below else layer_of[circle]
+        for component in generation:
+            below = [layer_of[other] for other in components.successors(component)]
+            layer_of[component] = min(below) - 1 if below else layer_of[component]
     layers: dict[int, list[str]] = {}
     for digest in digests:
-        layers.setdefault(layer_of[circles.graph["mapping"][digest]], []).append(digest)
+        layers.setdefault(layer_of[components.graph["mapping"][digest]], []).append(digest)
     rows: dict[str, int] = {}
     for _, layer in sorted(layers.items()):
         first = max(rows.values(), default=-1) + 1
@@ -216,30 +216,30 @@ def _rows(digests: list[str], ends: list[tuple[str, str]], row_max: int) -> dict
 
 
 def _order(layers: list[list[Key]], lines: Iterable[Sequence[Key]]) -> None:
-    """Sort each layer by where the neighbours stand, down and up in turns."""
+    """Order each layer by its neighbours' mean position, sweeping down and up alternately."""
     near: dict[Key, list[Key]] = {key: [] for layer in layers for key in layer}
     for line in lines:
-        for one, other in pairwise(line):
-            near[one].append(other)
-            near[other].append(one)
+        for upper, other in pairwise(line):
+            near[upper].append(other)
+            near[other].append(upper)
     for sweep in range(_SWEEPS):
         for fixed, layer in pairwise(layers if sweep % 2 == 0 else layers[::-1]):
             place = {key: (at + 0.5) / len(fixed) for at, key in enumerate(fixed)}
             mean = {key: (at + 0.5) / len(layer) for at, key in enumerate(layer)}
             for key in layer:
-                known = [place[one] for one in near[key] if one in place]
+                known = [place[neighbour] for neighbour in near[key] if neighbour in place]
                 mean[key] = sum(known) / len(known) if known else mean[key]
             layer.sort(key=mean.__getitem__)
 
 
-# --- places -----------------------------------------------------------------------------------------
+# --- positions ---
 
 
-def _place(layers: list[list[Key]], tall: Mapping[str, int]) -> tuple[dict[Key, Stand], float, float]:
-    """Return where everything stands, a passing line along the whole layer, and the drawing's width and height."""
+def _place(layers: list[list[Key]], tall: Mapping[str, int]) -> tuple[dict[Key, Position], float, float]:
+    """Return the position of every item, and the drawing's width and height. A passing edge spans its layer."""
     breadths = [[_BEND if target else BOX_WIDTH for _, target, _ in layer] for layer in layers]
     totals = [sum(breadth) + _GAP_X * (len(breadth) - 1) for breadth in breadths]
-    places: dict[Key, Stand] = {}
+    places: dict[Key, Position] = {}
     top = float(_MARGIN)
     for layer, breadth, total in zip(layers, breadths, totals, strict=True):
         highest = max(tall.get(digest, 0) for digest, target, _ in layer if not target)
@@ -252,26 +252,27 @@ def _place(layers: list[list[Key]], tall: Mapping[str, int]) -> tuple[dict[Key, 
     return places, max(totals) + 2 * _MARGIN, top - _GAP_Y + _MARGIN
 
 
-def _write(part: ShownPart, terms: str, name_lines: int) -> tuple[tuple[str, ...], tuple[str, ...], tuple[str, ...]]:
-    """Return what stands above a part's name, the name, and what stands below it."""
-    above = wrap(f"{part.kind}, {terms}" if terms else part.kind, _SMALL, 3)
+def _box_text(part: ShownPart, terms: str, name_lines: int) -> tuple[tuple[str, ...], tuple[str, ...], tuple[str, ...]]:
+    """Return a box's text lines: those above the name, the name, and those below."""
+    kind = PartKind(part.kind).label
+    above = wrap(f"{kind}, {terms}" if terms else kind, _SMALL, 3)
     name = wrap(part.name, _LETTERS, name_lines) or (f"{part.digest[:16]}…",)
     dated = () if part.date is None else (f"{part.date[:10]}, {part.date_basis}",)
     uncited = (
         "pinned base" if part.pin else "by name only" if part.digest.startswith(_NAMED) else "no attestation to follow"
     )
-    return above, name, (*wrap(f"entered by {part.author}" if part.author else uncited, _SMALL, 3), *dated)
+    return above, name, (*wrap(f"attested by {part.author}" if part.author else uncited, _SMALL, 3), *dated)
 
 
 def fit(text: str, most: int) -> str:
-    """Return text as it may be shown, cut where it is wider than so many letters."""
+    """Return text made safe for display and truncated to a width of ``most`` characters."""
     return "".join(wrap(text, most, 1))
 
 
 def wrap(text: str, most: int, lines_max: int) -> tuple[str, ...]:
-    """Return text as it may be shown in lines of so many letters, which end at spaces, dots and hyphens if they can.
+    """Wrap display-safe text to a width of ``most`` characters, preferably breaking at spaces and punctuation.
 
-    What goes on behind the last line is cut, and ends in dots.
+    Text beyond ``lines_max`` lines is replaced by an ellipsis.
     """
     rest = show(text)
     lines: list[str] = []
@@ -289,20 +290,20 @@ def wrap(text: str, most: int, lines_max: int) -> tuple[str, ...]:
 
 
 def _measure(letter: str) -> float:
-    """Return how many places a letter takes: Chinese ones two."""
+    """Estimate a character's width in average letters; CJK characters count as two."""
     return 2 if east_asian_width(letter) in "WF" else 1.5 if letter in _WIDE else 1.2 if letter.isupper() else 1
 
 
-def _arrow(stands: Sequence[Stand], said: dict[str, list[int]]) -> Arrow:
-    """Go straight down through every layer that is passed, and bend between layers."""
+def _arrow(positions: Sequence[Position], labels: dict[str, list[int]]) -> Arrow:
+    """Build an edge's arrow: straight through each layer that it passes, and curved between layers."""
     curves: list[tuple[Spot, Spot, Spot, Spot]] = []
-    x, _, y = stands[0]
-    for to_x, to_y, end in stands[1:]:
+    x, _, y = positions[0]
+    for to_x, to_y, end in positions[1:]:
         middle = (y + to_y) / 2
         curves.append(((x, y), (x, middle), (to_x, middle), (to_x, to_y)))
-        if (to_x, to_y, end) != stands[-1]:
+        if (to_x, to_y, end) != positions[-1]:
             curves.append(((to_x, to_y), (to_x, to_y), (to_x, end), (to_x, end)))
         x, y = to_x, end
-    (x1, y1), _, _, (x2, y2) = curves[min(1, len(curves) - 1)]  # beside the first part that goes straight down
-    label = ", ".join(f"{fit(relation, 24)} · {', '.join(map(str, at[:3]))}" for relation, at in said.items())
+    (x1, y1), _, _, (x2, y2) = curves[min(1, len(curves) - 1)]  # put the label beside the first vertical section
+    label = ", ".join(f"{fit(relation, 24)} · {', '.join(map(str, at[:3]))}" for relation, at in labels.items())
     return Arrow(tuple(curves), label, ((x1 + x2) / 2 + 7, (y1 + y2) / 2 + 4))

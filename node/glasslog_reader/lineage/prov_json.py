@@ -1,8 +1,8 @@
-"""A lineage in W3C PROV, serialized as PROV-JSON by the ``prov`` package.
+"""Export a lineage as W3C PROV-JSON, using the ``prov`` package.
 
-Models and data sets are entities, runs activities, authors agents. What a test links is no derivation: the examination
-is an activity that used both. Each thing and each relation carries the log index
-of the statement that says so, as ``glasslog:leaf``; ``glasslog:date`` is the date of that statement, not of the thing.
+Models and datasets are entities, runs are activities, and authors are agents. A link found by a test is not a
+derivation, but an examination activity that used both artifacts. Each record has its attestation's log index as
+``glasslog:leaf``; ``glasslog:date`` is the attestation's date, not the artifact's.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ def write_prov_json(
     lineage: Lineage, terms: Mapping[bytes, Terms], date: DateOf, tested: Sequence[Examination] = (), *, origin: str,
     size: int,
 ) -> str:  # fmt: skip
-    """Return the PROV-JSON text (W3C Member Submission 2013) of what the log ``origin`` says at ``size``."""
+    """Return the PROV-JSON text (W3C Member Submission 2013) of a lineage in the log ``origin`` at ``size``."""
     document = ProvDocument()
     document.add_namespace("glasslog", _NAMESPACE)
     about: dict[str, Any] = {"glasslog:origin": origin, "glasslog:size": size}
@@ -36,12 +36,12 @@ def write_prov_json(
     for author in sorted(authors - {""}):
         document.agent(f"glasslog:author:{author}", {"prov:label": author})
     for digest, node in lineage.nodes.items():
-        said = {**_describe(node, terms.get(digest), date), **about}
+        attributes = {**_describe(node, terms.get(digest), date), **about}
         rivals = [claim for claim in lineage.claimants if digest == lineage.root and claim.author != node.author]
         if rivals:
-            said |= {"glasslog:note": say("model.claims.order"), "glasslog:contested": bool(lineage.conflicts)}
-            said["glasslog:publisher"] = lineage.publisher
-        known: dict[Any, Any] = {key: value for key, value in said.items() if value != ""}
+            attributes |= {"glasslog:note": say("model.claims.order"), "glasslog:contested": bool(lineage.conflicts)}
+            attributes["glasslog:publisher"] = lineage.publisher
+        known: dict[Any, Any] = {key: value for key, value in attributes.items() if value != ""}
         if node.kind is PartKind.RUN:
             document.activity(_name(node), None, None, known)
         else:
@@ -49,7 +49,7 @@ def write_prov_json(
         if node.kind is PartKind.RUN and node.author:
             document.wasAssociatedWith(_name(node), f"glasslog:author:{node.author}")
         elif node.author:
-            _add_entry(document, node, node.author, node.name, node.leaf, said.get("glasslog:license", ""))
+            _add_entry(document, node, node.author, node.name, node.leaf, attributes.get("glasslog:license", ""))
         for claim in rivals:
             _add_entry(document, node, claim.author, claim.name, claim.first.index, ", ".join(claim.licences))
     for number, source in enumerate(lineage.named):
@@ -61,26 +61,29 @@ def write_prov_json(
     text = document.serialize(format="json")
     assert text is not None, "without a destination it is returned"
     value = json.loads(text)
-    value["prefix"][XSD.prefix] = XSD.uri  # taken for known by ``prov``, and looked for by those who write PROV-N of it
+    value["prefix"][XSD.prefix] = XSD.uri  # ``prov`` omits this prefix, but converters to PROV-N need it
     return json.dumps(value, indent=2) + "\n"
 
 
 def _describe(node: Node, terms: Terms | None, date: DateOf) -> dict[str, Any]:
-    said: dict[str, Any] = {"prov:label": node.name, "glasslog:digest": node.digest.hex()}
-    said["glasslog:kind"] = node.kind.value
+    attributes: dict[str, Any] = {"prov:label": node.name, "glasslog:digest": node.digest.hex()}
+    attributes["glasslog:kind"] = node.kind.value
     if node.leaf is not None:
         stated = date(node.leaf, node.time)
-        said |= {"glasslog:leaf": node.leaf, "glasslog:date": stated.moment, "glasslog:date_basis": stated.basis}
+        attributes |= {"glasslog:leaf": node.leaf, "glasslog:date": stated.moment, "glasslog:date_basis": stated.basis}
     if node.pin is not None:
-        said |= {"glasslog:purl": node.pin.base.purl, "glasslog:pinned_by": node.pin.author}
+        attributes |= {"glasslog:purl": node.pin.base.purl, "glasslog:pinned_by": node.pin.author}
     if terms is not None:
-        said["glasslog:source"], said["glasslog:license"] = ", ".join(terms.sources), ", ".join(terms.licences)
-        said["glasslog:terms"] = "; ".join(map(str, terms.grants))
-    return said
+        attributes["glasslog:source"], attributes["glasslog:license"] = (
+            ", ".join(terms.sources),
+            ", ".join(terms.licences),
+        )
+        attributes["glasslog:terms"] = "; ".join(map(str, terms.grants))
+    return attributes
 
 
 def _add_entry(document: ProvDocument, node: Node, author: str, name: str, index: int | None, licence: str) -> None:
-    """Add that an author entered something: the type says that this is no claim about who made it."""
+    """Record that an author attested a node, with a type that makes no claim about who created it."""
     facts: dict[Any, Any] = {
         "prov:type": document.valid_qualified_name("glasslog:EnteredBy"), "prov:label": "entered by",
         "glasslog:name": name, "glasslog:leaf": index, "glasslog:license": licence or None,
@@ -110,17 +113,17 @@ def _add_edge(document: ProvDocument, lineage: Lineage, edge: Derivation) -> Non
         document.wasDerivedFrom(_name(target), _name(source), other_attributes=facts)
 
 
-def _add_test(document: ProvDocument, lineage: Lineage, one: Examination) -> None:
-    """Add an examination that links two: it used both, and nothing is said of which came from which."""
-    name, examiner = f"glasslog:examination:{one.index}", f"glasslog:author:{one.author}"
-    document.agent(examiner, {"prov:label": one.author})
-    facts: dict[Any, Any] = {"prov:label": tell_link(one), "glasslog:leaf": one.index, "glasslog:grade": one.grade}
+def _add_test(document: ProvDocument, lineage: Lineage, test: Examination) -> None:
+    """Add an examination as an activity that used both artifacts, without implying a direction."""
+    name, examiner = f"glasslog:examination:{test.index}", f"glasslog:author:{test.author}"
+    document.agent(examiner, {"prov:label": test.author})
+    facts: dict[Any, Any] = {"prov:label": tell_link(test), "glasslog:leaf": test.index, "glasslog:grade": test.grade}
     document.activity(name, None, None, facts)
     document.wasAssociatedWith(name, examiner)
-    if one.reference.digest and one.reference.digest not in lineage.nodes:
-        label = one.reference.name or one.reference.digest.hex()
-        document.entity(_name(one.reference), {"prov:label": label, "glasslog:kind": one.reference.kind.value})
-    for part in (one.suspect, one.reference):
+    if test.reference.digest and test.reference.digest not in lineage.nodes:
+        label = test.reference.name or test.reference.digest.hex()
+        document.entity(_name(test.reference), {"prov:label": label, "glasslog:kind": test.reference.kind.value})
+    for part in (test.suspect, test.reference):
         if part.digest:
             document.used(name, _name(part))
 

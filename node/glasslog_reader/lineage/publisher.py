@@ -10,10 +10,10 @@ from glasslog_host.errors import OperatingError
 
 
 def select_publisher(claims: Claims, report: Report, root: bytes, publisher: str | None) -> str | None:
-    """Return ``publisher``; None if a broken or incomplete log lacks its claim, since that proves nothing.
+    """Validate the user's choice of publisher (Q6); return None if a broken or partial log merely lacks its claim.
 
     Raises:
-        OperatingError: ASSESS-03, other authors entered the weights and ``publisher`` did not.
+        OperatingError: ASSESS-03, other authors attested the weights and ``publisher`` did not.
     """
     try:
         if publisher is not None:

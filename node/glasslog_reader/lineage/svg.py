@@ -1,4 +1,4 @@
-"""The drawing of a lineage as SVG: for a page, whose style sheet may override its colours, or a file of its own."""
+"""Draw a lineage as SVG, either inside an HTML report or as a standalone file."""
 
 from __future__ import annotations
 
@@ -11,8 +11,8 @@ from glasslog_reader.lineage.layout import BOX_WIDTH, LINE_HEIGHT, Arrow, Box, d
 from glasslog_reader.reporting.legible import show
 from glasslog_reader.reporting.words import tabulate_claims
 
-_ROW_MAX = 6  # beside one another, in a file of its own
-_NAME_LINES = 16  # in a file of its own: room for the longest name that a statement may have
+_ROW_MAX = 6  # nodes per row in a standalone file
+_NAME_LINES = 16  # in a standalone file: enough for the longest name that an attestation allows
 _MARGIN, _LABEL_WIDTH, _CELL_WIDTH, _CELL_LETTERS = 16, 130, 270, 36  # of the table of claims
 _INK, _FAINT, _LINE = "#1a1a1a", "#4a4a4a", "#44546a"
 FILLS = {"model": "#e8f0fb", "training run": "#eef6ea", "data set": "#fdf3e1"}
@@ -22,7 +22,7 @@ _HALO = {
     "stroke": _PAPER,
     "stroke-width": "7",
     "stroke-linejoin": "round",
-}  # so that no line strikes words out
+}  # an outline that keeps edges from striking through labels
 _FONT = "system-ui, 'Noto Sans', 'DejaVu Sans', sans-serif"
 _DARK = """@media (prefers-color-scheme: dark) { text { fill: #f0f0f0 } .faint { fill: #c4c4c4 }
 path, rect { stroke: #9db2d0 } .model { fill: #1d2b40 } .training-run { fill: #22331d } .data-set { fill: #3d3018 }
@@ -38,16 +38,13 @@ def draw_svg(
     terms: Mapping[bytes, Terms] | None = None,
     claims: ShownClaims | None = None,
 ) -> str:
-    """Return the drawing, readable where colours are not: kinds are in words, what has no statement is dashed.
+    """Return the SVG of a lineage. It is legible without colour: kinds are labelled and unattested nodes dashed.
 
-    What only a test links is dotted, and has no arrow.
-
-    Source and licence stand in a box where ``terms`` has them, all of the terms in the description.
-    Several authors' ``claims`` stand side by side above the drawing.
-
-    ``alone``: a file of its own, which brings its dark colours along; a page forbids style inside it (G9).
+    Links found only by a test are dotted and have no arrowhead. ``terms`` adds sources and licences, and ``claims`` a
+    table of competing claims. ``alone`` adds a dark-mode style sheet, which an HTML report's content policy forbids
+    (G9).
     """
-    brief = {digest.hex(): one.brief for digest, one in (terms or {}).items()}
+    brief = {digest.hex(): stated.brief for digest, stated in (terms or {}).items()}
     lines = _NAME_LINES if alone else 2
     layout = lay_out(lineage, parts_max=parts_max, row_max=row_max, name_lines=lines, terms=brief)
     header, wide, top = (None, 0, 0) if claims is None else _draw_claims(claims)
@@ -57,18 +54,18 @@ def draw_svg(
     svg = ET.Element("svg", {"xmlns": "http://www.w3.org/2000/svg"} | look | size)
     asked = next((box.part for box in layout.boxes if box.asked), None)
     name = "the model" if asked is None else show(asked.name, 60) or asked.digest[:16]
-    ET.SubElement(svg, "title", {"id": "lineage-t"}).text = f"What {name} was made from"
-    more = f" {layout.left_out} more things are left out." if layout.left_out else ""
-    said = {digest.hex(): one for digest, one in (terms or {}).items()}
+    ET.SubElement(svg, "title", {"id": "lineage-t"}).text = f"Lineage of {name}"
+    more = f" {layout.left_out} more nodes are not shown." if layout.left_out else ""
+    by_digest = {digest.hex(): stated for digest, stated in (terms or {}).items()}
     rights = "".join(
-        f" {show(box.part.name, 60) or box.part.digest[:16]}: {show(str(said[box.part.digest]))}."
+        f" {show(box.part.name, 60) or box.part.digest[:16]}: {show(str(by_digest[box.part.digest]))}."
         for box in layout.boxes
-        if box.part.digest in said
+        if box.part.digest in by_digest
     )
     notes = "" if claims is None else f"{claims.heading}. {' '.join(claims.notes)} {show(claims.shown)} "
     ET.SubElement(svg, "desc", {"id": "lineage-d"}).text = notes + describe_lineage(lineage, parts_max) + rights + more
     if alone:
-        svg.set("style", "color-scheme: light dark")  # what surrounds the drawing in a browser
+        svg.set("style", "color-scheme: light dark")  # sets the browser's background around the drawing
         ET.SubElement(svg, "style").text = _DARK
         ET.SubElement(svg, "rect", {"class": "paper", "width": "100%", "height": "100%", "fill": _PAPER})
     drawing = svg
@@ -79,7 +76,7 @@ def draw_svg(
         _draw_arrow(drawing, arrow)
     for box in layout.boxes:
         _draw_box(drawing, box)
-    for arrow in layout.arrows:  # above all lines
+    for arrow in layout.arrows:  # labels go on top of all edges
         spot = {"x": f"{arrow.spot[0]:.1f}", "y": f"{arrow.spot[1]:.1f}"}
         ET.SubElement(
             drawing, "text", spot | {"class": "label faint", "font-size": "11", "fill": _FAINT} | _HALO

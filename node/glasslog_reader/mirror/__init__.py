@@ -1,1 +1,1 @@
-"""Static mirrors: a folder in the tlog-tiles layout that any web server or bucket serves (specs/mirror.md)."""
+"""Maintain and check static mirrors: tlog-tiles folders that any web server or bucket can serve (specs/mirror.md)."""

@@ -1,4 +1,7 @@
-"""What a mirror keeps beside its log: what dates rest on (specs/mirror.md, P9), and a witnessed checkpoint (P8)."""
+"""Copy and verify a mirror's side files: the date list, witnessed checkpoint and epoch transitions.
+
+See specs/mirror.md, P8, P9 and P10.
+"""
 
 from __future__ import annotations
 
@@ -24,13 +27,13 @@ WITNESSED = "witnessed/checkpoint"
 def copy_dates(
     upstream: Upstream, folder: LogFolder, origin: str, trusted: TrustedTiles, choose: Callable[[int], Policy] | None
 ) -> None:
-    """Look through the entries that are new, and take over the notes of days that the mirror has none of.
+    """Update the mirror's date list from the new entries, and copy the daily checkpoints that it lacks.
 
-    ``trusted`` is what the mirror has; ``choose`` says whose signatures a note of some size needs.
+    ``trusted`` is the mirror's verified tree. ``choose`` returns the trust policy for a checkpoint of a given size.
 
     Raises:
-        ProofError: MIRROR-01, a note is not of this log.
-        ProtocolError: NOTE-nn, CHECKPOINT-nn or POLICY-nn, it is none, or no quorum of the policy cosigned it.
+        ProofError: MIRROR-01, a checkpoint is not of this log.
+        ProtocolError: NOTE-nn, CHECKPOINT-nn or POLICY-nn, a checkpoint is malformed or lacks a quorum of signatures.
         StoreError: MIRROR-06.
     """
     data = folder.read(DATES, DATE_LIST_BYTES_MAX)
@@ -44,7 +47,7 @@ def copy_dates(
             check_note(note_path(day), size, origin, trusted, None if choose is None else choose(size), note)
             folder.write(note_path(day), note)
             notes[day] = size
-    votes = (*old.votes, *_look_through(folder, old.size, trusted.size))
+    votes = (*old.votes, *_find_rule_declarations(folder, old.size, trusted.size))
     new = DateList(trusted.size, votes, dict(sorted(notes.items())))
     if new != old:
         folder.settle(*map(note_path, notes.keys() - old.notes.keys()))
@@ -65,13 +68,13 @@ def check_note(
     """Require a signed checkpoint of the mirrored log at ``size``; if ``strict``, with no keys but the policy's."""
     note, stated = read_checkpoint(data, path)
     if stated != Checkpoint(origin, size, trusted.prefix(size).root()):
-        raise ProofError("MIRROR-01", f"{path} is not of the log that is served beside it")
+        raise ProofError("MIRROR-01", f"{path} does not match the log that is served with it")
     if policy is not None:
         policy.check(note, strict=strict)
 
 
-def _look_through(folder: LogFolder, start: int, size: int) -> list[int]:
-    """Return which leaves of the mirror, from ``start`` on, speak of votes."""
+def _find_rule_declarations(folder: LogFolder, start: int, size: int) -> list[int]:
+    """Return the indices, from ``start`` on, of the mirror's leaves that declare or withdraw voting rules."""
     found: list[int] = []
     for index in range(start // TILE_WIDTH, -(-size // TILE_WIDTH)):
         bundle = folder.read(entries_path(index, tile_width(size, 0, index)), BUNDLE_BYTES_MAX)
@@ -81,14 +84,14 @@ def _look_through(folder: LogFolder, start: int, size: int) -> list[int]:
 
 
 def read_witnessed(upstream: Upstream) -> bytes | None:
-    """Return the witnessed note that an address or folder serves, or that lies beside a replica's folder."""
+    """Return a source's witnessed checkpoint; for a node's store, from the folder next to it."""
     if isinstance(upstream, TlogSource):
         return upstream.read(WITNESSED, size_max=NOTE_BYTES_MAX)
     return LogFolder(Path(locate_witnessed(upstream))).read("checkpoint", NOTE_BYTES_MAX)
 
 
 def locate_witnessed(upstream: Upstream) -> str:
-    """Return under which prefix, or in which folder, a log's witnessed checkpoint is."""
+    """Return the URL prefix or folder of a log's witnessed checkpoint."""
     label = upstream.label.rstrip("/")
     return f"{label}/witnessed" if isinstance(upstream, TlogSource) else f"{label}.witnessed"
 
@@ -100,10 +103,10 @@ def read_witnessed_size(folder: LogFolder) -> int:
 
 
 def copy_witnessed(upstream: Upstream, folder: LogFolder, origin: str, trusted: TrustedTiles) -> None:
-    """Take over a newer witnessed checkpoint, once its partial tiles are there. ``trusted`` is what the mirror has.
+    """Copy a newer witnessed checkpoint, writing its partial tiles first. ``trusted`` is the mirror's verified tree.
 
     Raises:
-        ProofError: MIRROR-01, it is not of this log.
+        ProofError: MIRROR-01, the checkpoint is not of this log.
         StoreError: MIRROR-06.
     """
     data = read_witnessed(upstream)
@@ -111,10 +114,10 @@ def copy_witnessed(upstream: Upstream, folder: LogFolder, origin: str, trusted: 
         return
     _, checkpoint = read_checkpoint(data, WITNESSED)
     if not read_witnessed_size(folder) < checkpoint.size <= trusted.size:
-        return  # one that is ahead of this mirror is taken over with the next
+        return  # a checkpoint that is ahead of this mirror is copied by the next sync
     edge = trusted.prefix(checkpoint.size)
     if (checkpoint.origin, checkpoint.root) != (origin, edge.root()):
-        raise ProofError("MIRROR-01", f"{WITNESSED} is not of the log that is served beside it")
+        raise ProofError("MIRROR-01", f"{WITNESSED} does not match the log that is served with it")
     for level, hashes in enumerate(edge.partials):
         if hashes:
             folder.write(tile_path(level, checkpoint.size >> 8 * (level + 1), len(hashes) // 32), hashes)
@@ -126,5 +129,5 @@ def copy_witnessed(upstream: Upstream, folder: LogFolder, origin: str, trusted: 
         folder.write(entries_path(index, width), join_entries(split_entries(bundle)[:width]))
     folder.write(WITNESSED, data)
     folder.settle(WITNESSED)
-    with suppress(OSError):  # there already, or no links on this file system: then the web server has to rewrite
+    with suppress(OSError):  # the link exists, or the file system has no links and the web server must rewrite
         (folder.path / WITNESSED).with_name("tile").symlink_to("../tile")

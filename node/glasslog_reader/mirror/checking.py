@@ -1,4 +1,4 @@
-"""Makes a site's page, policy and search index again from its verified leaves, and compares (specs/mirror.md, P13)."""
+"""Check an explorer site by rebuilding its page, policy and search index from the log (specs/mirror.md, P13)."""
 
 from __future__ import annotations
 
@@ -32,12 +32,12 @@ Verdict = Literal["sound", "broken", "incomplete", "unconfirmed"]
 _VERDICTS: dict[str, Verdict] = {
     "SITE-03": "broken", "SITE-05": "broken", "SITE-04": "incomplete", "SITE-06": "unconfirmed",
 }  # fmt: skip
-_FALSE = "is not what the log's leaves make"
+_MISMATCH = "does not match the log's leaves"
 
 
 @dataclass(frozen=True, slots=True)
 class CheckedSite:
-    """What was compared, and the ``faults``, the worst first. ``page`` is the SHA-256 of the one that is served."""
+    """The result of a site check, with ``faults`` sorted worst first. ``page`` is the served page's SHA-256."""
 
     origin: str
     size: int
@@ -51,7 +51,7 @@ class CheckedSite:
 
     @property
     def verdict(self) -> Verdict:
-        """What the worst fault shows."""
+        """The verdict that follows from the worst fault."""
         return _VERDICTS[self.faults[0].code] if self.faults else "sound"
 
     def to_value(self) -> dict[str, object]:
@@ -69,19 +69,23 @@ class CheckedSite:
 def check_site(
     target: str, policy: Policy | None, copies: tuple[Copy, ...] | None, progress: Progress | None = None
 ) -> CheckedSite:
-    """Check the site in a folder or at an address. Without ``copies``, those count that its page names.
+    """Check the site in a folder or at a URL. Without ``copies``, the list of log copies in its page is accepted.
 
     Raises:
-        UnconfirmedError: POLICY-nn, no quorum cosigned its checkpoint: of the policy, or of the log's own validators.
-        ProtocolError: MIRROR-01, a file of the log itself is missing or false.
-        OperatingError: it cannot be read; SITE-04, it is a store.
+        UnconfirmedError: POLICY-nn, the checkpoint lacks a quorum of the trust policy or of the log's own validators.
+        ProtocolError: MIRROR-01, a file of the log itself is missing or wrong.
+        OperatingError: the site cannot be read; SITE-04, the target is a node's store.
     """
     with open_source(target) as source:
         if not isinstance(source, TlogSource):
-            refuse("SITE-04", f"{target} is a store, which has no page", "name a mirror's folder or a node's address")
+            refuse(
+                "SITE-04",
+                f"{target} is a node's store, which has no explorer page",
+                "name a mirror's folder or a node's address",
+            )
         head = source.read(HEAD_PATH, size_max=HEAD_BYTES_MAX)
         dates = source.read(DATES, size_max=DATE_LIST_BYTES_MAX)
-    with open_source(target) as source:  # again: a checkpoint that is read after these files is not older
+    with open_source(target) as source:  # reopen, so that the checkpoint is not older than these files
         assert isinstance(source, TlogSource), "it was a moment ago"
         copy = VerifiedCopy(source)
         if policy is not None:
@@ -114,18 +118,20 @@ def _check(
     digest = None if page is None or network is None else sha256(page).digest()
     stated_by = () if digest is None else _list_vouching(copy, index.true_statements, digest, tenure)
     is_this_release = page == make_front(genesis, tenure, copies).page
-    faults = [*_judge_index(index, head, copy.size), *_judge_policy(POLICY, policy, genesis, tenures, tenure)]
+    faults = [*_check_index(index, head, copy.size), *_check_policy(POLICY, policy, genesis, tenures, tenure)]
     faults += [*judge_dates(copy, epochs, dates, votes.finish()), *judge_epochs(copy, epochs), *judge_witnessed(copy)]
     if network is None:
-        faults.append(Fault("SITE-04", f"{PAGE} is {'missing' if page is None else 'no explorer, or a damaged one'}"))
+        faults.append(Fault("SITE-04", f"{PAGE} is {'missing' if page is None else 'damaged, or not the explorer'}"))
     elif (network.origin, network.genesis) != (genesis.origin, tenure.members.genesis_hash):
         faults.append(Fault("SITE-03", f"{PAGE} is the explorer of another log"))
-    elif wrong := [*_judge_policy(f"the policy in {PAGE}", network.policy.encode(), genesis, tenures, tenure)]:
+    elif wrong := [*_check_policy(f"the policy in {PAGE}", network.policy.encode(), genesis, tenures, tenure)]:
         faults += wrong
     elif network.copies != copies:
-        faults.append(Fault("SITE-06", f"{PAGE} names other copies than your list"))
+        faults.append(Fault("SITE-06", f"{PAGE} lists different copies of the log than your list does"))
     elif not is_this_release and len(stated_by) < tenure.members.quorum:
-        faults.append(Fault("SITE-06", f"{PAGE} is not the page that this release makes: another's, or altered"))
+        faults.append(
+            Fault("SITE-06", f"{PAGE} differs from this release's page: it is altered or from another release")
+        )
     faults.sort(key=lambda fault: list(_VERDICTS).index(fault.code))
     named = () if network is None else network.copies
     return CheckedSite(
@@ -134,46 +140,53 @@ def _check(
 
 
 def _list_vouching(copy: VerifiedCopy, statements: Sequence[Stated], page: bytes, tenure: Tenure) -> tuple[str, ...]:
-    """Return the validators whose last statement of the index names this page."""
-    last = {one.author: one.index for one in statements}
+    """Return the validators whose latest search index attestation names this page."""
+    last = {attested.author: attested.index for attested in statements}
     names: list[str] = []
     for name in (member.name for member in tenure.members.validators if member.name in last):
         bundle, at = divmod(last[name], TILE_WIDTH)
         entry = decode_leaf(copy.leaves(bundle)[at])
-        assert isinstance(entry, StatementEntry), "it states an index"
+        assert isinstance(entry, StatementEntry), "the entry is a search index attestation"
         if names_page(entry.statement, page):
             names.append(name)
     return tuple(names)
 
 
-def _judge_index(index: Checked, head: bytes | None, size: int) -> Iterator[Fault]:
-    for one in index.false_statements:
-        yield Fault("SITE-05", f"{one.author} stated a false index of size {one.size}, in entry {one.index}")
-    yield from (Fault("SITE-03", f"{path} {_FALSE}") for path in index.differing)
+def _check_index(index: Checked, head: bytes | None, size: int) -> Iterator[Fault]:
+    for attested in index.false_statements:
+        yield Fault(
+            "SITE-05",
+            f"{attested.author} attested a wrong search index of size {attested.size}, in entry {attested.index}",
+        )
+    yield from (Fault("SITE-03", f"{path} {_MISMATCH}") for path in index.differing)
     if size >= SMALL or head is not None:
         yield from (Fault("SITE-04", f"{path} is missing") for path in index.missing)
     try:
         is_ahead = Head.parse(head or b"").read > size
     except ProtocolError:
-        return  # it is among the files above
+        return  # already reported among the files above
     if is_ahead:
         yield Fault(
-            "SITE-04", f"{HEAD_PATH} is of more leaves than the checkpoint, so not all of the index was compared"
+            "SITE-04", f"{HEAD_PATH} covers more leaves than the checkpoint, so part of the index was not compared"
         )
 
 
-def _judge_policy(what: str, text: bytes | None, genesis: Genesis, tenures: Tenures, now: Tenure) -> Iterator[Fault]:
-    """Compare the validators alone: whoever serves a policy may add addresses and witnesses."""
+def _check_policy(what: str, text: bytes | None, genesis: Genesis, tenures: Tenures, now: Tenure) -> Iterator[Fault]:
+    """Check only the validators in a served trust policy, since its host may add addresses and witnesses."""
     if text is None:
         yield Fault("SITE-04", f"{what} is missing")
         return
     try:
         named = select_validators(Policy.parse(plain_lines(text, POLICY_BYTES_MAX))).bft()
     except ProtocolError as error:
-        yield Fault("SITE-04", f"{what} is no policy of a network: {error.fact}")
+        yield Fault("SITE-04", f"{what} is not a network's trust policy: {error.fact}")
         return
-    epochs = [one.epoch for one in tenures if make_policy(genesis.origin, genesis.network, one.members).bft() == named]
+    epochs = [
+        tenure.epoch
+        for tenure in tenures
+        if make_policy(genesis.origin, genesis.network, tenure.members).bft() == named
+    ]
     if not epochs:
         yield Fault("SITE-03", f"{what} names validators or keys that the log never had together")
     elif now.epoch not in epochs:
-        yield Fault("SITE-04", f"{what} is that of epoch {epochs[-1]}, and the log is in epoch {now.epoch}")
+        yield Fault("SITE-04", f"{what} is for epoch {epochs[-1]}, but the log is in epoch {now.epoch}")

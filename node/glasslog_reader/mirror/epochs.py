@@ -23,28 +23,28 @@ from glasslog_reader.sources.tlog import TilesFolder
 
 @dataclass(frozen=True)
 class Epochs:
-    """The epochs of a mirrored log, as its verified leaves have them; none while it is in its first one."""
+    """The epochs of a mirrored log, from its verified leaves; ``tenures`` is empty during the first epoch."""
 
     genesis: Genesis
     tenures: Tenures
 
     def policy_of(self, tenure: Tenure) -> Policy:
-        """Return the policy that an epoch's members make."""
+        """Return the trust policy of an epoch's members."""
         return make_policy(self.genesis.origin, self.genesis.network, tenure.members)
 
     def choose_policy(self, size: int, present: Policy) -> Policy:
-        """Return whose signatures a note of this size has: *present*'s, or those of an earlier epoch."""
+        """Return the trust policy for a checkpoint of this size: ``present``, or that of an earlier epoch."""
         signing = list_signing(self.tenures, size) if self.tenures else ()
         return present if not signing or signing[-1] is self.tenures[-1] else self.policy_of(signing[-1])
 
 
 def copy_epochs(upstream: Upstream, folder: LogFolder, trusted: TrustedTiles) -> Epochs | None:
-    """Take over the files about changes that the mirror has not; ``trusted`` is what it has.
+    """Copy the approvals and transition proofs of reconfigurations that the mirror lacks (P10).
 
-    Returns None where only newer software reads who is a member: the log is mirrored all the same.
+    Returns None if reading the membership needs newer software; the log is mirrored anyway.
 
     Raises:
-        ProofError: MIRROR-01, one is not of this log.
+        ProofError: MIRROR-01, a file is not of this log.
         StoreError: MIRROR-06.
     """
     reader = SourceReader(TilesFolder(folder.path))
@@ -69,7 +69,7 @@ def _copy_change(upstream: Upstream, folder: LogFolder, before: Tenure, after: T
 
 
 def check_change(before: Tenure, after: Tenure, data: bytes) -> None:
-    """Require the approved change that ended an epoch. Raises ``ProofError`` MIRROR-01."""
+    """Verify the approved reconfiguration that ended an epoch. Raises ``ProofError`` MIRROR-01."""
     name = change_path(before.epoch)
     try:
         approved = decode_decision(data)
@@ -83,7 +83,7 @@ def check_change(before: Tenure, after: Tenure, data: bytes) -> None:
 def _copy_hand_over(
     upstream: Upstream, folder: LogFolder, trusted: TrustedTiles, epochs: Epochs, around: tuple[Tenure, Tenure]
 ) -> None:
-    """Take over a hand-over; one without a closing note is asked for again, for that may still come."""
+    """Copy an epoch transition proof. A proof without its closing checkpoint is fetched again, as that may follow."""
     before, after = around
     name = hand_over_path(before.epoch)
     known = folder.read(name, HANDOVER_BYTES_MAX)
@@ -110,4 +110,4 @@ def check_hand_over(trusted: TrustedTiles, epochs: Epochs, before: Tenure, after
 
 def _refuse(name: str, error: ProtocolError | None = None) -> ProofError:
     why = "" if error is None else f": {error.fact} ({error.code})"
-    return ProofError("MIRROR-01", f"{name} is not of the log that is served beside it{why}")
+    return ProofError("MIRROR-01", f"{name} does not match the log that is served with it{why}")

@@ -20,14 +20,14 @@ from glasslog_reader.mirror.verified import VerifiedCopy
 
 
 class Fault(NamedTuple):
-    """What is wrong with a file, or with a validator's statement."""
+    """A problem with a site's file, or with a validator's attestation of its search index."""
 
     code: str
     fact: str
 
 
 class VoteFinder:
-    """Finds the entries about voting rules while another check reads the leaves, so that each bundle is read once."""
+    """A leaf reader that also records voting-rule entries, so that two checks share one read of each bundle."""
 
     def __init__(self, copy: VerifiedCopy) -> None:
         self._copy = copy
@@ -40,8 +40,8 @@ class VoteFinder:
         if bundle not in self._seen:
             self._seen.add(bundle)
             for index, leaf in enumerate(leaves, bundle * TILE_WIDTH):
-                if (said := read_said(leaf)) is not None:
-                    self._authors[index] = said.author
+                if (declaration := read_said(leaf)) is not None:
+                    self._authors[index] = declaration.author
         return leaves
 
     def finish(self) -> dict[int, str]:
@@ -52,7 +52,7 @@ class VoteFinder:
         return self._authors
 
 
-def judge_dates(copy: VerifiedCopy, epochs: Epochs, data: bytes | None, votes: dict[int, str]) -> Iterator[Fault]:
+def check_dates(copy: VerifiedCopy, epochs: Epochs, data: bytes | None, votes: dict[int, str]) -> Iterator[Fault]:
     """Compare the date list with the leaves, and verify each day's checkpoint. ``data`` is the list as served."""
     listed = None if data is None else DateList.decode(data)
     if listed is None or listed.encode() != data:
@@ -71,21 +71,21 @@ def judge_dates(copy: VerifiedCopy, epochs: Epochs, data: bytes | None, votes: d
         if size <= copy.size:
             policy, path = epochs.choose_policy(size, present), note_path(day)
             check = partial(check_note, path, size, copy.stated.origin, copy.trusted, policy, strict=True)
-            yield from _judge_file(copy, path, NOTE_BYTES_MAX, check, is_required=True)
+            yield from _check_file(copy, path, NOTE_BYTES_MAX, check, is_required=True)
         else:
             yield Fault("SITE-04", f"{DATES} has size {size} for {day}, and the checkpoint has size {copy.size}")
 
 
-def judge_epochs(copy: VerifiedCopy, epochs: Epochs) -> Iterator[Fault]:
-    """Verify the approved change and the transition proof of each ended epoch, where they are served (P10)."""
+def check_epochs(copy: VerifiedCopy, epochs: Epochs) -> Iterator[Fault]:
+    """Verify the approved reconfiguration and transition proof of each past epoch, if they are served (P10)."""
     for before, after in pairwise(epochs.tenures):
         check = partial(check_change, before, after)
-        yield from _judge_file(copy, change_path(before.epoch), MESSAGE_BYTES_MAX, check)
+        yield from _check_file(copy, change_path(before.epoch), MESSAGE_BYTES_MAX, check)
         check = partial(check_hand_over, copy.trusted, epochs, before, after)
-        yield from _judge_file(copy, hand_over_path(before.epoch), HANDOVER_BYTES_MAX, check)
+        yield from _check_file(copy, hand_over_path(before.epoch), HANDOVER_BYTES_MAX, check)
 
 
-def judge_witnessed(copy: VerifiedCopy) -> Iterator[Fault]:
+def check_witnessed(copy: VerifiedCopy) -> Iterator[Fault]:
     """Check that the witnessed checkpoint, if any, is of this log. Its witnesses are for an audit's trust policy."""
 
     def check(data: bytes) -> None:
@@ -93,10 +93,10 @@ def judge_witnessed(copy: VerifiedCopy) -> Iterator[Fault]:
         if size <= copy.size:
             check_note(WITNESSED, size, copy.stated.origin, copy.trusted, None, data)
 
-    return _judge_file(copy, WITNESSED, NOTE_BYTES_MAX, check)
+    return _check_file(copy, WITNESSED, NOTE_BYTES_MAX, check)
 
 
-def _judge_file(
+def _check_file(
     copy: VerifiedCopy, path: str, size_max: int, check: Callable[[bytes], None], *, is_required: bool = False
 ) -> Iterator[Fault]:
     data = copy.read(path, size_max=size_max)

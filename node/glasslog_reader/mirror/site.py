@@ -1,4 +1,4 @@
-"""Makes a mirror a site: the explorer's page, the policy and the search index (specs/mirror.md, P12)."""
+"""Turn a mirror into an explorer site by adding the page, trust policy and search index (specs/mirror.md, P12)."""
 
 from __future__ import annotations
 
@@ -20,7 +20,10 @@ from glasslog_reader.sources.tlog import TilesFolder
 
 @dataclass(frozen=True, slots=True)
 class SiteWish:
-    """Whether a mirror is to become a site; its ``copies``, unless they stay; the ``trusted`` policy file."""
+    """The options for a mirror's site: whether to create one, the log ``copies`` to list, and the user's policy file.
+
+    If ``copies`` is None, an existing site keeps its list.
+    """
 
     is_asked: bool = False
     copies: tuple[Copy, ...] | None = None
@@ -29,9 +32,9 @@ class SiteWish:
 
 @dataclass(frozen=True, slots=True)
 class Site:
-    """What a site has: the page's SHA-256, its copies, how many leaves are indexed, what validators last said of that.
+    """The state of a site: its page's SHA-256, listed copies, indexed leaves, and validators' index attestations.
 
-    ``has_own_policy``: the file ``policy`` is its user's, and was left as it is.
+    ``has_own_policy`` is true if the file ``policy`` is the user's own and was not overwritten.
     """
 
     page: bytes
@@ -54,34 +57,35 @@ class Site:
 
 
 def list_stated(statements: tuple[Stated, ...]) -> list[dict[str, object]]:
-    """Return validators' statements of the index as JSON has them."""
+    """Return validators' search index attestations as JSON objects."""
     return [
-        {"author": one.author, "index": one.index, "size": one.size, "sha256": one.digest.hex()} for one in statements
+        {"author": attested.author, "index": attested.index, "size": attested.size, "sha256": attested.digest.hex()}
+        for attested in statements
     ]
 
 
 def choose_copies(folder: LogFolder, wish: SiteWish) -> tuple[Copy, ...] | None:
-    """Return the copies of the site that a mirror is, or is to become; None where it is to be none.
+    """Return the log copies that the mirror's site should list; None if the mirror has and needs no site.
 
     Raises:
-        StoreError: SITE-02, another page is in the way; MIRROR-06.
+        StoreError: SITE-02, the folder has a different page; MIRROR-06.
     """
     page = folder.read(PAGE, PAGE_BYTES_MAX)
     network = None if page is None else find_network(page)
     if network is None and not wish.is_asked:
         return None
     if network is None and page is not None:
-        raise StoreError("SITE-02", f"{folder.path / PAGE} is another page than the explorer, or a damaged one")
+        raise StoreError("SITE-02", f"{folder.path / PAGE} is damaged, or is not the explorer")
     if wish.copies is not None:
         return wish.copies
     return () if network is None else network.copies
 
 
 def update_site(folder: LogFolder, copies: tuple[Copy, ...], trusted: Path | None, progress: Progress) -> Site:
-    """Bring the site up to the checkpoint that lies in the folder. The page comes first: it marks a site.
+    """Update the site to the folder's checkpoint. The page is written first, because it marks the folder as a site.
 
     Raises:
-        ProtocolError: MIRROR-01, a file of the mirror was damaged; EPOCH-01 or RULES-01, the log needs newer software.
+        ProtocolError: MIRROR-01, a file of the mirror is damaged; EPOCH-01 or RULES-01, the log needs newer software.
         StoreError: MIRROR-06.
     """
     copy = VerifiedCopy(TilesFolder(folder.path))
@@ -99,8 +103,15 @@ def update_site(folder: LogFolder, copies: tuple[Copy, ...], trusted: Path | Non
     if copy.size < SMALL:
         return Site(page, copies, is_own)
     indexed = update_index(folder.path, copy.size, copy.leaves, progress)
-    true = tuple([one for one in indexed.stated if _hash_list(folder, one.size) == one.digest])
-    return Site(page, copies, is_own, indexed.size, true, tuple([one for one in indexed.stated if one not in true]))
+    true = tuple([attested for attested in indexed.stated if _hash_list(folder, attested.size) == attested.digest])
+    return Site(
+        page,
+        copies,
+        is_own,
+        indexed.size,
+        true,
+        tuple([attested for attested in indexed.stated if attested not in true]),
+    )
 
 
 def _hash_list(folder: LogFolder, size: int) -> bytes:

@@ -1,7 +1,7 @@
-"""Bringing a mirror up to what a replica or another mirror publishes (specs/mirror.md, P1 to P12).
+"""Update a mirror from a node or another mirror (specs/mirror.md, P1 to P12).
 
-Everything is checked against the checkpoint's tree before it has its name, and the checkpoint is written last: whatever
-ends a run, what lies there is a whole earlier mirror with some verified files more.
+Every file is verified against the checkpoint before it gets its final name, and the checkpoint is written last. An
+interrupted sync therefore leaves a complete earlier mirror plus some verified files.
 """
 
 from __future__ import annotations
@@ -30,13 +30,13 @@ from glasslog_reader.sources.reader import SourceReader, read_published
 from glasslog_reader.sources.tlog import BUNDLE_BYTES_MAX
 
 CHECKPOINT = "checkpoint"
-_AHEAD = 16  # bundles asked for at once, over an address
-_AS_IT_IS = SiteWish()
+_AHEAD = 16  # entry bundles to prefetch
+_KEEP_SITE = SiteWish()
 
 
 @dataclass(frozen=True, slots=True)
 class Mirrored:
-    """What a run came to: the sizes before and after, files and bytes written, whether a policy confirmed it.
+    """The result of a sync: log sizes before and after, files and bytes written, and whether a policy confirmed it.
 
     The files of the ``site``'s search index are not counted.
     """
@@ -66,17 +66,18 @@ def sync_mirror(
     progress: Callable[[int, int], None],
     *,
     threads: int,
-    wish: SiteWish = _AS_IT_IS,
+    wish: SiteWish = _KEEP_SITE,
 ) -> Mirrored:
-    """Bring the mirror at ``path`` up to the upstream's checkpoint; ``progress`` is told leaves done, and how many.
+    """Update the mirror at ``path`` to the upstream's checkpoint, calling ``progress`` with leaves done and total.
 
     Raises:
-        MissingError: MIRROR-01 a file is missing or cut short; NOTE-nn, CHECKPOINT-nn there is no checkpoint.
-        UnconfirmedError: POLICY-nn, no quorum of the policy cosigned it.
-        ProtocolError: MIRROR-01 what is served is not of the checkpoint's tree; NOTE-05 a signature is false.
-        ForkedError: MIRROR-05 another history, whose note is kept.
-        StoreError: MIRROR-03 another log; MIRROR-04 older than the mirror; MIRROR-06, MIRROR-07, SITE-02 the folder.
-        OperatingError: SOURCE-03 nothing published; the upstream cannot be read.
+        MissingError: MIRROR-01, a file is missing or truncated; NOTE-nn or CHECKPOINT-nn, the checkpoint is malformed.
+        UnconfirmedError: POLICY-nn, the checkpoint lacks a quorum of the trust policy.
+        ProtocolError: MIRROR-01, a file does not match the checkpoint; NOTE-05, a signature is invalid.
+        ForkedError: MIRROR-05, the upstream has a different history; its checkpoint is saved.
+        StoreError: MIRROR-03, another log; MIRROR-04, older than the mirror; MIRROR-06, MIRROR-07 or SITE-02, a problem
+            with the folder.
+        OperatingError: SOURCE-03, nothing is published; or the upstream cannot be read.
     """
     folder = LogFolder(path)
     with folder.locked():
@@ -91,7 +92,7 @@ def sync_mirror(
         if old is not None:
             _require_same_log(folder, old, new)
             if trusted.prefix(old.size).root() != old.root:
-                assert old_note is not None, "it states the old checkpoint"
+                assert old_note is not None, "the old checkpoint was parsed from it"
                 raise _keep_fork(folder, upstream, policy, old_note, note)
         _copy(upstream, folder, trusted, before, progress, threads)
         names = list(_list_partials(new.size))
@@ -110,21 +111,21 @@ def sync_mirror(
 
 def _require_same_log(folder: LogFolder, old: Checkpoint, new: Checkpoint) -> None:
     if old.origin != new.origin:
-        fact = f"{folder.path} mirrors {old.origin}, this is {new.origin}"
+        fact = f"{folder.path} mirrors {old.origin}, but the source is {new.origin}"
         raise StoreError("MIRROR-03", fact)
     if old.size > new.size:
-        fact = f"the checkpoint there is of size {new.size}, the mirror of size {old.size}"
+        fact = f"the source's checkpoint has size {new.size}, but the mirror already has size {old.size}"
         raise StoreError("MIRROR-04", fact)
 
 
 def _keep_fork(
     folder: LogFolder, upstream: Upstream, policy: Policy | None, mirrored: bytes, published: bytes
 ) -> ForkedError:
-    """Keep the note of another history, and return what says so."""
+    """Save the checkpoint of a conflicting history, and return the error that reports the fork."""
     old, new = (Checkpoint.parse(Note.parse(note).text).size for note in (mirrored, published))
     kept = f"fork-{new}.note"
     folder.write(kept, published)
-    fact = f"the log there at size {new} does not begin with the one mirrored here at size {old}"
+    fact = f"the source's log at size {new} does not extend the mirrored log at size {old}"
     proven = policy is not None and all(_is_cosigned(note, policy) for note in (mirrored, published))
     return ForkedError("MIRROR-05", fact, (folder.path, folder.path / kept, upstream.label), proven=proven)
 
@@ -148,7 +149,7 @@ def _copy(
     size = trusted.size
     first = before // TILE_WIDTH
     with ThreadPoolExecutor(threads) as pool:
-        for index, future in _ask_ahead(pool, upstream, folder, size, first):
+        for index, future in _prefetch(pool, upstream, folder, size, first):
             width = tile_width(size, 0, index)
             expected = trusted.tile(0, index)
             kept, bundle = future.result()
@@ -164,21 +165,21 @@ def _copy(
                 _write_tile(folder, tile_path(level, index, width), trusted.tile(level, index))
 
 
-def _ask_ahead(
+def _prefetch(
     pool: ThreadPoolExecutor, upstream: Upstream, folder: LogFolder, size: int, first: int
 ) -> Iterator[tuple[int, Future[tuple[bytes | None, bytes | None]]]]:
-    """Yield bundles in order, each with what the folder has of it or else what is served; a few are asked for ahead."""
+    """Prefetch entry bundles and yield them in order, each as a future of (local copy, else upstream's copy)."""
 
     def fetch(index: int) -> tuple[bytes | None, bytes | None]:
         width = tile_width(size, 0, index)
         kept = folder.read(entries_path(index, width), BUNDLE_BYTES_MAX)
         return kept, None if kept is not None else upstream.entries(index, width)
 
-    wanted = iter(range(first, -(-size // TILE_WIDTH)))
-    waiting = [(index, pool.submit(fetch, index)) for index in islice(wanted, _AHEAD)]
+    remaining = iter(range(first, -(-size // TILE_WIDTH)))
+    waiting = [(index, pool.submit(fetch, index)) for index in islice(remaining, _AHEAD)]
     while waiting:
         yield waiting.pop(0)
-        waiting += [(index, pool.submit(fetch, index)) for index in islice(wanted, 1)]
+        waiting += [(index, pool.submit(fetch, index)) for index in islice(remaining, 1)]
 
 
 def _write_tile(folder: LogFolder, name: str, data: bytes) -> None:
@@ -187,7 +188,7 @@ def _write_tile(folder: LogFolder, name: str, data: bytes) -> None:
 
 
 def _list_partials(size: int) -> Iterator[str]:
-    """Yield the partial files of a size: its last bundle, and the last tile of each level."""
+    """Yield the partial files at a log size: the last entry bundle, and the last tile of each level."""
     if size % TILE_WIDTH:
         yield entries_path(size // TILE_WIDTH, size % TILE_WIDTH)
     for level in range((size.bit_length() + 7) // 8):

@@ -1,4 +1,4 @@
-"""A copy's leaves, each checked against its checkpoint's tree before anybody sees it (specs/mirror.md, P2)."""
+"""Read a copy of a log, verifying every leaf against the copy's checkpoint (specs/mirror.md, P2)."""
 
 from __future__ import annotations
 
@@ -15,11 +15,11 @@ from glasslog.tiles import entries_path, split_entries, split_whole, tile_width
 from glasslog_reader.sources.reader import SourceReader, read_published
 from glasslog_reader.sources.tlog import TlogSource
 
-_KEPT = 16  # bundles: a small range of the search index is read twice
+_KEPT = 16  # cached entry bundles: building a small range of the search index reads each twice
 
 
 def is_of(bundle: bytes, expected: bytes) -> bool:
-    """Say whether the leaves of an entry bundle have these hashes."""
+    """Return whether an entry bundle's leaves have the expected hashes."""
     try:
         return merkle.hash_leaves(split_entries(bundle)) == expected
     except ProtocolError:
@@ -27,26 +27,28 @@ def is_of(bundle: bytes, expected: bytes) -> bool:
 
 
 def require_entries(bundle: bytes | None, name: str, expected: bytes) -> bytes:
-    """Return the entry bundle of this name, whose leaves have to have these hashes.
+    """Return an entry bundle after checking its leaves against the expected hashes; ``name`` is for errors.
 
     Raises:
-        MissingError: MIRROR-01, it is missing or cut short.
-        ProofError: MIRROR-01, it has other leaves.
+        MissingError: MIRROR-01, the bundle is missing or truncated.
+        ProofError: MIRROR-01, it has different leaves.
     """
     if bundle is None:
         raise MissingError("MIRROR-01", f"{name} is missing")
     if not is_of(bundle, expected):
         if expected.startswith(merkle.hash_leaves(split_whole(bundle))):
             raise MissingError("MIRROR-01", f"{name} is cut short")
-        raise ProofError("MIRROR-01", f"{name} has entries that the checkpoint's tree has not")
+        raise ProofError("MIRROR-01", f"{name} has entries that are not in the checkpoint's tree")
     return bundle
 
 
 class VerifiedCopy(TlogSource):
-    """Reads a folder or an address. Whose checkpoint that is, is for the caller to judge.
+    """A log source whose leaves are verified against its checkpoint.
 
-    Raises, at once and whenever leaves are read:
-        ProtocolError: MIRROR-01, as ``require_entries``; NOTE-nn or CHECKPOINT-nn.
+    The caller verifies the checkpoint's signatures.
+
+    Raises:
+        ProtocolError: MIRROR-01, as ``require_entries``, also on later reads; NOTE-nn or CHECKPOINT-nn.
     """
 
     def __init__(self, source: TlogSource) -> None:
@@ -57,11 +59,11 @@ class VerifiedCopy(TlogSource):
         self.leaves = lru_cache(_KEPT)(self._split)
 
     def read(self, path: str, *, size_max: int) -> bytes | None:
-        """Return a file as it is served; the checkpoint stays the one that was read first."""
+        """Return a file as served, except that the checkpoint stays the one that was read first."""
         return self.note if path == "checkpoint" else self._source.read(path, size_max=size_max)
 
     def entries(self, index: int, width: int) -> bytes:
-        """Return an entry bundle, as wide as the checkpoint makes it."""
+        """Return a verified entry bundle."""
         found = self._source.entries(index, width)
         return require_entries(found, entries_path(index, width), self.trusted.tile(0, index))
 
@@ -69,10 +71,10 @@ class VerifiedCopy(TlogSource):
         return split_entries(self.entries(bundle, tile_width(self.size, 0, bundle)))
 
     def read_epochs(self) -> tuple[Genesis, Tenures]:
-        """Return how the log was founded, and all its epochs.
+        """Return the log's genesis and all its epochs.
 
         Raises:
-            ProtocolError: GENESIS-nn, it is no log of ours; EPOCH-01 or RULES-01, only newer software reads it.
+            ProtocolError: GENESIS-nn, it is not a glasslog log; EPOCH-01 or RULES-01, it needs newer software.
         """
         reader = SourceReader(self)
         founding = [reader.entry(0) or b""]

@@ -1,1 +1,1 @@
-"""Reports as files: bundles to make them again from, pages, print, and the examiner's signature (specs/report.md)."""
+"""Write audit reports as files: reproducible bundles, HTML, PDF and the examiner's signature (specs/report.md)."""

@@ -1,9 +1,8 @@
-"""Report bundles: all that a report was made from, as one file, from which anybody makes it again (G2, G4, G10).
+"""Write and read report bundles: zip files with all the inputs needed to reproduce a report (G2, G4, G10).
 
-A zip of stored members, none compressed, with one date, in one order: ``manifest.json``, ``policy``, ``reply``, then
-the published log in the layout of C2SP tlog-tiles, what a comparison reads of each other copy below ``against/N/`` in
-the same layout, and ``report.json`` last. What does not have exactly this form is refused before anything is read from
-it, so no member can grow, hide, or stand for another.
+The files are uncompressed, have a fixed date, and come in this order: ``manifest.json``, ``policy``, ``reply``, the
+published log in C2SP tlog-tiles layout, the compared parts of other copies under ``against/N/``, and ``report.json``.
+Any other form is refused before reading, which rules out zip bombs and hidden or duplicate files.
 """
 
 from __future__ import annotations
@@ -49,7 +48,7 @@ _MEMBER = re.compile(
     r"manifest\.json|policy|reply|report\.json|(?:against/[0-9]{1,2}/)?"
     r"(?:checkpoint|tile/(?:entries|[0-5])(?:/x[0-9]{3}){0,4}/[0-9]{3}(?:\.p/[0-9]{1,3})?)"
 )
-# What zipfile raises of a file that is not as it should be; RuntimeError where it is encrypted or of another version.
+# The exceptions that zipfile raises for a damaged file; RuntimeError for encryption or an unsupported version.
 _DAMAGE = (zipfile.BadZipFile, RuntimeError, OSError, EOFError, ValueError, struct.error)
 _DATE = (1980, 1, 1, 0, 0, 0)
 _END, _END64, _LOCATOR = 22, 56, 20
@@ -57,7 +56,7 @@ _END, _END64, _LOCATOR = 22, 56, 20
 
 @dataclass(frozen=True, slots=True)
 class ReportBundle:
-    """An opened bundle. ``report`` is the JSON it was made with, None where its maker did not finish it.
+    """An opened report bundle. ``report`` is its stored JSON, or None if the bundle is unfinished.
 
     ``others`` are the copies that the log is compared with.
     """
@@ -69,13 +68,13 @@ class ReportBundle:
 
 
 def _refuse(path: Path | str, fact: str) -> OperatingError:
-    return OperatingError("REPORT-03", f"{path} is no report bundle: {fact}")
+    return OperatingError("REPORT-03", f"{path} is not a report bundle: {fact}")
 
 
 def name_copies(copies: Sequence[tuple[bytes | None, Source | None]]) -> tuple[Side, ...]:
-    """Return other copies of a log as a report names them: not by a path or an address, which say nothing elsewhere.
+    """Label other copies of a log by number, because their paths and URLs mean nothing to a report's readers.
 
-    Each is its signed note and, where it has one and more than that was given, its published log.
+    Each copy is given as its signed checkpoint and, if available, its published log.
     """
     names = ["the other copy"] if len(copies) == 1 else [f"other copy {number + 1}" for number in range(len(copies))]
     return tuple(
@@ -87,9 +86,9 @@ def name_copies(copies: Sequence[tuple[bytes | None, Source | None]]) -> tuple[S
 
 
 def examine(log: Source, order: Order, others: Sequence[Side] = ()) -> ReportDocument:
-    """Audit a published log under an order's policy, compare it with other copies, and return the report.
+    """Audit a published log, compare it with other copies, and return the report.
 
-    Raises what ``log`` raises where it cannot be read.
+    Read errors of ``log`` propagate.
     """
     with open_auditor() as auditor:
         claims = auditor.claims()
@@ -103,9 +102,9 @@ def examine(log: Source, order: Order, others: Sequence[Side] = ()) -> ReportDoc
 
 
 class PublishedLog:
-    """A replica as everybody can have it: its published log, without a node's archive (G2).
+    """A view of a log source that has only its published leaves, without a node's archive (G2).
 
-    These are the first leaves of another source: as many as its checkpoint says, or all where none can be read.
+    If the checkpoint is unreadable, it has all the source's leaves.
     """
 
     def __init__(self, source: Source) -> None:
@@ -115,17 +114,17 @@ class PublishedLog:
         self.size = min(source.size, _stated_size(self._note, source.size))
 
     def checkpoint(self) -> bytes | None:
-        """Return the published signed note."""
+        """Return the published signed checkpoint."""
         return self._note
 
     def runs(self, start: int = 0) -> Iterator[LeafRun]:
-        """Yield the leaves in whole entry bundles; what cannot be told apart comes as it is, and last."""
+        """Yield the leaves in whole entry bundles. Data that cannot be split into leaves comes last, unchanged."""
         first = start - start % TILE_WIDTH
         return self._bundles(first) if first == 0 or first <= self._last else iter(())
 
     @cached_property
     def _last(self) -> int:
-        """Where the last run begins: nobody reads behind what cannot be told apart."""
+        """The first index of the last entry bundle; nothing after undecodable data is read."""
         return max((run.first_index for run in self._bundles()), default=0)
 
     def _bundles(self, first: int = 0) -> Iterator[LeafRun]:
@@ -147,25 +146,25 @@ class PublishedLog:
             yield LeafRun(first, join_entries(rest))
 
     def tile(self, level: int, index: int, width: int) -> bytes | None:
-        """Return a tile of the published tree: what the source holds of it, in however wide a tile."""
+        """Return a tile of the published tree, truncating the source's tile if that is wider."""
         stored = tile_width(self._source.size, level, index)
         found = self._source.tile(level, index, max(width, stored))
         return None if found is None else found[: width * HASH_BYTES]
 
-    def approved(self, epoch: int) -> bytes | None:  # noqa: ARG002 - as others have it
-        """Nothing but the log."""
+    def approved(self, epoch: int) -> bytes | None:  # noqa: ARG002 - part of the Source interface
+        """Return None: approvals are not part of the published log."""
         return None
 
     def archive(self) -> Archive | None:
-        """Nothing but the log."""
+        """Return None: a published log has no archive."""
         return None
 
 
 class OtherCopy(PublishedLog):
-    """Another copy of a log, which is read from where it is asked for: a bundle has no more of it than was read."""
+    """A compared copy of a log that can be read from any index, since a bundle has only the parts that were read."""
 
     def runs(self, start: int = 0) -> Iterator[LeafRun]:
-        """Yield the leaves as every published log does."""
+        """Yield the entry bundles from the one that contains leaf ``start``."""
         return self._bundles(start - start % TILE_WIDTH)
 
 
@@ -175,16 +174,16 @@ def _stated_size(note: bytes | None, size: int) -> int:
     try:
         return Checkpoint.parse(Note.parse(note).text).size
     except ProtocolError:
-        return size  # the audit says why
+        return size  # the audit reports the malformed checkpoint
 
 
 # --- writing ----------------------------------------------------------------------------------------
 
 
 def write_bundle(file: BinaryIO, order: Order, source: Source, others: Sequence[Side] = ()) -> None:
-    """Write a bundle of an order, a replica's published log, and what is needed to compare it with ``others``.
+    """Write a bundle with a report's inputs, the published log, and the parts of ``others`` that a comparison reads.
 
-    ``add_report`` finishes it. Raises what ``source`` and the others raise where they cannot be read.
+    ``add_report`` completes the bundle. Read errors of the sources propagate.
     """
     log = PublishedLog(source)
     with zipfile.ZipFile(file, "w", zipfile.ZIP_STORED) as out:
@@ -209,20 +208,20 @@ def write_bundle(file: BinaryIO, order: Order, source: Source, others: Sequence[
 
 
 def _write_others(out: zipfile.ZipFile, order: Order, log: Source, others: Sequence[Side]) -> None:
-    """Put the other copies' notes, and whatever a comparison reads of their logs: a few tiles, not all of them."""
+    """Add the other copies' checkpoints, and only those tiles and entries that the comparison reads."""
     read: list[Side] = []
     for number, side in enumerate(others, 1):
         folder = f"against/{number}/"
         if side.note is not None:
             _put(out, f"{folder}checkpoint", side.note)
-        source = None if side.source is None else _ReadLog(side.source, out, folder)
+        source = None if side.source is None else _RecordingLog(side.source, out, folder)
         read.append(Side(side.label, side.note, source))
     if read:
         audit_against(Report(log.label), log, read, read_policy(order.policy))
 
 
-class _ReadLog(OtherCopy):
-    """A log that puts everything that is read of it into a bundle, once."""
+class _RecordingLog(OtherCopy):
+    """A log copy that writes every file that is read from it into a bundle, once."""
 
     def __init__(self, log: Source, out: zipfile.ZipFile, folder: str) -> None:
         super().__init__(log)
@@ -252,7 +251,7 @@ def _run_path(run: LeafRun, size: int) -> str:
 
 
 def add_report(file: BinaryIO, report: bytes) -> None:
-    """Put the report's JSON behind all else."""
+    """Append the report's JSON to a bundle."""
     with zipfile.ZipFile(file, "a", zipfile.ZIP_STORED) as out:
         _put(out, "report.json", report)
 
@@ -293,21 +292,21 @@ def _encode_manifest(order: Order, others: Sequence[str | None]) -> bytes:
 
 @contextmanager
 def open_bundle(path: Path) -> Generator[ReportBundle]:
-    """Open a bundle; its log is read as it is asked for.
+    """Open a report bundle, whose log is then read lazily.
 
     Raises:
-        OperatingError: FILE-01, it cannot be read; REPORT-03, it is not a bundle.
+        OperatingError: FILE-01, the file cannot be read; REPORT-03, it is not a bundle.
     """
     with ExitStack() as stack:
         try:
             members = stack.enter_context(_open_zip(path, stack.enter_context(path.open("rb"))))
-        except OSError as error:  # one without a name too: a pipe has no end to begin from
+        except OSError as error:  # also for a pipe, since a zip file is read from its end
             raise cannot_read(path, error) from error
         yield _read(path, members)
 
 
 def _open_zip(path: Path, file: BinaryIO) -> zipfile.ZipFile:
-    """Open the zip, once its directory is known to be of a size that memory bears and of the one form."""
+    """Open the zip file after checking its directory's size, and refuse any unexpected or compressed file in it."""
     _check_directory(path, file)
     try:
         members = zipfile.ZipFile(file)
@@ -317,7 +316,7 @@ def _open_zip(path: Path, file: BinaryIO) -> zipfile.ZipFile:
     for info in members.infolist():
         name = info.filename
         if not _MEMBER.fullmatch(name):
-            raise _refuse(path, f"it has a member {name[:80]!r}, which none has")
+            raise _refuse(path, f"it contains an unexpected file {name[:80]!r}")
         if name in seen:
             raise _refuse(path, f"it has {name} twice")
         seen.add(name)
@@ -332,15 +331,15 @@ def _check_directory(path: Path, file: BinaryIO) -> None:
     tail = file.read()
     end = tail[-_END:]
     if len(end) < _END or not end.startswith(b"PK\5\6") or end[-2:] != b"\0\0":
-        raise _refuse(path, "it does not end as one, and may have been cut off")
+        raise _refuse(path, "it has no zip end record, and may have been cut off")
     count, directory = struct.unpack_from("<HI", end, 10)
     if count == 0xFFFF or directory == 0xFFFFFFFF:
         whole = tail[: -_END - _LOCATOR]
         if len(whole) < _END64 or not whole.startswith(b"PK\6\6"):
-            raise _refuse(path, "its directory is not where it should be")
+            raise _refuse(path, "its zip64 directory is missing")
         count, directory = struct.unpack_from("<QQ", whole, 32)
     if count > MEMBERS_MAX or directory > _DIRECTORY_BYTES_MAX:
-        raise _refuse(path, f"it has {count} members in a directory of {directory} bytes, more than is read")
+        raise _refuse(path, f"its directory of {count} files and {directory} bytes is too large")
 
 
 def _read_member(path: Path, members: zipfile.ZipFile, name: str, size_max: int) -> bytes | None:
@@ -349,7 +348,7 @@ def _read_member(path: Path, members: zipfile.ZipFile, name: str, size_max: int)
     except KeyError:
         return None
     if info.file_size > size_max:
-        raise _refuse(path, f"{name} has {info.file_size} bytes, at most {size_max} are read")
+        raise _refuse(path, f"{name} has {info.file_size} bytes, and the limit is {size_max}")
     try:
         return members.read(info)
     except _DAMAGE as e:
@@ -365,11 +364,11 @@ def _read(path: Path, members: zipfile.ZipFile) -> ReportBundle:
     try:
         order, notes = _decode_manifest(manifest, policy, reply)
     except (ValueError, TypeError, KeyError, RecursionError) as e:
-        raise _refuse(path, f"its manifest is not of the form ({str(e)[:80]})") from e
+        raise _refuse(path, f"its manifest is malformed ({str(e)[:80]})") from e
     try:
         read_policy(policy)
     except ProtocolError as e:
-        raise _refuse(path, f"its policy is none ({e.code} {e.fact})") from e
+        raise _refuse(path, f"its trust policy is invalid ({e.code} {e.fact})") from e
     copies: list[tuple[bytes | None, Source]] = []
     for number, digest in enumerate(notes, 1):
         folder = f"against/{number}/"
@@ -382,38 +381,38 @@ def _read(path: Path, members: zipfile.ZipFile) -> ReportBundle:
 
 
 def _decode_manifest(manifest: bytes, policy: bytes, reply: bytes | None) -> tuple[Order, list[str | None]]:
-    """Return the order, and the SHA-256 of the signed note of each other copy, None for one without."""
+    """Return the report's inputs, and the SHA-256 of each other copy's signed checkpoint (None if it has none)."""
     value = json.loads(manifest)
     if not isinstance(value, dict):
         raise TypeError("not an object")
-    told = cast("dict[str, object]", value)
-    model = told["model"]
+    fields = cast("dict[str, object]", value)
+    model = fields["model"]
     order = Order(
-        question=_text(told["question"]),
-        scope=_text(told["scope"]),
+        question=_text(fields["question"]),
+        scope=_text(fields["scope"]),
         policy=policy,
-        policy_source=_text(told["policy_source"]),
+        policy_source=_text(fields["policy_source"]),
         model=None if model is None else _digest(model),
-        examiners=tuple([_text(one) for one in _list(told["examiners"])]),
-        keys=tuple([SigningKey(*[_text(one) for one in _list(key, 3)]) for key in _list(told["keys"])]),
-        finished=_text(told["finished"]),
-        software=Software(*[_text(one) for one in _list(told["software"], 3)]),
+        examiners=tuple([_text(item) for item in _list(fields["examiners"])]),
+        keys=tuple([SigningKey(*[_text(item) for item in _list(key, 3)]) for key in _list(fields["keys"])]),
+        finished=_text(fields["finished"]),
+        software=Software(*[_text(item) for item in _list(fields["software"], 3)]),
         reply=reply,
-        publisher=_text(told["publisher"]) if "publisher" in told else None,
+        publisher=_text(fields["publisher"]) if "publisher" in fields else None,
     )
     if reply is not None:
         reply.decode()
-    notes = [None if one is None else _text(one) for one in _list(told.get("against_sha256", []))]
+    notes = [None if item is None else _text(item) for item in _list(fields.get("against_sha256", []))]
     if len(notes) > COPIES_MAX:
-        raise ValueError("more copies than are compared")
+        raise ValueError("too many other copies")
     if _encode_manifest(order, notes) != manifest:
-        raise ValueError("it is spelt otherwise, or policy or reply are not those that it names")
+        raise ValueError("it is not canonical, or does not match the policy or reply")
     return order, notes
 
 
 def _text(value: object) -> str:
     if not isinstance(value, str) or len(value) > TEXT_MAX:
-        raise TypeError("a text is none, or too long")
+        raise TypeError("a text field has the wrong type or is too long")
     value.encode()
     return value
 
@@ -421,21 +420,21 @@ def _text(value: object) -> str:
 def _digest(value: object) -> bytes:
     digest = bytes.fromhex(_text(value))
     if len(digest) != 32:
-        raise ValueError("a content root has 32 bytes")
+        raise ValueError("a content root is not 32 bytes long")
     return digest
 
 
 def _list(value: object, length: int | None = None) -> list[object]:
     if not isinstance(value, list):
-        raise TypeError("a list is none")
+        raise TypeError("a list field has the wrong type")
     items = cast("list[object]", value)
     if len(items) > 64 or (length is not None and len(items) != length):
-        raise ValueError("a list is not as long as it should be")
+        raise ValueError("a list has the wrong length")
     return items
 
 
 class BundledLog(TlogSource):
-    """A log inside a bundle, below ``folder``."""
+    """A log stored in a report bundle under ``folder``."""
 
     def __init__(self, path: Path, members: zipfile.ZipFile, folder: str = "") -> None:
         self.label = str(path)
@@ -445,18 +444,18 @@ class BundledLog(TlogSource):
 
     @property
     def size(self) -> int:
-        """The published size; without a checkpoint that can be read, as many leaves as lie there."""
+        """The published size; if the checkpoint is unreadable, the number of leaves in the bundle."""
         if self._size:
             return self._size
         names = [info.filename for info in self._members.infolist()]
-        widths = [one.partition(".p/")[2] for one in names if one.startswith(f"{self._folder}tile/entries/")]
+        widths = [name.partition(".p/")[2] for name in names if name.startswith(f"{self._folder}tile/entries/")]
         return sum(int(width or TILE_WIDTH) for width in widths)
 
     def read(self, path: str, *, size_max: int) -> bytes | None:
-        """Return a member's bytes.
+        """Return a file from the bundle.
 
         Raises:
-            OperatingError: REPORT-03, it is damaged or too large.
+            OperatingError: REPORT-03, the file is damaged or too large.
         """
         limit = NOTE_BYTES_MAX if path == "checkpoint" else size_max
         return _read_member(self._path, self._members, self._folder + path, limit)

@@ -1,4 +1,4 @@
-"""In which direction text is read: other people's stands in its own within our sentences (UAX 9, by fpdf2)."""
+"""Resolve text direction, so that right-to-left names keep their order inside English sentences (UAX 9)."""
 
 from __future__ import annotations
 
@@ -19,14 +19,14 @@ _ROW_MAX = 200
 
 
 def set_apart(text: str) -> str:
-    """Return text that keeps its own direction within ours; what is read from the left alone is left as it is."""
+    """Wrap text in Unicode directional isolates if it contains right-to-left letters."""
     return f"{_ISOLATE}{text}{_END}" if any(_STRONG.get(unicodedata.bidirectional(c)) for c in text) else text
 
 
 def find_direction(text: str) -> int:
-    """Return 1 where most letters of a paragraph are read from the right: of ours, or else of what is set apart.
+    """Return 1 if most of a paragraph's letters are right-to-left, counting isolated text only if there is no other.
 
-    The first letter, by which pages go, would turn a sentence of ours that begins with somebody's name.
+    The usual rule, by the first letter, would reverse an English sentence that begins with a right-to-left name.
     """
     for candidate in (_APART.sub("", text), text):
         letters = Counter(_STRONG.get(unicodedata.bidirectional(character)) for character in candidate)
@@ -36,15 +36,15 @@ def find_direction(text: str) -> int:
 
 
 def find_levels(text: str) -> tuple[str, list[int]]:
-    """Return a paragraph without its isolates, and each character's level: odd is read from the right."""
+    """Return a paragraph without its isolates, and each character's embedding level (odd: right-to-left)."""
     base = TextDirection.RTL if find_direction(text) else TextDirection.LTR
-    read = [one for part in _split(text) for one in BidiParagraph(part, base, preserve_bn_chars=True)
-            .get_characters_with_embedding_level() if one.character not in ISOLATES]  # fmt: skip
-    return "".join(one.character for one in read), [one.embedding_level for one in read]
+    read = [letter for part in _split(text) for letter in BidiParagraph(part, base, preserve_bn_chars=True)
+            .get_characters_with_embedding_level() if letter.character not in ISOLATES]  # fmt: skip
+    return "".join(letter.character for letter in read), [letter.embedding_level for letter in read]
 
 
 def _split(text: str) -> Iterator[str]:
-    """Cut a paragraph where very much without a direction stands in a row: fpdf2 goes through that by recursion."""
+    """Split a paragraph inside long runs of neutral characters, which would overflow fpdf2's recursion."""
     start = row = 0
     for at, character in enumerate(text):
         row = 0 if unicodedata.bidirectional(character) in _DIRECTED else row + 1
@@ -55,7 +55,7 @@ def _split(text: str) -> Iterator[str]:
 
 
 def order_runs(levels: list[int]) -> list[int]:
-    """Return the places of a line's runs, given by their levels, from left to right (rule L2)."""
+    """Return the left-to-right order of a line's runs, given their embedding levels (UAX 9, rule L2)."""
     order = list(range(len(levels)))
     for level in range(max(levels, default=0), 0, -1):
         turned = list[int]()

@@ -1,4 +1,4 @@
-"""Fonts for letters that our own lacks: taken from the files that somebody names, or found on this machine (G9)."""
+"""Subset the user's fonts for PDF reports, and suggest installed fonts for missing characters (G9)."""
 
 from __future__ import annotations
 
@@ -23,15 +23,15 @@ _TABLES = frozenset((
     "cmap", "head", "hhea", "hmtx", "maxp", "name", "OS/2", "post", "glyf", "loca", "CFF ", "CFF2", "GDEF", "GSUB",
     "GPOS", "fvar", "avar", "gvar", "HVAR", "MVAR", "STAT",
 ))  # fmt: skip
-_FONTS_MAX = 8  # that a next step names
-_WEIGHT = 400  # what a font of many weights is printed in
-_BOLD = 600  # from here on a font is bold
+_FONTS_MAX = 8  # the most fonts that an error message suggests
+_WEIGHT = 400  # the weight at which a variable font is instantiated
+_BOLD = 600  # the lowest weight that counts as bold
 _FOLDERS = (
     "~/.local/share/fonts", "~/.fonts", "/usr/local/share/fonts", "/usr/share/fonts", "~/Library/Fonts",
     "/Library/Fonts", "/System/Library/Fonts",
 )  # fmt: skip
 
-# Of most scripts, the free font is called Noto Sans and the script's name.
+# Free fonts for the scripts whose font is not simply "Noto Sans <script>".
 _FREE = {
     "Hani": "Noto Sans CJK SC", "Hira": "Noto Sans CJK JP", "Kana": "Noto Sans CJK JP", "Hang": "Noto Sans CJK KR",
     "Bopo": "Noto Sans CJK TC", "Arab": "Noto Naskh Arabic", "Tibt": "Noto Serif Tibetan",
@@ -39,11 +39,11 @@ _FREE = {
     **dict.fromkeys(("Zinh", "Zzzz", "Latn", "Grek", "Cyrl"), "Noto Sans"),
 }  # fmt: skip
 _SPOKEN = {"Hani": "Chinese", "Hira": "Japanese", "Zyyy": "signs", "Zinh": "marks", "Zzzz": "of no known script"}
-_SHARED = {"Zyyy", "Zinh", "Zzzz"}  # signs and marks of many scripts, which fonts for these have, too
+_SHARED = {"Zyyy", "Zinh", "Zzzz"}  # scripts of shared symbols and marks, which other scripts' fonts include
 
 
 class Face(NamedTuple):
-    """One font of a file that can be printed with: what it has, and whether it is bold."""
+    """An embeddable font file, with the code points that it covers and whether it is bold."""
 
     path: Path
     letters: frozenset[int]
@@ -51,11 +51,11 @@ class Face(NamedTuple):
 
 
 def cut_font(path: Path, letters: Iterable[int], target: Path) -> Face:
-    """Write a font with these letters alone, which embeds fast and small. Of a collection, it is the first one.
+    """Write a subset of a font with only these code points. For a font collection, use its first font.
 
     Raises:
-        OSError: it cannot be read.
-        OperatingError: REPORT-10, the file is no font, or none that can be embedded; with the cause.
+        OSError: the file cannot be read.
+        OperatingError: REPORT-10, the file is not a font, or cannot be embedded.
     """
     with path.open("rb") as file:
         beginning = file.read(4)
@@ -63,7 +63,7 @@ def cut_font(path: Path, letters: Iterable[int], target: Path) -> Face:
         raise _unusable(path, "it is not a TrueType or OpenType font")
     try:
         with TTFont(path, fontNumber=0, lazy=True, recalcTimestamp=False) as font:
-            cause = _find_hindrance(font)
+            cause = _find_embedding_problem(font)
             if cause is None:
                 weight = int(font["OS/2"].usWeightClass)
                 _cut(font, letters)
@@ -75,11 +75,11 @@ def cut_font(path: Path, letters: Iterable[int], target: Path) -> Face:
 
 
 def _unusable(path: Path, cause: str) -> OperatingError:
-    return OperatingError("REPORT-10", f"{path} cannot be printed with: {cause}")
+    return OperatingError("REPORT-10", f"{path} cannot be used as a font: {cause}")
 
 
-def _find_hindrance(font: Any) -> str | None:  # noqa: ANN401 - fontTools publishes no types
-    """Return why a font cannot be embedded, if so: bits 1, 8 and 9 of its fsType are its maker's word on that."""
+def _find_embedding_problem(font: Any) -> str | None:  # noqa: ANN401 - fontTools publishes no types
+    """Return why a font cannot be embedded, if so. Bits 1, 8 and 9 of its fsType are the vendor's restrictions."""
     allowed = int(font["OS/2"].fsType)
     if allowed & 0xF == 2:
         return "its maker does not allow embedding (OS/2 fsType)"
@@ -102,32 +102,32 @@ def _cut(font: Any, letters: Iterable[int]) -> None:  # noqa: ANN401 - fontTools
         font["OS/2"].usWeightClass = _WEIGHT
 
 
-# --- what is missing --------------------------------------------------------------------------------
+# --- missing characters ---
 
 
 def describe_missing(missing: Iterable[str]) -> OperatingError:
-    """Return REPORT-09: letters that no font had, by script, and fonts that have them: of this machine, or by name."""
+    """Return the error REPORT-09, which counts the unprintable characters by script and suggests fonts."""
     letters = {letter: unicodedata.script(letter) for letter in missing}
     if {"Hira", "Kana"} & set(letters.values()):
         letters = {letter: "Hira" if script in ("Hani", "Kana") else script for letter, script in letters.items()}
     counts = Counter(_SPOKEN.get(script) or unicodedata.script_name(script) for script in letters.values())
-    kinds = ", ".join(f"{count} {name}" for name, count in sorted(counts.items(), key=lambda one: (-one[1], one[0])))
+    kinds = ", ".join(f"{count} {name}" for name, count in sorted(counts.items(), key=lambda pair: (-pair[1], pair[0])))
     many = (
-        ("letters stand in the PDF as code points", "them")
+        ("letters appear in the PDF as code points", "them")
         if len(letters) > 1
-        else ("letter stands in the PDF as a code point", "it")
+        else ("letter appears in the PDF as a code point", "it")
     )
     fact = f"{len(letters)} {many[0]}, as none of its fonts has {many[1]}: {kinds}"
     return OperatingError("REPORT-09", fact, _find_step(letters))
 
 
 def _find_step(letters: Mapping[str, str]) -> str:
-    """Return what to do about missing letters, given with their scripts."""
+    """Return the next step for missing characters, given as a map from character to script."""
     found, left = find_fonts(letters, {_name_font(script) for script in letters.values()})
     steps = list[str]()
     if found:
         options = shlex.join(word for path in found for word in ("--font", path))
-        steps.append(f"give the same command again, and with it {options}")
+        steps.append(f"repeat the command with {options}")
     if left:
         scripts = {letters[letter] for letter in left}
         names = sorted({_name_font(script) for script in scripts - _SHARED or scripts})
@@ -136,11 +136,11 @@ def _find_step(letters: Mapping[str, str]) -> str:
     return "; ".join(steps)
 
 
-def find_fonts(letters: Iterable[str], wanted: Iterable[str]) -> tuple[list[str], set[str]]:
-    """Return the few fonts of this machine that have the most of these letters, and the letters that none has."""
+def find_fonts(letters: Iterable[str], preferred: Iterable[str]) -> tuple[list[str], set[str]]:
+    """Return a few installed fonts that cover the most of these characters, and the characters still uncovered."""
     left, found = {ord(letter) for letter in letters}, list[str]()
     having = {path: has for path in _list_installed() if (has := left.intersection(_read_letters(path)))}
-    names = [name.replace(" ", "").lower() for name in wanted]
+    names = [name.replace(" ", "").lower() for name in preferred]
 
     def rate(path: Path) -> tuple[int, bool, bool, str]:
         family, _, style = path.stem.partition("-")
@@ -157,7 +157,7 @@ def find_fonts(letters: Iterable[str], wanted: Iterable[str]) -> tuple[list[str]
 
 
 def _read_letters(path: Path) -> Iterable[int]:
-    """Return what a font has, by HarfBuzz: it reads hundreds of fonts while fontTools reads one."""
+    """Return a font's code points, using HarfBuzz, which is hundreds of times faster here than fontTools."""
     uharfbuzz: Any = import_module("uharfbuzz")  # publishes no types
 
     try:
@@ -175,7 +175,7 @@ def _list_installed() -> Iterator[Path]:
 def _can_be_embedded(path: Path) -> bool:
     try:
         with TTFont(path, fontNumber=0, lazy=True) as font:
-            return _find_hindrance(font) is None
+            return _find_embedding_problem(font) is None
     except Exception:  # noqa: BLE001 - a damaged table can make fontTools raise anything
         return False
 

@@ -1,9 +1,8 @@
-"""Other people's text made harmless to read: what a page or print shows of it (G9).
+"""Make untrusted text safe to display in HTML and PDF reports (G9).
 
-Whatever moves, hides or reorders other text is shown as its code point: controls, line ends in names, directional
-marks, characters without width. Those stay that the letters around them are written with: joiners in scripts that join
-or have conjuncts, word ends in scripts without spaces, the variant of a Chinese letter or a symbol. Marks that pile up
-on one letter are cut off at four.
+Characters that move, hide or reorder text are shown as code points: controls, line breaks in names, directional marks
+and zero-width characters. Joiners, word separators and variation selectors stay where their script needs them. At most
+four combining marks are kept on one letter.
 """
 
 from __future__ import annotations
@@ -17,8 +16,8 @@ _JOINERS = "\u200c\u200d"
 _WORD_END = "\u200b"
 _VARIANTS = frozenset(map(chr, (*range(0xFE00, 0xFE10), *range(0xE0100, 0xE01F0))))
 UNSEEN = _VARIANTS.union(_JOINERS, _WORD_END)
-"""What has no width and may stay, where it belongs."""
-_BLANK = frozenset("\u034f\u115f\u1160\u17b4\u17b5\u3164\uffa0\u2800")  # letters and marks that nobody sees
+"""Zero-width characters that are kept where their script needs them."""
+_BLANK = frozenset("\u034f\u115f\u1160\u17b4\u17b5\u3164\uffa0\u2800")  # letters and marks that render as blank
 
 # First words of the letters' names in Unicode.
 _JOINING = frozenset((
@@ -30,23 +29,23 @@ _UNSPACED = frozenset(("THAI", "LAO", "KHMER", "MYANMAR", "TIBETAN", "BALINESE",
 
 
 def show(text: object, most: int = SHOWN_MAX) -> str:
-    """Return text for one line of a page, cut where it is long and saying so."""
-    whole = str(text)
-    if len(whole) <= most:
-        return "".join(_visible(whole))
-    digest = sha256(whole.encode("utf-8", "surrogatepass")).hexdigest()[:16]
-    left = len(whole) - most
-    return "".join(_visible(whole[:most])) + f" … ({left} more characters in the JSON; sha256 of all: {digest}…)"
+    """Return untrusted text as one safe line, truncated with a notice if it is longer than ``most``."""
+    full = str(text)
+    if len(full) <= most:
+        return "".join(_visible(full))
+    digest = sha256(full.encode("utf-8", "surrogatepass")).hexdigest()[:16]
+    left = len(full) - most
+    return "".join(_visible(full[:most])) + f" … ({left} more characters in the JSON; sha256 of all: {digest}…)"
 
 
 def show_lines(text: str) -> list[str]:
-    """Return a longer text by its lines, none of it cut."""
+    """Return untrusted text as safe lines, without truncation."""
     plain = text.removeprefix("\ufeff").replace("\r\n", "\n").removesuffix("\n")
     return ["".join(_visible(line)) for line in plain.split("\n")]
 
 
 def leans(character: str) -> bool:
-    """Whether a character belongs to the letter before it: a mark, or what has no width."""
+    """Return whether a character attaches to the preceding letter: a combining mark or a zero-width character."""
     return character in UNSEEN or unicodedata.category(character) in ("Mn", "Mc", "Me")
 
 
@@ -64,7 +63,7 @@ def _visible(text: str) -> list[str]:
 
 
 def _belongs(character: str, before: str, after: str) -> bool:
-    """Whether what has no width belongs between these two, by the orthography of their script."""
+    """Return whether a zero-width character is legitimate between these two characters in their script."""
     if character in _VARIANTS:
         return _name_script(before) == "CJK" or (character < "\uffff" and unicodedata.category(before or " ") == "So")
     scripts = _JOINING if character in _JOINERS else _UNSPACED
@@ -72,5 +71,5 @@ def _belongs(character: str, before: str, after: str) -> bool:
 
 
 def _name_script(letter: str) -> str:
-    """Return the first word of a letter's or mark's name, which is its script's; of anything else nothing."""
+    """Return the script of a letter or mark, as the first word of its Unicode name; empty for other characters."""
     return unicodedata.name(letter, " ").split(" ")[0] if letter and unicodedata.category(letter)[0] in "LM" else ""

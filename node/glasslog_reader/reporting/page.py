@@ -1,4 +1,4 @@
-"""The report as one HTML file: no script, nothing fetched, everything escaped (G9)."""
+"""Render a report as a single HTML file with no scripts or external resources, and all text escaped (G9)."""
 
 from __future__ import annotations
 
@@ -12,14 +12,17 @@ from typing import Any
 from jinja2 import Environment, FunctionLoader, StrictUndefined
 from markupsafe import Markup
 
+from glasslog.claims.lineage import PartKind
 from glasslog.report import ReportDocument
 from glasslog.sentences import say, show_places
 from glasslog_reader.lineage.svg import draw_svg
 from glasslog_reader.reporting import words
 from glasslog_reader.reporting.legible import SHOWN_MAX, show, show_lines
 
-_ENDS = re.compile(r"(?<=\w[./_:@])(?=[^\W\d])")  # of parts of a name; behind hyphens browsers break by themselves
-_RUNS = re.compile(r"[^\s\0./_:@-]{30}(?=\w)")  # a table would grow as wide as its longest word
+_ENDS = re.compile(
+    r"(?<=\w[./_:@])(?=[^\W\d])"
+)  # line-break opportunities inside names; browsers already break after hyphens
+_RUNS = re.compile(r"[^\s\0./_:@-]{30}(?=\w)")  # break long words, which would widen a table
 _TEMPLATE, _STYLE = "report.html.j2", "report.css"
 
 
@@ -33,7 +36,8 @@ def render_page(document: ReportDocument, signature: bytes | None = None) -> byt
         "heading": words.title_section, "read": words.read_dates, "date": words.show_date,
         "dated": words.describe_date, "newest": words.describe_newest,
         "describe": words.RESULTS.__getitem__, "about": words.describe_about, "compared": words.COMPARED.__getitem__,
-        "grade": words.grade, "tested": words.title_tests, "tests": words.list_tests, "verdict": words.name_verdict,
+        "grade": words.grade, "kind": lambda kind: PartKind(kind).label,
+        "tested": words.title_tests, "tests": words.list_tests, "verdict": words.name_verdict,
         "tabulate": words.tabulate_claims, "points": words.title_points,
     }  # fmt: skip
     environment.filters.update(filters)
@@ -58,7 +62,7 @@ def render_page(document: ReportDocument, signature: bytes | None = None) -> byt
 
 
 def _show(text: object, most: int = SHOWN_MAX) -> Markup:
-    """Return text for a page, which may break inside names where people would: behind dots, and in what never ends."""
+    """Return safe HTML for untrusted text, with line-break hints after punctuation and inside long words."""
     parts = _RUNS.sub("\\g<0>\0", _ENDS.sub("\0", show(text, most))).split("\0")
     return Markup("<wbr>").join(parts)
 

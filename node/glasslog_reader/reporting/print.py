@@ -1,4 +1,4 @@
-"""The report as a PDF: the same bytes for the same document, its own font, text that can be selected (G9)."""
+"""Render a report as a byte-for-byte reproducible PDF with embedded fonts and selectable text (G9)."""
 
 from __future__ import annotations
 
@@ -13,6 +13,7 @@ from tempfile import TemporaryDirectory
 from fpdf import FontFace
 from fpdf.enums import XPos, YPos
 
+from glasslog.claims.lineage import PartKind
 from glasslog.report import ReportDocument
 from glasslog.report.document import Notice, ShownClaims, VerdictAnswer
 from glasslog.sentences import say, show_places
@@ -30,13 +31,13 @@ _GOOD, _BAD, _OPEN, _INK, _SOFT = (11, 93, 52), (155, 28, 28), (107, 74, 0), (20
 _CONTESTED = (91, 42, 134)
 _RULED = (150, 158, 166)
 _MILLIMETRES = 25.4 / 96
-_ROOM = 30  # millimetres for a heading and the first of what follows: a line or two, or a table's first row
+_ROOM = 30  # millimetres needed for a heading and its first lines or table row
 _PADDING = 3.5  # millimetres inside a frame
 _SHOWN = 20  # instances of one rule; the JSON has up to a hundred
 
 
-class _Print(Typesetter):
-    """Printed pages with what they are of at their foot. Letters that no font has are shown as code points."""
+class _ReportPdf(Typesetter):
+    """An A4 report with helpers for headings, paragraphs, lists and tables, and a footer on each page."""
 
     def __init__(self, foot: str, regular: Path, bold: Path, faces: Sequence[Face]) -> None:
         super().__init__(_FAMILY, regular, bold, faces)
@@ -45,42 +46,42 @@ class _Print(Typesetter):
         self.set_auto_page_break(auto=True, margin=20)
 
     def footer(self) -> None:
-        """Put the report's digest and the page's number at the foot."""
+        """Write the report's digest and the page number in the footer."""
         self.set_y(-14)
         self.ink(7.5, _SOFT)
         self.cell(0, 5, f"{self._foot} · page {self.page_no()}", align="C")
 
     def ink(self, size: float, color: tuple[int, int, int] = _INK, style: str = "") -> None:
-        """Choose size in points, colour and weight."""
+        """Set the font size in points, the colour and the weight."""
         self.set_font(_FAMILY, style, size)
         self.set_text_color(*color)
 
-    def say(self, text: str, size: float = 9.5, color: tuple[int, int, int] = _INK, style: str = "") -> None:
-        """Put a paragraph; a bold one is a heading, and stays with what follows."""
+    def paragraph(self, text: str, size: float = 9.5, color: tuple[int, int, int] = _INK, style: str = "") -> None:
+        """Write a paragraph. A bold one is a heading, and is kept on the same page as the text after it."""
         if style == "B":
             self.need(_ROOM)
         self.put(text, size, color, style, gap=1.6)
 
     def put(self, text: str, size: float, color: tuple[int, int, int], style: str = "", *, gap: float) -> None:
-        """Put lines, and ``gap`` millimetres behind them."""
+        """Write wrapped text, followed by ``gap`` millimetres of space."""
         self.ink(size, color, style)
         self.multi_cell(0, size * 0.52, text, align="L", new_x=XPos.LMARGIN, new_y=YPos.NEXT)
         self.ln(gap)
 
     def need(self, room: float) -> None:
-        """Begin a page where fewer millimetres than ``room`` are left on this one."""
+        """Start a new page if fewer than ``room`` millimetres are left on this one."""
         if self.get_y() + room > self.page_break_trigger:
             self.add_page()
 
     def head(self, text: str, room: float = _ROOM + 10) -> None:
-        """Begin a section, also in the reader's outline; ``room`` is for what must not be parted from its heading."""
+        """Start a section with an outline entry, on a new page if fewer than ``room`` millimetres are left."""
         self.need(room)
         self.ln(3)
         self.start_section(text)
-        self.say(text, 13, style="B")
+        self.paragraph(text, 13, style="B")
 
     def points(self, texts: Iterable[str]) -> None:
-        """Put a list."""
+        """Write a bulleted list."""
         for text in texts:
             self.ink(9)
             self.cell(4, 9 * 0.52, "•")
@@ -90,7 +91,7 @@ class _Print(Typesetter):
     def rows(
         self, heads: Sequence[str], rows: Sequence[Sequence[str]], widths: Sequence[int], padding: float = 1
     ) -> None:
-        """Put a table; its head is repeated on every page."""
+        """Write a table whose header row repeats on every page."""
         self.ink(8)
         self.set_fill_color(255, 255, 255)
         self.set_draw_color(*_RULED)
@@ -107,7 +108,7 @@ class _Print(Typesetter):
 
 
 def show(text: object, most: int = SHOWN_MAX) -> str:
-    """Return other people's text for one line, in its own direction within our sentences."""
+    """Return untrusted text as one safe line, isolated so that it keeps its own direction."""
     return set_apart(show_plainly(text, most))
 
 
@@ -117,12 +118,13 @@ def render_pdf(
     fonts: Sequence[Path] = (),
     missing: set[str] | None = None,
 ) -> bytes:
-    """Return the PDF; ``signature`` is the examiner's signature file. Its date is the examiner's.
+    """Return the report as a PDF, dated by the examiner's clock; ``signature`` is the examiner's signature file.
 
-    ``fonts`` print what our own font lacks, in this order; letters that none has are added to ``missing``.
+    ``fonts`` are tried in order for characters that the built-in font lacks. Characters in no font are added to
+    ``missing``.
 
     Raises:
-        OperatingError: REPORT-10, one of the fonts cannot be printed with.
+        OperatingError: REPORT-10, one of the fonts cannot be used.
     """
     own = files("glasslog_reader.reporting") / "fonts"
     letters = {ord(character) for character in json.dumps(document.to_value(), ensure_ascii=False)}
@@ -130,21 +132,21 @@ def render_pdf(
         regular, bold = (stack.enter_context(as_file(own / f"DejaVuSans{style}.ttf")) for style in ("", "-Bold"))
         folder = Path(stack.enter_context(TemporaryDirectory()))
         faces = [cut_font(path, letters, folder / f"{place}.ttf") for place, path in enumerate(fonts)]
-        out = _Print(f"glasslog audit report {document.digest.hex()[:16]}…", regular, bold, faces)
+        out = _ReportPdf(f"glasslog audit report {document.digest.hex()[:16]}…", regular, bold, faces)
         _print(out, document, signature)
         if missing is not None:
             missing |= out.missing
         return bytes(out.output())
 
 
-def _print(out: _Print, document: ReportDocument, signature: bytes | None) -> None:
+def _print(out: _ReportPdf, document: ReportDocument, signature: bytes | None) -> None:
     out.set_lang("en")
     out.set_title(f"Audit report: {show_plainly(document.asked.question, 80)}")
     out.set_creation_date(_date(document.examiner.finished))
     out.set_producer("glasslog")
     out.add_page()
     _first_page(out, document)
-    if out.page == 1:  # what is longer goes on without a gap
+    if out.page == 1:  # a summary that overflows its page needs no page break
         out.add_page()
     _stated(out, document)
     _tested(out, document)
@@ -167,41 +169,41 @@ def _date(finished: str) -> datetime:
     try:
         return datetime.strptime(finished, "%Y-%m-%dT%H:%M:%SZ").replace(tzinfo=UTC)
     except ValueError:
-        return datetime(1980, 1, 1, tzinfo=UTC)  # a bundle may say anything
+        return datetime(1980, 1, 1, tzinfo=UTC)  # a bundle's date is untrusted
 
 
-def _first_page(out: _Print, document: ReportDocument) -> None:
-    names = ", ".join(show(name, 200) for name in document.examiner.names) or "an examiner who is not named"
-    out.say("Audit report", 20, style="B")
+def _first_page(out: _ReportPdf, document: ReportDocument) -> None:
+    names = ", ".join(show(name, 200) for name in document.examiner.names) or "an unnamed examiner"
+    out.paragraph("Audit report", 20, style="B")
     if document.summary.warning:
-        out.say(document.summary.warning[0], 14, _BAD, "B")
+        out.paragraph(document.summary.warning[0], 14, _BAD, "B")
         for sentence in document.summary.warning[1:]:
-            out.say(show(sentence, 4000), 10, _BAD)
-    out.say(
+            out.paragraph(show(sentence, 4000), 10, _BAD)
+    out.paragraph(
         f"By {names}, finished {words.show_date(document.examiner.finished)} by the examiner's own clock.", 9, _SOFT
     )
-    out.say(show(document.asked.question, 2000), 12.5)
+    out.paragraph(show(document.asked.question, 2000), 12.5)
     if document.summary.claims is not None:
         _claims(out, document.summary.claims)
     if document.summary.model:
         _model(out, document)
-    out.say(f"{say('page.looked-at')} {show(document.asked.scope, 2000)}.", 9)
+    out.paragraph(f"{say('page.looked-at')} {show(document.asked.scope, 2000)}.", 9)
     out.head(say("page.relied-on"))
-    out.say(say("page.never-merged"), 9)
+    out.paragraph(say("page.never-merged"), 9)
     for answer in document.summary.answers:
         _answer(out, answer)
     out.ln(1)
     for answer in document.summary.answers:
         if answer.points:
-            out.say(words.title_points(answer), 9.5, style="B")
+            out.paragraph(words.title_points(answer), 9.5, style="B")
             out.points(show(point, 1200) for point in answer.points)
     out.head(say("page.limits"))
     out.points(document.summary.does_not_show)
-    out.say(say("page.about"), 8.5, _SOFT)
+    out.paragraph(say("page.about"), 8.5, _SOFT)
 
 
-def _claims(out: _Print, claims: ShownClaims) -> None:
-    """Put several authors' claims on the same weights side by side."""
+def _claims(out: _ReportPdf, claims: ShownClaims) -> None:
+    """Write a table of several authors' claims on the same weights."""
     heads, *rows = words.tabulate_claims(claims)
     out.put(claims.heading, 11.5, _INK, "B", gap=0.5)
     out.put(" ".join(claims.notes), 9, _CONTESTED if claims.is_contested else _INK, "B", gap=1)
@@ -212,8 +214,8 @@ def _claims(out: _Print, claims: ShownClaims) -> None:
     out.put(show(claims.shown), 9, _INK, gap=1.5)
 
 
-def _model(out: _Print, document: ReportDocument) -> None:
-    """Put the box about the model: each question, its answer in bold, and what that rests on."""
+def _model(out: _ReportPdf, document: ReportDocument) -> None:
+    """Write the box with the questions and answers about the model."""
     top, page = out.get_y(), out.page
     out.set_margins(out.l_margin + _PADDING, out.t_margin, out.r_margin + _PADDING)
     out.set_y(top + _PADDING)
@@ -222,20 +224,20 @@ def _model(out: _Print, document: ReportDocument) -> None:
         out.put(answer.question + show_places(answer.indices), 8, _SOFT, gap=0)
         out.put(show(answer.says, 1200), 9.5, _INK, "B", gap=0)
         if answer.more:
-            out.put(" ".join(show(words.read_dates(one), 1200) for one in answer.more), 8.5, _INK, gap=0)
+            out.put(" ".join(show(words.read_dates(sentence), 1200) for sentence in answer.more), 8.5, _INK, gap=0)
         out.ln(1.4)
     out.put(f"{say('model.root')} {document.asked.model}", 7.5, _SOFT, gap=_PADDING)
     out.set_margins(out.l_margin - _PADDING, out.t_margin, out.r_margin - _PADDING)
-    if out.page == page:  # a long one goes on without its frame
+    if out.page == page:  # a box that spans pages gets no frame
         out.set_draw_color(*_INK)
         out.rect(out.l_margin, top, out.epw, out.get_y() - top)
     out.set_y(out.get_y() + 3)
 
 
-def _answer(out: _Print, answer: VerdictAnswer) -> None:
-    """Put a verdict: its word at the left, its question and the sentence beside it."""
+def _answer(out: _ReportPdf, answer: VerdictAnswer) -> None:
+    """Write a verdict: its result on the left, its question and explanation on the right."""
     color = {"good": _GOOD, "bad": _BAD, "open": _OPEN, "contested": _CONTESTED}[words.grade(answer)]
-    out.need(6 + 4.6 * (1 + min(len(answer.sentence), 1200) // 65))  # about its height: it stays on one page
+    out.need(6 + 4.6 * (1 + min(len(answer.sentence), 1200) // 65))  # its estimated height, to keep it on one page
     top = out.get_y() + 0.8
     out.set_xy(out.l_margin + 3, top)
     out.ink(8.5, _SOFT)
@@ -254,131 +256,140 @@ def _answer(out: _Print, answer: VerdictAnswer) -> None:
     out.set_y(bottom + 1.6)
 
 
-def _stated(out: _Print, document: ReportDocument) -> None:
+def _stated(out: _ReportPdf, document: ReportDocument) -> None:
     out.head(words.title_section("stated"))
-    out.say(show(words.read_dates(document.standing.general), 4000))
+    out.paragraph(show(words.read_dates(document.standing.general), 4000))
     if document.asked.model is None:
         return
     if not document.standing.stated:
-        out.say(say("stated.none", root=document.asked.model))
+        out.paragraph(say("stated.none", root=document.asked.model))
         return
-    out.say(say("stated.each", root=document.asked.model))
+    out.paragraph(say("stated.each", root=document.asked.model))
     rows = [
         (
-            show(one.author, 80), f"{one.predicate.replace('-', ' ').capitalize()}. {show(one.said)}",
-            words.describe_date(one) if one.sentence else say("stated.unborne"), str(one.index),
+            show(stated.author, 80), f"{stated.predicate.replace('-', ' ').capitalize()}. {show(stated.said)}",
+            words.describe_date(stated) if stated.sentence else say("stated.unborne"), str(stated.index),
         )
-        for one in document.standing.stated
+        for stated in document.standing.stated
     ]  # fmt: skip
-    out.rows(("Who stated it", "What it says", "Date", "Log index"), rows, (20, 48, 21, 11))
+    out.rows(("Attested by", "Content", "Date", "Log index"), rows, (20, 48, 21, 11))
     if document.standing.stated_count > len(rows):
-        out.say(f"These are the first {len(rows)} of {document.standing.stated_count}.")
+        out.paragraph(f"These are the first {len(rows)} of {document.standing.stated_count}.")
 
 
-def _tested(out: _Print, document: ReportDocument) -> None:
-    """Put graded findings by suspect and examiner, what is worked out before the examiner's own words."""
+def _tested(out: _ReportPdf, document: ReportDocument) -> None:
+    """Write the graded findings by suspect and examiner, with the recomputed facts before the examiner's text."""
     out.head(words.title_section("tested"))
     if not document.examined:
-        out.say(say("tested.none"), 9)
+        out.paragraph(say("tested.none"), 9)
         return
-    out.say(say("tested.about"), 9)
+    out.paragraph(say("tested.about"), 9)
     out.points([say("tested.grades"), *(say(f"tested.by.{test}") for test in words.list_tests(document))])
     for group in document.examined:
-        out.say(words.title_tests(group), 10, style="B")
-        for one in group.tests:
-            out.say(f"{show(one.sentence, 1200)}{show_places([one.index])}", 9, style="B")
-            out.say(f"{words.show_date(one.date)}, {one.date_basis}", 8, _SOFT)
-            out.points(show(fact, 1200) for fact in one.facts)
-            out.say(f"{say('finding.says')} “{show(one.says, 1000)}”", 9)
-            out.say(f"{say('finding.does-not-show')} “{show(one.does_not_show, 1000)}”", 9)
+        out.paragraph(words.title_tests(group), 10, style="B")
+        for test in group.tests:
+            out.paragraph(f"{show(test.sentence, 1200)}{show_places([test.index])}", 9, style="B")
+            out.paragraph(f"{words.show_date(test.date)}, {test.date_basis}", 8, _SOFT)
+            out.points(show(fact, 1200) for fact in test.facts)
+            out.paragraph(f"{say('finding.says')} “{show(test.says, 1000)}”", 9)
+            out.paragraph(f"{say('finding.does-not-show')} “{show(test.does_not_show, 1000)}”", 9)
 
 
-def _log(out: _Print, document: ReportDocument) -> None:
+def _log(out: _ReportPdf, document: ReportDocument) -> None:
     log, policy = document.log, document.policy
     out.head(words.title_section("log"))
-    held = f"{log.heights} heights, {log.blocks} signed blocks, {log.entries} entries, {log.sealed} of them sealed"
+    contents = f"{log.heights} heights, {log.blocks} signed blocks, {log.entries} entries, {log.sealed} of them sealed"
     facts = [
         ("Origin", show(log.origin or "unknown")), ("Network", show(log.network or "unknown")),
-        ("Genesis hash", log.genesis or "none"), ("Size", str(log.size)), ("Root hash", log.root), ("In it", held),
+        ("Genesis hash", log.genesis or "none"), ("Size", str(log.size)), ("Root hash", log.root), ("Contents", contents),
         ("Date of its last height", words.describe_newest(log)),
-        ("Policy, SHA-256", policy.digest), ("Obtained, says the examiner", show(policy.source)),
-        ("It asks for", f"{policy.quorum} of {policy.validators} validators"),
-        ("It confirms this log", "yes" if policy.confirms else "no"),
+        ("Trust policy, SHA-256", policy.digest), ("Policy source (self-reported)", show(policy.source)),
+        ("Required signatures", f"{policy.quorum} of {policy.validators} validators"),
+        ("Policy confirms this log", "yes" if policy.confirms else "no"),
     ]  # fmt: skip
     out.rows((), facts, (30, 70))
-    out.say(f"Who finalized it, at size {log.finalized_size}", 9, style="B")
+    out.paragraph(f"Validators that signed the checkpoint of size {log.finalized_size}", 9, style="B")
     finalizers = [
-        (show(one.name, 80), show(one.jurisdiction, 20), words.show_date(one.time)) for one in log.finalized_by
+        (show(validator.name, 80), show(validator.jurisdiction, 20), words.show_date(validator.time))
+        for validator in log.finalized_by
     ]
-    out.rows(("Validator", "Jurisdiction", "When, by its own clock"), finalizers or [("nobody", "", "")], (45, 20, 35))
+    out.rows(("Validator", "Jurisdiction", "Time, by its own clock"), finalizers or [("nobody", "", "")], (45, 20, 35))
     _comparisons(out, document)
-    out.say("Whose clock", 9, style="B")
+    out.paragraph("Sources of timestamps", 9, style="B")
     out.points(f"{clock.time}: {clock.by}" for clock in document.clocks)
-    out.say("What the log shows of clocks", 9, style="B")
-    out.points(f"{show(one.where)}: {show(one.fact)} ({one.code})" for one in document.clock_findings)
+    out.paragraph("Findings about clocks", 9, style="B")
+    out.points(f"{show(finding.where)}: {show(finding.fact)} ({finding.code})" for finding in document.clock_findings)
 
 
-def _comparisons(out: _Print, document: ReportDocument) -> None:
-    out.say("Other copies", 9, style="B")
+def _comparisons(out: _ReportPdf, document: ReportDocument) -> None:
+    out.paragraph("Other copies", 9, style="B")
     if not document.comparisons:
-        out.say(say("copies.none"), 9)
+        out.paragraph(say("copies.none"), 9)
         return
     rows = [
         (
-            f"{one.first}: {one.first_digest or 'no checkpoint'}\n{one.second}: {one.second_digest or 'no checkpoint'}",
-            words.COMPARED[one.result], show(one.fact),
+            f"{pair.first}: {pair.first_digest or 'no checkpoint'}\n{pair.second}: {pair.second_digest or 'no checkpoint'}",
+            words.COMPARED[pair.result], show(pair.fact),
         )
-        for one in document.comparisons
+        for pair in document.comparisons
     ]  # fmt: skip
     out.rows(("Copies, and SHA-256 of their signed checkpoints", "Result", "Why"), rows, (50, 16, 34))
     signers = [
-        (show(one.name, 80), show(one.jurisdiction, 20), one.place, show(one.key, 200)) for one in document.signed_both
+        (show(signer.name, 80), show(signer.jurisdiction, 20), signer.place, show(signer.key, 200))
+        for signer in document.signed_both
     ]
     if signers:
-        out.say("Who signed two histories", 9, style="B")
+        out.paragraph("Signers of conflicting histories", 9, style="B")
         out.rows(("Who", "Jurisdiction", "Where", "Key"), signers, (25, 14, 17, 44))
 
 
-def _rules(out: _Print, document: ReportDocument) -> None:
+def _rules(out: _ReportPdf, document: ReportDocument) -> None:
     out.head(words.title_section("rules"))
-    out.say(say("rules.about", rules=document.rule_set), 9)
+    out.paragraph(say("rules.about", rules=document.rule_set), 9)
     rules = words.order_rules(document.custody_rules)
     for rule in rules:
         if rule.result not in ("fail", "unable"):
             continue
         color = _BAD if rule.result == "fail" else _OPEN
-        out.say(f"{words.RESULTS[rule.result]}: {rule.rule} ({words.describe_about(rule)})", 10, color, "B")
-        out.say(f"What must hold: {rule.must_hold}. Source: {rule.cites}.", 8.5, _SOFT)
-        for one in rule.instances[:_SHOWN]:
-            out.say(f"•  {words.RESULTS[one.result]}: {show(one.line)}{show_places(one.indices)}", 9)
+        out.paragraph(f"{words.RESULTS[rule.result]}: {rule.rule} ({words.describe_about(rule)})", 10, color, "B")
+        out.paragraph(f"Requirement: {rule.must_hold}. Source: {rule.cites}.", 8.5, _SOFT)
+        for instance in rule.instances[:_SHOWN]:
+            out.paragraph(
+                f"•  {words.RESULTS[instance.result]}: {show(instance.line)}{show_places(instance.indices)}", 9
+            )
         if rule.result == "fail":
-            out.say(f"This shows: {rule.shows} It does not show: {rule.does_not_show}", 9)
-    out.say("All rules", 9, style="B")
+            out.paragraph(f"This shows: {rule.shows} It does not show: {rule.does_not_show}", 9)
+    out.paragraph("All rules", 9, style="B")
     table = [(rule.rule, rule.must_hold, words.describe_about(rule), words.RESULTS[rule.result]) for rule in rules]
-    out.rows(("Rule", "What must hold", "About", "Result"), table, (24, 44, 17, 15))
+    out.rows(("Rule", "Requirement", "About", "Result"), table, (24, 44, 17, 15))
 
 
-def _lineage(out: _Print, document: ReportDocument) -> None:
+def _lineage(out: _ReportPdf, document: ReportDocument) -> None:
     lineage = document.lineage
     if lineage is None:
         out.head(words.title_section("lineage"))
-        out.say(say("lineage.none"))
+        out.paragraph(say("lineage.none"))
         return
     layout = lay_out(lineage, parts_max=words.DRAWN_MAX, row_max=words.ABREAST_MAX)
     scale = min(_MILLIMETRES, out.epw / layout.width, (out.eph - _ROOM - 1) / layout.height)
     out.head(words.title_section("lineage"), _ROOM + layout.height * scale)
-    out.say(f"{say('lineage.about')} {say('lineage.tested')}" if lineage.tested else say("lineage.about"), 9)
+    out.paragraph(f"{say('lineage.about')} {say('lineage.tested')}" if lineage.tested else say("lineage.about"), 9)
     _draw(out, layout, scale)
-    out.say(f"In words: {show(describe_lineage(lineage, words.DRAWN_MAX), 4000)}", 8, _SOFT)
+    out.paragraph(f"In words: {show(describe_lineage(lineage, words.DRAWN_MAX), 4000)}", 8, _SOFT)
     parts = [
-        (one.kind, show(one.name, 200) or "no name", show(one.author, 80) or "no attestation to follow", one.digest)
-        for one in lineage.parts
+        (
+            PartKind(part.kind).label,
+            show(part.name, 200) or "no name",
+            show(part.author, 80) or "no attestation to follow",
+            part.digest,
+        )
+        for part in lineage.parts
     ]
-    out.rows(("Kind", "Name", "Entered by", "Digest"), parts, (14, 24, 22, 40))
-    out.points(f"Missing: {show(one.fact)}" for one in lineage.missing)
+    out.rows(("Kind", "Name", "Attested by", "Digest"), parts, (14, 24, 22, 40))
+    out.points(f"Missing: {show(gap.fact)}" for gap in lineage.missing)
 
 
-def _draw(out: _Print, layout: Layout, scale: float) -> None:
+def _draw(out: _ReportPdf, layout: Layout, scale: float) -> None:
     left, top = out.l_margin + (out.epw - layout.width * scale) / 2, out.get_y()
     out.set_draw_color(*_SOFT)
     for arrow in layout.arrows:
@@ -410,12 +421,12 @@ def _draw(out: _Print, layout: Layout, scale: float) -> None:
     out.set_xy(out.l_margin, top + layout.height * scale + 3)
 
 
-def _record(out: _Print, document: ReportDocument) -> None:
+def _record(out: _ReportPdf, document: ReportDocument) -> None:
     out.head(words.title_section("record"))
-    found = [(rule.rule, one) for rule in document.ledger_rules for one in rule.findings[:_SHOWN]]
+    found = [(rule.rule, finding) for rule in document.ledger_rules for finding in rule.findings[:_SHOWN]]
     if found:
-        out.say(f"{document.findings_count} findings; the first ones:")
-        out.points(f"{rule}, {show(one.where)}: {show(one.fact)}" for rule, one in found)
+        out.paragraph(f"{document.findings_count} findings; the first ones:")
+        out.points(f"{rule}, {show(finding.where)}: {show(finding.fact)}" for rule, finding in found)
     rows = [
         (
             rule.rule,
@@ -425,57 +436,60 @@ def _record(out: _Print, document: ReportDocument) -> None:
         )
         for rule in document.ledger_rules
     ]
-    out.rows(("Rule", "Result", "What must hold", "Source"), rows, (14, 14, 58, 14))
-    out.points(f"Noted: {show(one)}" for one in document.notices)
+    out.rows(("Rule", "Result", "Requirement", "Source"), rows, (14, 14, 58, 14))
+    out.points(f"Note: {show(notice)}" for notice in document.notices)
 
 
 def _describe(notice: Notice) -> str:
-    return f"log index {notice.index}: {show(notice.by, 80)} says {notice.cause} since {words.show_date(notice.since)}"
+    return (
+        f"log index {notice.index}: {show(notice.by, 80)} reports {notice.cause} since {words.show_date(notice.since)}"
+    )
 
 
-def _keys(out: _Print, document: ReportDocument) -> None:
+def _keys(out: _ReportPdf, document: ReportDocument) -> None:
     out.head(words.title_section("keys"))
     out.points(document.key_validity)
     rows = [
         (
             f"{show(key.owner, 80)} ({show(key.jurisdiction, 20)})", key.use, key.fingerprint, key.known_from,
-            "; ".join(_describe(one) for one in key.notices) or "nothing",
+            "; ".join(_describe(notice) for notice in key.notices) or "none",
         )
         for key in document.keys
     ]  # fmt: skip
-    out.rows(("Whose", "What it does", "SHA-256", "Known from", "Against it in the log"), rows, (21, 15, 32, 14, 18))
+    out.rows(("Owner", "Purpose", "SHA-256", "Known from", "Compromise notices"), rows, (21, 15, 32, 14, 18))
 
 
-def _not_checked(out: _Print, document: ReportDocument) -> None:
+def _not_checked(out: _ReportPdf, document: ReportDocument) -> None:
     out.head(words.title_section("not"))
     out.rows(
-        ("What was not checked", "Why"), [(show(one.what), show(one.why)) for one in document.not_checked], (50, 50)
+        ("What was not checked", "Why"), [(show(item.what), show(item.why)) for item in document.not_checked], (50, 50)
     )
     seals = [
-        (show(one.author, 80), show(one.jurisdiction, 20), str(one.unopened), str(one.first)) for one in document.seals
+        (show(seal.author, 80), show(seal.jurisdiction, 20), str(seal.unopened), str(seal.first))
+        for seal in document.seals
     ]
-    out.say("Sealed entries that nobody opened", 9, style="B")
+    out.paragraph("Unrevealed sealed entries", 9, style="B")
     out.rows(
-        ("Author", "Jurisdiction", "How many", "First at log index"), seals or [("none", "", "", "")], (40, 20, 15, 25)
+        ("Author", "Jurisdiction", "Count", "First at log index"), seals or [("none", "", "", "")], (40, 20, 15, 25)
     )
-    out.say(say("seals.about"), 9)
+    out.paragraph(say("seals.about"), 9)
 
 
-def _reply(out: _Print, document: ReportDocument) -> None:
+def _reply(out: _ReportPdf, document: ReportDocument) -> None:
     out.head(words.title_section("reply"))
     if document.reply is None:
-        out.say(say("reply.none"))
+        out.paragraph(say("reply.none"))
         return
-    out.say(say("reply.about", digest=document.reply.digest), 9)
+    out.paragraph(say("reply.about", digest=document.reply.digest), 9)
     for line in show_lines(document.reply.text):
-        out.say(f"»  {line}", 9)
-    out.say("End of the other side's words.", 9, _SOFT)
+        out.paragraph(f"»  {line}", 9)
+    out.paragraph("End of the reply.", 9, _SOFT)
 
 
-def _again(out: _Print, document: ReportDocument, digest: str, signature: bytes | None) -> None:
+def _again(out: _ReportPdf, document: ReportDocument, digest: str, signature: bytes | None) -> None:
     out.head(words.title_section("again"))
-    out.say("All of this is made from one file of data, enclosed in this PDF as report.json. Whoever has the report's"
-            " bundle makes that file again, the same to the byte: glasslog report --replay BUNDLE --format json",
+    out.paragraph("This PDF is rendered from the attached report.json. To reproduce that file byte for byte from the "
+"report's bundle, run: glasslog log report --replay BUNDLE --format json",
             9)  # fmt: skip
     software = document.software
     rows = [
@@ -486,8 +500,8 @@ def _again(out: _Print, document: ReportDocument, digest: str, signature: bytes 
         (f"Examiner's key, {show(key.algorithm, 20)}", show(key.fingerprint, 80)) for key in document.examiner.keys
     ]
     signatures: list[dict[str, str]] = [] if signature is None else json.loads(signature)["signatures"]
-    for one in signatures:
-        rows.append((f"Signature, {one['algorithm']}, its beginning", one["signature"][:64] + "…"))
+    for signed in signatures:
+        rows.append((f"Signature, {signed['algorithm']} (truncated)", signed["signature"][:64] + "…"))
     out.rows((), rows, (30, 70))
     if not document.examiner.keys:
-        out.say(say("page.unsigned"))
+        out.paragraph(say("page.unsigned"))

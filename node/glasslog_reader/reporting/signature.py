@@ -1,4 +1,4 @@
-"""The examiner's signature over a report: Ed25519 and ML-DSA-44, in a file of its own (G7)."""
+"""Sign a report with Ed25519 and ML-DSA-44, and verify its detached signature file (G7)."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ class ExaminerKeys:
 
     @property
     def public(self) -> tuple[SigningKey, ...]:
-        """Both public keys, as they stand in a report."""
+        """Both public keys, as listed in a report."""
         pairs = ((_ED25519, self.ed25519.public), (_MLDSA44, self.mldsa44.public))
         return tuple([SigningKey(name, key.hex(), sha256(key).hexdigest()) for name, key in pairs])
 
@@ -43,14 +43,14 @@ class ExaminerKeys:
             "format": FORMAT,
             "report_sha256": sha256(report).hexdigest(),
             "signatures": [
-                {"algorithm": key.algorithm, "key": key.key, "signature": made.hex()} for key, made in pairs
+                {"algorithm": key.algorithm, "key": key.key, "signature": signature.hex()} for key, signature in pairs
             ],
         }
         return (json.dumps(value, indent=2) + "\n").encode()
 
 
 def open_examiner_keys(folder: Path, *, new: bool = False) -> ExaminerKeys:
-    """Return the keys in a folder, each in a file that only its owner can read; ``new`` ones are made.
+    """Load the examiner's keys from private files in a folder, or create them if ``new`` is set.
 
     Raises:
         OperatingError: KEY-nn.
@@ -61,46 +61,46 @@ def open_examiner_keys(folder: Path, *, new: bool = False) -> ExaminerKeys:
 
 
 def signed_bytes(report: bytes) -> bytes:
-    """Return what is signed: what it is, and the SHA-256 of the report's JSON, as two lines."""
+    """Return the message to sign: the format name and the SHA-256 of the report's JSON, as two lines."""
     return f"{FORMAT}\n{sha256(report).hexdigest()}\n".encode()
 
 
 def verify_signature(report: bytes, signature: bytes, expected: Sequence[str]) -> list[SigningKey]:
-    """Return the keys that signed. ``expected`` are fingerprints, each of which has to be among them.
+    """Verify a report's signatures and return the signing keys, which must include each ``expected`` fingerprint.
 
     Raises:
-        OperatingError: REPORT-04, it is no signature file.
-        SignatureError: REPORT-05, it does not hold, or is not by an expected key.
+        OperatingError: REPORT-04, the signature file is malformed.
+        SignatureError: REPORT-05, a signature is invalid, or an expected key did not sign.
     """
     try:
         lines = _read_lines(report, signature)
     except (ValueError, TypeError, KeyError, RecursionError) as e:
-        raise OperatingError("REPORT-04", f"the signature file is not of the form ({str(e)[:80]})") from e
+        raise OperatingError("REPORT-04", f"the signature file is malformed ({str(e)[:80]})") from e
     message = signed_bytes(report)
     signers: list[SigningKey] = []
-    for algorithm, key, made in lines:
-        if not _VERIFY[algorithm](key, message, made):
-            raise SignatureError("REPORT-05", f"the {algorithm} signature does not hold for this report")
+    for algorithm, key, value in lines:
+        if not _VERIFY[algorithm](key, message, value):
+            raise SignatureError("REPORT-05", f"the {algorithm} signature is invalid for this report")
         signers.append(SigningKey(algorithm, key.hex(), sha256(key).hexdigest()))
     found = {signer.fingerprint for signer in signers}
     for fingerprint in expected:
         if fingerprint.lower() not in found:
-            raise SignatureError("REPORT-05", f"no signature is by the key {fingerprint[:80]}")
+            raise SignatureError("REPORT-05", f"the report is not signed by the key {fingerprint[:80]}")
     return signers
 
 
 def _read_lines(report: bytes, signature: bytes) -> list[tuple[str, bytes, bytes]]:
     value = cast("dict[str, object]", json.loads(signature))
     if value["format"] != FORMAT:
-        raise ValueError("it is of another format")
+        raise ValueError("unknown format")
     if value["report_sha256"] != sha256(report).hexdigest():
         raise SignatureError("REPORT-05", "the signature is of another report, or the report was changed since")
     lines: list[tuple[str, bytes, bytes]] = []
-    for one in cast("list[dict[str, str]]", value["signatures"]):
-        algorithm, key, made = one["algorithm"], bytes.fromhex(one["key"]), bytes.fromhex(one["signature"])
+    for entry in cast("list[dict[str, str]]", value["signatures"]):
+        algorithm, key, signed = entry["algorithm"], bytes.fromhex(entry["key"]), bytes.fromhex(entry["signature"])
         if algorithm not in _VERIFY or algorithm in [line[0] for line in lines]:
-            raise ValueError("an algorithm that is not known, or stands twice")
-        lines.append((algorithm, key, made))
+            raise ValueError("unknown or repeated algorithm")
+        lines.append((algorithm, key, signed))
     if not lines:
-        raise ValueError("no signature in it")
+        raise ValueError("no signatures")
     return lines

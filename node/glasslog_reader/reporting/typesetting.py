@@ -1,8 +1,8 @@
-"""Text of any script on a PDF's page: joined, in clusters, in its own direction, broken where its readers expect it.
+"""Typeset text of any script in a PDF, with correct shaping, direction and line breaks.
 
-fpdf2 sets what our own font has. Of other text it breaks lines at spaces alone, parts letters from their marks before
-it has them shaped, and loses the order where one direction stands within the other. So lines with other letters are put
-together here, and fpdf2 draws them, shaped by HarfBuzz.
+fpdf2 handles text in the built-in font. For other scripts it breaks lines only at spaces, separates letters from their
+marks before shaping, and misorders nested directions. Such lines are therefore assembled here, shaped by HarfBuzz, and
+only drawn by fpdf2.
 """
 
 from __future__ import annotations
@@ -27,17 +27,17 @@ from glasslog_reader.reporting.fonts import Face
 from glasslog_reader.reporting.legible import UNSEEN, leans
 
 find_script: Any = import_module("fontTools.unicodedata").script  # publishes no types
-_STROKE = 0.03  # of the size: what makes a regular font bold
-_LARGER = {"Arab": 1.2}  # scripts that are small beside Latin letters of the same size
-_PAUSES = " \u200b\u3000\u0f0b\u1361"  # after these a line may end; the last two part words of Tibetan and Ethiopic
+_STROKE = 0.03  # stroke width for synthetic bold, as a fraction of the font size
+_LARGER = {"Arab": 1.2}  # scale factors for scripts that look small beside Latin
+_PAUSES = " \u200b\u3000\u0f0b\u1361"  # a line may break after these; the last two are Tibetan and Ethiopic
 _UNSPACED = ("Hani", "Hira", "Kana", "Bopo", "Yiii")  # scripts in which a line may end after almost any letter
 _NEVER_FIRST = frozenset("ーぁぃぅぇぉっゃゅょゎゕゖァィゥェォッャュョヮヵヶ々〻ゝゞヽヾ\u00a0")
 _OPENING, _CLOSING = ("Ps", "Pi"), ("Pe", "Pf", "Po")
-_SHARED = ("Zyyy", "Zinh")  # what several scripts use, by ISO 15924
+_SHARED = ("Zyyy", "Zinh")  # ISO 15924 codes for characters shared between scripts
 
 
 class _Setting(NamedTuple):
-    """What a character is set by: its font, its script, and its level (direction.py)."""
+    """The font, script and bidirectional embedding level of a character."""
 
     font: str
     script: str
@@ -45,7 +45,7 @@ class _Setting(NamedTuple):
 
 
 class _Line(TextLine):
-    """A line whose fragments stand in order from left to right."""
+    """A line whose fragments are already in left-to-right display order."""
 
     __slots__ = ()
 
@@ -54,9 +54,9 @@ class _Line(TextLine):
 
 
 class _Shaped(Fragment):
-    """A run in one font and direction, which can be copied: where letters form clusters, it says what it reads.
+    """A shaped run in one font and direction, with ActualText for clusters so that it can be copied.
 
-    Readers turn text from the right round by themselves, and would do so with what it says, too.
+    Right-to-left runs get no ActualText, because PDF viewers would reverse it.
     """
 
     def render_pdf_text(self, *args: Any, **options: Any) -> str:
@@ -71,13 +71,13 @@ class _Shaped(Fragment):
 
 @dataclass(frozen=True, slots=True)
 class _Paragraph:
-    """Text without line ends, and what each of its characters is set by."""
+    """A paragraph's text, with the font, script and direction of each character."""
 
     text: str
     settings: list[_Setting]
 
     def find_ends(self) -> Iterator[int]:
-        """Return where lines may end."""
+        """Yield the positions where a line may break."""
         for at in range(1, len(self.text)):
             before, after = self.text[at - 1], self.text[at]
             if after in _PAUSES or leans(after):
@@ -92,24 +92,24 @@ class _Paragraph:
         yield len(self.text)
 
     def split(self, start: int, end: int) -> list[tuple[str, _Setting]]:
-        """Return the runs between two places, as they are read."""
+        """Split a range of the text into runs with equal settings, in reading order."""
         runs = groupby(range(start, end), self.settings.__getitem__)
         return [("".join(self.text[at] for at in places), setting) for setting, places in runs]
 
     def trim(self, start: int, end: int) -> int:
-        """Return where the text ends without the spaces behind it."""
+        """Return the end of a range without its trailing spaces."""
         return start + len(self.text[start:end].rstrip())
 
 
 class Typesetter(FPDF):
-    """Pages on which every letter can stand that our own font has or one of the faces given."""
+    """A PDF writer that can typeset every character in the built-in font or in one of the given fonts."""
 
     def __init__(self, family: str, regular: Path, bold: Path, faces: Sequence[Face]) -> None:
         super().__init__(format="A4")
         if faces:
-            import_module("uharfbuzz")  # without it, fpdf2 fails only where it comes to shape something
+            import_module("uharfbuzz")  # fail early if it is missing; fpdf2 would fail only when it first shapes text
         self.missing: set[str] = set()
-        """Letters that no font has, and that stand there as code points."""
+        """Characters that no font has, and that were printed as code points."""
         self._family = family.lower()
         self.add_font(family, "", regular)
         self.add_font(family, "B", bold)
@@ -123,7 +123,7 @@ class Typesetter(FPDF):
     def fit(self, text: str) -> str:
         """Return text with code points for letters that no font has."""
         fitted = list[str]()
-        stays = False  # what has no width does as the letter before it
+        stays = False  # a zero-width character is kept if the letter before it is
         for character in text:
             if character not in UNSEEN:
                 stays = ord(character) in self._letters or character in ISOLATES
@@ -134,14 +134,14 @@ class Typesetter(FPDF):
         return plain if self._own.issuperset(map(ord, plain)) else "".join(fitted)
 
     def multi_cell(self, w: float, h: float | None = None, text: str = "", *args: Any, **options: Any) -> Any:
-        """Put text in lines, as fpdf2 does; what is read from the right is set from there."""
+        """Write wrapped text as fpdf2 does, right-aligning right-to-left paragraphs."""
         text = self.fit(text)
         if self._own.issuperset(map(ord, text)):
             return super().multi_cell(w, h, text, *args, **options)
         return self._put(w, h or self.font_size, text, **options)
 
     def cell(self, w: float | None = None, h: float | None = None, text: str = "", *args: Any, **options: Any) -> Any:
-        """Put text in one line, as fpdf2 does."""
+        """Write one line of text, as fpdf2 does."""
         text = self.fit(text)
         if self._own.issuperset(map(ord, text)):
             return super().cell(w, h, text, *args, **options)
@@ -150,9 +150,9 @@ class Typesetter(FPDF):
         return self._draw(line, width, h or self.font_size, Align.coerce(options.get("align", Align.L)), Padding())
 
     def output(self, *args: Any, **options: Any) -> Any:
-        """Write the PDF, without the fonts that nothing is in.
+        """Write the PDF, dropping unused fonts.
 
-        A glyph that is but a part of a letter reads as a joiner: without a meaning, readers show its number.
+        A glyph without a Unicode value is mapped to a joiner, because viewers would otherwise extract its glyph number.
         """
         for name in self._faces:
             font = self._get_font(name)
@@ -207,7 +207,7 @@ class Typesetter(FPDF):
         return _Paragraph(plain, settings)
 
     def _find_ends(self, paragraph: _Paragraph, room: float) -> Iterator[int]:
-        """Return where lines may end, and within what is too wide for a line, where they have to."""
+        """Yield the line-break positions, adding forced breaks inside words that are wider than a line."""
         at = 0
         for end in paragraph.find_ends():
             if self._measure(paragraph, at, paragraph.trim(at, end)) > room:
@@ -227,7 +227,7 @@ class Typesetter(FPDF):
     def _make_line(self, paragraph: _Paragraph, start: int, end: int, align: Align) -> _Line:
         runs = paragraph.split(start, paragraph.trim(start, end))
         fragments = [self._make_fragment(*runs[at]) for at in order_runs([setting.level for _, setting in runs])]
-        return _Line(fragments, sum(one.get_width() for one in fragments), 0, align, 0, None)
+        return _Line(fragments, sum(fragment.get_width() for fragment in fragments), 0, align, 0, None)
 
     def _make_fragment(self, text: str, setting: _Setting) -> _Shaped:
         state = self._get_current_graphics_state()
@@ -244,13 +244,13 @@ class Typesetter(FPDF):
             state.text_mode, state.line_width = TextMode.FILL_STROKE, state.font_size_pt * _STROKE
         return _Shaped(text, state, self.k)
 
-    # --- places --------------------------------------------------------------------------------------
+    # --- positioning ---
 
     def _put(
         self, w: float, h: float, text: str, *, align: Align | str = Align.L, new_x: XPos | str = XPos.RIGHT,
         new_y: YPos | str = YPos.NEXT, padding: Any = 0, output: Any = MethodReturnValue.PAGE_BREAK, **_: Any,
     ) -> Any:  # fmt: skip
-        """Put lines as ``FPDF.multi_cell`` does, as far as paragraphs, lists and tables ask for it."""
+        """Write lines like ``FPDF.multi_cell``, supporting the options that paragraphs, lists and tables use."""
         around = Padding.new(padding)
         x, y = self.x, self.y
         right = x + w if w else self.w - self.r_margin

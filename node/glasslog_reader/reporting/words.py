@@ -1,4 +1,4 @@
-"""What pages and print show alike, for readers who never saw a log: verdicts, results, dates."""
+"""Format the labels, verdicts and dates that the HTML and PDF reports share."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ from glasslog.sentences import say, show_places
 from glasslog_reader.reporting.legible import show
 
 SECTIONS = ("stated", "tested", "log", "rules", "lineage", "record", "keys", "not", "reply", "again")
-DRAWN_MAX, ABREAST_MAX = 24, 3  # parts of a lineage that are drawn, in all and in a row; tables have the others
+DRAWN_MAX, ABREAST_MAX = 24, 3  # lineage nodes drawn in total and per row; a table lists the rest
 _GRADES = {
     "intact": "good", "known": "good", "consistent": "good", "broken": "bad", "contradictory": "bad",
     "contested": "contested",
@@ -30,9 +30,9 @@ _MONTHS = (
     "December",
 )  # fmt: skip
 _TIME = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ", re.ASCII)
-RESULTS = {"fail": "fails", "unable": "cannot be said", "pass": "holds", "not-applicable": "nothing to judge"}
+RESULTS = {"fail": "fails", "unable": "undetermined", "pass": "passes", "not-applicable": "not applicable"}
 COMPARED = {
-    "same": "one history", "prefix": "one history", "fork": "two histories", "undecided": "cannot be said",
+    "same": "same history", "prefix": "same history", "fork": "fork", "undecided": "undetermined",
 }  # fmt: skip
 _ORDER = {"fail": 0, "unable": 1, "pass": 2, "not-applicable": 3}
 _WEIGHT = {"critical": 0, "major": 1, "minor": 2, "note": 3}
@@ -44,13 +44,13 @@ def title_section(name: str) -> str:
 
 
 def describe_about(rule: JudgedRule) -> str:
-    """Return which verdict a rule is about, and how much it weighs that it is broken: nothing else weighs anything."""
+    """Return the verdict that a rule contributes to, with the rule's severity if it failed."""
     about = say(f"verdict.{rule.verdict}").lower()
     return f"{rule.severity}, {about}" if rule.result == "fail" else about
 
 
 def order_rules(rules: Sequence[JudgedRule]) -> list[JudgedRule]:
-    """Return what failed first, then what cannot be said, and the weightier before the lighter."""
+    """Sort rules by result (failed first, then undetermined), then by severity."""
     return sorted(rules, key=lambda rule: (_ORDER[rule.result], _WEIGHT[rule.severity], rule.rule))
 
 
@@ -66,15 +66,15 @@ def title_tests(examined: Examined) -> str:
 
 
 def list_tests(document: ReportDocument) -> list[str]:
-    """Return the tests that a report tells of, each once: they are explained beforehand."""
-    return list(dict.fromkeys(one.test for examined in document.examined for one in examined.tests))
+    """Return the distinct kinds of test in a report, which its introduction explains."""
+    return list(dict.fromkeys(test.test for examined in document.examined for test in examined.tests))
 
 
 def name_verdict(answer: VerdictAnswer) -> str:
-    """Return a verdict as people read it."""
+    """Return a verdict's display name."""
     if answer.result is not None:
         return say(f"result.{answer.result}")
-    return "cannot be said" if answer.word == "unable" else answer.word
+    return "undetermined" if answer.word == "unable" else answer.word
 
 
 def title_points(answer: VerdictAnswer) -> str:
@@ -93,9 +93,9 @@ def tabulate_claims(claims: ShownClaims) -> list[tuple[str, ...]]:
 
 
 def describe_date(stated: Stated) -> str:
-    """Return a statement's date and what it rests on; beside a leader's word, by when it was there in any case."""
+    """Format an attestation's date and its basis, adding the proven upper bound if only the leader claims the date."""
     by = stated.no_later_than if stated.date_basis == CLAIMED else None
-    return f"{show_date(stated.date)}, {stated.date_basis}{'' if by is None else f'; there by {show_date(by)}'}"
+    return f"{show_date(stated.date)}, {stated.date_basis}{'' if by is None else f'; logged by {show_date(by)}'}"
 
 
 def describe_newest(log: ExaminedLog) -> str:
@@ -104,12 +104,12 @@ def describe_newest(log: ExaminedLog) -> str:
 
 
 def read_dates(sentence: str) -> str:
-    """Return a sentence with its times as people read them."""
+    """Reformat the RFC 3339 times in a sentence for people."""
     return _TIME.sub(lambda found: show_date(found[0]), sentence)
 
 
 def show_date(text: str) -> str:
-    """Return an RFC 3339 time in UTC as people read it; any other text as it is, for a bundle may say anything."""
+    """Format an RFC 3339 UTC time for people. Any other text, which a bundle may contain, is only made safe."""
     try:
         time = datetime.strptime(text, "%Y-%m-%dT%H:%M:%SZ").replace(tzinfo=UTC)
     except ValueError:

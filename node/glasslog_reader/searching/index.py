@@ -1,4 +1,4 @@
-"""The part of a served search index that can be trusted, and the entry bundles it points to (specs/search.md, J15)."""
+"""Query the validator-attested part of a log's search index for candidate entry bundles (specs/search.md, J15)."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ from glasslog_reader.searching.proved import Fetch, ProvedLog
 from glasslog_reader.searching.query import Query
 
 ReadFile: TypeAlias = Callable[[str, int], bytes | None]
-"""A path and a size limit to the file's bytes; None if there is no such file."""
+"""A function from a path and a size limit to the file's bytes, or None if there is no such file."""
 
 _WORDS_MAX = 4
 _SHARDS_PER_BUNDLE = 16  # an entry bundle is at least as large as this many ordinary shards
@@ -39,7 +39,7 @@ _SHARDS_PER_BUNDLE = 16  # an entry bundle is at least as large as this many ord
 
 @dataclass(frozen=True, slots=True)
 class IndexFiles:
-    """Where a log's index is read from. ``head`` is None if it is missing or malformed."""
+    """Access to a log's search index files. ``head`` is None if it is missing or malformed."""
 
     label: str
     head: Head | None
@@ -49,7 +49,7 @@ class IndexFiles:
 
 @dataclass(frozen=True, slots=True)
 class _Term:
-    """Any of several keys, in any of several roles."""
+    """A search term that matches any of several keys in any of several roles."""
 
     keys: frozenset[bytes]
     roles: frozenset[Role]
@@ -60,10 +60,10 @@ class _Term:
 
 
 class AttestedIndex:
-    """The ranges whose root more than f validators attested, so that at least one honest validator computed it.
+    """The search index ranges that more than f validators attested, so that at least one honest validator built them.
 
     Without ``validators`` the source is trusted, and its newest list is used. ``problems`` says why parts of the index
-    could not be used, and ``attesters`` whose lists were.
+    could not be used, and ``attesters`` names the validators whose lists were.
     """
 
     def __init__(self, log: ProvedLog, files: IndexFiles, validators: Bft | None) -> None:
@@ -111,7 +111,7 @@ class AttestedIndex:
         return set[int]().union(*candidates.values()), set(range(self._log.bundle_count)) - indexed
 
     def may_close(self, bundle: int, kind: bytes) -> bool:
-        """Say whether an entry bundle can contain a block header or the end of a height."""
+        """Return whether an entry bundle can contain a block header or the end of a height."""
         index, term = bundle * TILE_WIDTH, _Term.of([kind], Role.CLOSING)
         for span in (Range(index - index % leaves, leaves) for leaves in (LARGE, SMALL)):
             if span in self.ranges:
@@ -123,13 +123,13 @@ class AttestedIndex:
     # --- shards -----------------------------------------------------------------------------------
 
     def _is_worth_asking(self, span: Range, term: _Term, bundles: set[int]) -> bool:
-        """Say whether a term's shards cost less than the bundles that they could rule out."""
+        """Return whether a term's shards cost less than the bundles that they could rule out."""
         shards = {_shard_path(span, key) for key in term.keys} - self._shards.keys()
         unread = sum(not self._log.is_cached(number) for number in bundles)
         return len(shards) <= unread * _SHARDS_PER_BUNDLE
 
-    def _load(self, wanted: Iterable[tuple[Range, bytes]]) -> None:
-        places = {_shard_path(span, key): (span, shard_number(span, key)) for span, key in wanted}
+    def _load(self, needed: Iterable[tuple[Range, bytes]]) -> None:
+        places = {_shard_path(span, key): (span, shard_number(span, key)) for span, key in needed}
         paths = [path for path in places if path not in self._shards]
         files = self._files.fetch(lambda path: self._files.read(path, SHARD_BYTES_MAX), paths)
         for path, data in zip(paths, files, strict=True):

@@ -1,4 +1,4 @@
-"""A log whose entry bundles are proved against one checkpoint, and cached."""
+"""Read and cache entry bundles, verifying each against one checkpoint with a Merkle inclusion proof."""
 
 from __future__ import annotations
 
@@ -24,10 +24,10 @@ _BATCH = 16  # entry bundles that are requested together
 
 
 class ProvedLog(SourceReader):
-    """Reads entries only from bundles that lead, complete, to the root of the source's checkpoint.
+    """A log reader that returns entries only from complete bundles proved against the source's checkpoint.
 
-    The checkpoint's signatures are the caller's to verify. ``may_close`` says whether an entry bundle can contain a
-    block header (``b"header"``) or the end of a height (``b"ending"``); the others are skipped in a search for one.
+    The caller verifies the checkpoint's signatures. ``may_close`` says whether an entry bundle can contain a block
+    header (``b"header"``) or the end of a height (``b"ending"``), so that a search for one can skip the others.
     """
 
     def __init__(self, source: Upstream, fetch: Fetch[int]) -> None:
@@ -52,7 +52,7 @@ class ProvedLog(SourceReader):
         return -(-self.checkpoint.size // TILE_WIDTH)
 
     def is_cached(self, number: int) -> bool:
-        """Say whether an entry bundle can be read without a request."""
+        """Return whether an entry bundle can be read without a request."""
         return number in self._bundles
 
     def read_bundles(
@@ -154,7 +154,7 @@ class ProvedLog(SourceReader):
 
     @cached_property
     def _last_founding_bundle(self) -> int:
-        """The founding leaves precede the first height, and have no keys in the index."""
+        """The last entry bundle with genesis leaves, which precede the first height and are not in the index."""
         number = 0
         while (self.entry((number + 1) * TILE_WIDTH - 1) or b"").startswith(MEMBERSHIP_START):
             number += 1

@@ -1,4 +1,4 @@
-"""What a lookup searches for, and the entries that it returns (specs/search.md, J2 and J13)."""
+"""Define search queries, and match log entries against them (specs/search.md, J2 and J13)."""
 
 from __future__ import annotations
 
@@ -77,7 +77,7 @@ class Query:
                     yield entry
 
     def may_match(self, bundle: bytes) -> bool:
-        """Say whether an entry bundle can contain a match, from its bytes alone."""
+        """Return whether an entry bundle can contain a match, from its bytes alone."""
         is_by_content = bool(self.digests) and Role.ID not in self.roles  # an id is not in the bytes
         return self._may_have_type(bundle) and (not is_by_content or self._contains_digest(bundle))
 

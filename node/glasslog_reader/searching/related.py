@@ -1,4 +1,4 @@
-"""The attestations that a model's lineage, or a set of pending attestations, depends on (specs/search.md, J16).
+"""Collect the attestations that a lineage, or a set of pending attestations, depends on (specs/search.md, J16).
 
 The search goes upward only: from a model to its runs, datasets and bases, never to their other users.
 """
@@ -65,7 +65,7 @@ class Related:
 
 
 def find_lineage(log: Searcher, root: bytes, author: str | None, *, segments: bool) -> Related:
-    """Return what a content root's lineage rests on; ``author`` defaults to the first who attested the root."""
+    """Return the attestations in a content root's lineage; ``author`` defaults to the first who attested the root."""
     for types in (_MODEL, _ORIGINS | _RESULTS) if author is None else ():
         query = Query(frozenset([root]), _SUBJECT, types=types)
         named, unindexed = log.plan(query)
@@ -81,7 +81,7 @@ def find_lineage(log: Searcher, root: bytes, author: str | None, *, segments: bo
 
 
 def find_related(log: Searcher, pending: Sequence[Entry], author: str) -> Related:
-    """Return the logged attestations that the custody rules need to judge pending ones, and their logged copies."""
+    """Return the logged attestations that the custody rules need to check pending ones, and their logged copies."""
     walk = _Walk(log, author, segments=True)
     ids, types = frozenset(entry.id for entry in pending), frozenset(entry.type for entry in pending)
     walk.add(log.search(Query(ids, _ID, types=types, author=author)))
@@ -100,8 +100,8 @@ def _list_subjects(entry: Entry, algorithms: Sequence[str] = (TENSORS, RECORDS, 
 
 
 @dataclass(slots=True)
-class _Wanted:
-    """What one author's attestations refer to.
+class _Frontier:
+    """The digests that one author's attestations refer to and that are still to be searched.
 
     ``subjects`` are searched among that author's attestations, ``shared`` among everybody's, and ``heads`` and ``ids``
     among everybody's if the author has none. ``runs`` are the runs whose segments and replays are needed.
@@ -115,14 +115,14 @@ class _Wanted:
 
 
 class _Walk:
-    """Collects one author's attestations completely, and other members' within limits that they cannot exceed."""
+    """A traversal that collects one author's attestations completely, and other members' up to fixed limits."""
 
     def __init__(self, log: Searcher, author: str, *, segments: bool) -> None:
         self._log = log
         self._wants_segments = segments
         self._author = author
         self._entries: dict[int, Entry] = {}
-        self._waiting: dict[str, _Wanted] = defaultdict(_Wanted)
+        self._waiting: dict[str, _Frontier] = defaultdict(_Frontier)
         self._known: set[tuple[str, bytes]] = set()  # the ids and heads of the entries so far
         self._own: set[tuple[str, bytes]] = set()  # their authors and ids
         self._shared: set[bytes] = set()  # of these, others' model and dataset attestations are the earliest only
@@ -140,7 +140,7 @@ class _Walk:
         self._waiting[self._author].shared.update(subjects)
 
     def add(self, entries: Iterable[Entry]) -> None:
-        """Keep entries, and queue what they refer to."""
+        """Keep entries, and queue their references."""
         for entry in entries:
             if entry.index not in self._entries:
                 self._entries[entry.index] = entry
@@ -149,29 +149,29 @@ class _Walk:
                 self._cited[entry.author] = None
 
     def follow(self, entry: Entry, *, is_pending: bool = False) -> None:
-        """Queue what an entry refers to."""
-        predicate, wanted = entry.predicate, self._waiting[entry.author]
+        """Queue the digests that an entry refers to."""
+        predicate, frontier = entry.predicate, self._waiting[entry.author]
         self._known |= {(STATEMENT, entry.id), *((HEAD, head) for head in _list_subjects(entry, (HEAD,)))}
         self._own |= set() if is_pending else {(entry.author, entry.id)}
         if predicate is None or not (is_pending or entry.type in _FOLLOWED):
             return
         if isinstance(predicate, TrainingRun):
-            wanted.runs.update(_list_subjects(entry, (HEAD,)))
+            frontier.runs.update(_list_subjects(entry, (HEAD,)))
         for mention in list_mentions(predicate):
             is_inside_run = isinstance(predicate, TrainingSegment) and mention.member != "run"
             if mention.algorithm == HEAD and (is_pending or not is_inside_run):
-                wanted.heads.add(mention.digest)
+                frontier.heads.add(mention.digest)
             if not is_inside_run:  # a run's states and heads come with its segments
-                (wanted.ids if mention.algorithm == STATEMENT else wanted.subjects).add(mention.digest)
+                (frontier.ids if mention.algorithm == STATEMENT else frontier.subjects).add(mention.digest)
             if mention.algorithm in (TENSORS, RECORDS) and (mention.names or mention.member in _BASES):
-                wanted.shared.add(mention.digest)
+                frontier.shared.add(mention.digest)
 
     def finish(self) -> Related:
         """Follow all references, then add the withdrawals of what was found."""
         while self._waiting:
             author = next(name for name in (*self._cited, *self._waiting) if name in self._waiting)
-            if (wanted := self._waiting.pop(author)) != _Wanted():
-                self._expand(author, wanted)
+            if (frontier := self._waiting.pop(author)) != _Frontier():
+                self._expand(author, frontier)
         by_author: dict[str, list[Entry]] = defaultdict(list)
         for entry in self._entries.values():
             by_author[entry.author].append(entry)
@@ -186,23 +186,23 @@ class _Walk:
                 found |= {entry.index: entry for entry in (*entries, *withdrawals)}
         return Related([found[index] for index in sorted(found)], list(dict.fromkeys(self._omitted)))
 
-    def _expand(self, author: str, wanted: _Wanted) -> None:
-        self._shared |= wanted.shared
-        shared = set[bytes]() if author == self._author else wanted.subjects & self._shared
-        self.add(self._by_author(author, wanted.subjects - shared, _SUBJECT, _ORIGINS))
+    def _expand(self, author: str, frontier: _Frontier) -> None:
+        self._shared |= frontier.shared
+        shared = set[bytes]() if author == self._author else frontier.subjects & self._shared
+        self.add(self._by_author(author, frontier.subjects - shared, _SUBJECT, _ORIGINS))
         self.add(self._by_author(author, shared, _SUBJECT, _ORIGINS - _WORKS))
-        self.add(self._by_author(author, wanted.subjects, DIGEST_ROLES, _RIGHTS))
-        runs = wanted.runs | self._waiting[author].runs  # now, so that their segments' heads are known below
+        self.add(self._by_author(author, frontier.subjects, DIGEST_ROLES, _RIGHTS))
+        runs = frontier.runs | self._waiting[author].runs  # now, so that their segments' heads are known below
         self.add(self._by_author(author, runs if self._wants_segments else (), DIGEST_ROLES, _SEGMENT))
-        self._cited_ids |= wanted.ids if author in self._cited else set()
-        self.add([entry for entry in self._entries.values() if entry.id in wanted.ids])
-        ids = [digest for digest in wanted.ids if (author, digest) not in self._own]  # another's copy is not enough
+        self._cited_ids |= frontier.ids if author in self._cited else set()
+        self.add([entry for entry in self._entries.values() if entry.id in frontier.ids])
+        ids = [digest for digest in frontier.ids if (author, digest) not in self._own]  # another's copy is not enough
         self.add(self._by_author(author, ids, _ID, _ORIGINS | _RESULTS | _RIGHTS))
         searches = (
-            (wanted.shared, _SUBJECT, _WORKS),
-            (wanted.shared, DIGEST_ROLES, _RIGHTS),
-            ({digest for digest in wanted.heads if (HEAD, digest) not in self._known}, _SUBJECT, _ANY),
-            ({digest for digest in wanted.ids if (STATEMENT, digest) not in self._known}, _ID, _ANY),
+            (frontier.shared, _SUBJECT, _WORKS),
+            (frontier.shared, DIGEST_ROLES, _RIGHTS),
+            ({digest for digest in frontier.heads if (HEAD, digest) not in self._known}, _SUBJECT, _ANY),
+            ({digest for digest in frontier.ids if (STATEMENT, digest) not in self._known}, _ID, _ANY),
             (runs, DIGEST_ROLES, _REPLAY),
         )
         for digests, roles, types in searches:

@@ -1,6 +1,6 @@
-"""Where replicas to audit are read from: a store's folder, a folder of tiles, an address (specs/auditing.md).
+"""Open a log for reading from a node's store, a mirror's folder or a URL (specs/auditing.md).
 
-Each is imported when it is asked for: an audit of tiles needs no LMDB.
+Each kind of source is imported on demand, so that auditing a mirror needs no LMDB.
 """
 
 from __future__ import annotations
@@ -17,45 +17,46 @@ from glasslog_host.files import cannot_read
 
 
 class Upstream(Source, Protocol):
-    """A source that has entry bundles by their index and what dates rest on: mirrors and proofs are made from it."""
+    """A log source that also serves entry bundles by index and date information, as mirrors and proofs need."""
 
     def entries(self, index: int, width: int) -> bytes | None:
-        """Return the bundle of leaves ``256 * index`` and the following, ``width`` in all."""
+        """Return the entry bundle of ``width`` leaves that starts at log index ``256 * index``."""
         ...
 
     def dates(self) -> DateList | None:
-        """Return what dates rest on beside the log; None where nothing says it, and the log is too far to look."""
+        """Return the log's date list; None if a remote log serves none."""
         ...
 
     def note_of_day(self, day: str) -> bytes | None:
-        """Return the first published note of a day (UTC, ``YYYY-MM-DD``), if it is kept."""
+        """Return the first signed checkpoint of a day (UTC, ``YYYY-MM-DD``), if it is kept."""
         ...
 
     def hand_over(self, epoch: int) -> bytes | None:
-        """Return what leads from an epoch to the next one (specs/light-client.md, U5), if it is kept."""
+        """Return the proof of the transition from an epoch to the next (specs/light-client.md, U5), if it is kept."""
         ...
 
     def blocks_of(self, author: str) -> Iterator[range] | None:
-        """Yield where an author's blocks lie, newest first, by tables that nobody signed; None where there are none."""
+        """Yield the index ranges of an author's blocks, newest first, from an unsigned index; None if there is none."""
         ...
 
     def statements_of(self, kind: str) -> tuple[int, Iterator[int]] | None:
-        """Return the places of the statements of a type, newest first, and up to which size these are all.
+        """Return the log size that an unsigned type index covers, and its entries for a type, newest first.
 
-        They come from a table that nobody signed; None where there is none.
+        Returns None if the source has no such index.
         """
         ...
 
 
 @contextmanager
 def open_source(target: str, *, patience: float | None = None, is_proven: bool = False) -> Generator[Upstream]:
-    """Open what *target* names: ``http://`` or ``https://``, a store's or backup's folder, or a folder of tiles.
+    """Open a log from an HTTP(S) URL, a node's store or backup, or a mirror's folder.
 
-    ``patience`` bounds, in seconds, what an address takes in all. ``is_proven``: its pages were found sound just now.
+    ``patience`` limits the total time for a URL, in seconds. ``is_proven`` skips validating a store's LMDB pages, if
+    the caller has just done so.
 
     Raises:
-        StoreError: STORE-nn, the replica there cannot be read.
-        OperatingError: FILE-01 or SOURCE-01, there is none; SOURCE-02, SOURCE-03 or SOURCE-05, the address cannot be
+        StoreError: STORE-nn, the store cannot be read.
+        OperatingError: FILE-01 or SOURCE-01, there is no log; SOURCE-02, SOURCE-03 or SOURCE-05, the URL cannot be
             read.
     """
     if target.startswith(("http://", "https://")):
@@ -79,15 +80,15 @@ def open_source(target: str, *, patience: float | None = None, is_proven: bool =
 
         yield TilesFolder(path)
     else:
-        refuse("SOURCE-01", f"{path} is neither a replica's folder (data.mdb) nor a folder of tiles (checkpoint)")
+        refuse("SOURCE-01", f"{path} is neither a node's store (data.mdb) nor a mirror (checkpoint)")
 
 
 @contextmanager
 def open_side(target: str) -> Generator[Side]:
-    """Open what a replica is compared with: all that ``open_source`` opens, or a file with a signed checkpoint in it.
+    """Open one side of a log comparison: any source that ``open_source`` opens, or a file with a signed checkpoint.
 
     Raises:
-        OperatingError: as ``open_source``; SOURCE-04, a bundle or proof is none.
+        OperatingError: as ``open_source``; SOURCE-04, the bundle or proof is malformed.
     """
     if not target.startswith(("http://", "https://")) and Path(target).is_file():
         from glasslog_reader.files import read_note_file

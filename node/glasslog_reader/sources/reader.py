@@ -1,4 +1,4 @@
-"""Single entries out of any source: what bundles are made from where there is no node (specs/log.md, L11)."""
+"""Read single entries from any log source, to build proof bundles without a node (specs/log.md, L11)."""
 
 from __future__ import annotations
 
@@ -30,8 +30,8 @@ from glasslog_host.errors import refuse
 from glasslog_reader.files import read_checkpoint
 from glasslog_reader.sources import Upstream
 
-_FOUNDING = GENESIS_START, MEMBERSHIP_START + b"\x01"  # of the first epoch: the first height begins behind them
-_KEPT = 8  # bundles: a proof asks for leaves that lie beside one another
+_FOUNDING = GENESIS_START, MEMBERSHIP_START + b"\x01"  # prefixes of the genesis leaves, which precede the first height
+_KEPT = 8  # cached entry bundles: a proof reads adjacent leaves
 
 
 class BlockPlace(NamedTuple):
@@ -42,26 +42,29 @@ class BlockPlace(NamedTuple):
 
 
 class PublishedCheckpoint(NamedTuple):
-    """The published signed note."""
+    """The published signed checkpoint."""
 
     note: bytes
 
 
 def read_published(source: Source) -> tuple[bytes, Note, Checkpoint]:
-    """Return a log's published checkpoint: as it is served, read as a note, and what it states.
+    """Return a log's published checkpoint three ways: as bytes, as a signed note, and parsed.
 
     Raises:
         OperatingError: SOURCE-03, nothing is published.
-        MissingError: NOTE-nn or CHECKPOINT-nn, there is something else.
+        MissingError: NOTE-nn or CHECKPOINT-nn, the checkpoint is malformed.
     """
     data = source.checkpoint()
     if data is None:
         refuse("SOURCE-03", f"{source.label} has no published checkpoint")
-    return data, *read_checkpoint(data, f"what {source.label} publishes")
+    return data, *read_checkpoint(data, f"the checkpoint file of {source.label}")
 
 
 class SourceReader:
-    """A ``DatedReader`` over a replica's folder, a mirror or an address. What it reads, ``verify`` judges."""
+    """A ``DatedReader`` over a node's store, a mirror or a URL.
+
+    It verifies nothing; the resulting proofs are verified.
+    """
 
     def __init__(self, source: Upstream) -> None:
         self._source = source
@@ -78,7 +81,7 @@ class SourceReader:
         return leaves[place] if place < len(leaves) else None
 
     def locate(self, index: int) -> BlockPlace | None:
-        """Return where the block lies that the leaf is in, by its header, the next one from there on."""
+        """Return the position of the block that contains a leaf, by finding the next block header."""
         at = self._find(range(index, min(self._size, index + BLOCK_ENTRIES_MAX + 1)), (HEADER_START,))
         if at is None:
             return None
@@ -100,7 +103,7 @@ class SourceReader:
         return None if note is None else PublishedCheckpoint(note)
 
     def read_epoch(self) -> int:
-        """Return the epoch that the log says it is in: 1 where it says nothing that can be read."""
+        """Return the epoch in the log's last leaf, unverified; 1 if that leaf is unreadable or ends no height."""
         size = self._size
         try:
             ending = decode_leaf((self.entry(size - 1) if size else None) or b"")
@@ -109,14 +112,14 @@ class SourceReader:
         return ending.epoch if isinstance(ending, HeightEnd) else 1
 
     def height_of(self, index: int) -> range | None:
-        """Return the places of a height's leaves: what lies between two ends, or behind the founding leaves."""
+        """Return the index range of the height that contains a leaf."""
         most = 2 * HEIGHT_ENTRIES_MAX + 1  # a header for each entry, and the height's end
         ending = self._find(range(index, min(self._size, index + most)), (ENDING_START,))
         before = self._find(range(index - 1, max(-1, index - most), -1), (ENDING_START, *_FOUNDING))
         return None if ending is None or before is None else range(before + 1, ending + 1)
 
     def _find(self, places: range, starts: tuple[bytes, ...]) -> int | None:
-        """Return the first of these places with a leaf that begins so."""
+        """Return the first index in ``places`` whose leaf begins with one of the prefixes ``starts``."""
         for at in places:
             leaf = self.entry(at)
             if leaf is None:
@@ -126,7 +129,7 @@ class SourceReader:
         return None
 
     def validators(self) -> Sequence[str]:
-        """Return the names of the validators that the log was founded with."""
+        """Return the names of the genesis validators."""
         return self._validators
 
     @cached_property
@@ -134,11 +137,11 @@ class SourceReader:
         return list_validators(leaf for index in range(self._source.size) if (leaf := self.entry(index)) is not None)
 
     def votes_said(self, end: int) -> Iterable[tuple[int, bytes]]:
-        """Return the leaves below ``end`` that speak of votes: those that are listed, and what no list covers."""
-        return [(index, leaf) for index, leaf in self._spoken if index < end]
+        """Return the voting-rule entries below ``end``: those in the date list, and any found after it."""
+        return [(index, leaf) for index, leaf in self._rule_declarations if index < end]
 
     @cached_property
-    def _spoken(self) -> list[tuple[int, bytes]]:
+    def _rule_declarations(self) -> list[tuple[int, bytes]]:
         listed = self._dates
         if listed is None:
             return []
@@ -147,7 +150,7 @@ class SourceReader:
         return [(index, leaf) for index, leaf in leaves if leaf is not None] + list(find_spoken(rest, listed.size))
 
     def kept_note(self, size: int) -> bytes | None:
-        """Return the earliest kept note over ``size`` leaves or more."""
+        """Return the earliest kept daily checkpoint of at least ``size`` leaves."""
         if self._dates is None:
             return None
         day = next((day for day, kept in self._dates.notes.items() if kept >= size), None)
@@ -158,7 +161,7 @@ class SourceReader:
         return self._source.dates()
 
     def search(self, *, statement: bytes | None = None, author: str = "", number: int = -1) -> int | None:
-        """Return the first index of a statement by its id, or of an author's entry by its number; a scan."""
+        """Scan the log for a statement by id, or for an author's entry by number, and return its first index."""
         for index, leaf in self._scan():
             try:
                 entry = decode_leaf(leaf)

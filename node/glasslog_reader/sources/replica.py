@@ -1,7 +1,7 @@
-"""A replica's LMDB folder: a backup, or the store of a node, also while that runs.
+"""Read a log from an LMDB store: a backup, or a node's data folder, even while the node runs.
 
-Only rows that state something are read, never those that serve to find others. Everything that changes is taken in
-one read transaction, so that an audit is of one moment.
+An audit reads only primary data, never the derived index tables. All mutable values are read in one transaction, so
+that it sees a consistent snapshot.
 """
 
 from __future__ import annotations
@@ -27,27 +27,29 @@ from glasslog_store.search_index import INDEX_SUFFIX, Index
 from glasslog_store.store import OWNER_FILE
 
 _VIEW_MAX = (1 << 64) - 1
-_CHUNK_BYTES = 1 << 18  # copied out in one read transaction, a block at least: who looks for one leaf reads no more
+_CHUNK_BYTES = (
+    1 << 18
+)  # bytes copied per read transaction, at least one block; small, so that single lookups stay cheap
 
 
 class ReplicaFolder:
-    """One moment of a replica: a ``Source`` that is its own ``Archive``."""
+    """A snapshot of an LMDB store, which serves as both an audit's ``Source`` and its ``Archive``."""
 
     def __init__(self, ledger: Ledger, *, is_live: bool = False) -> None:
-        """``is_live``: a node of this machine writes it."""
+        """Take a snapshot; ``is_live`` means that a node on this machine is writing the store."""
         self._ledger = ledger
         self._is_live = is_live
         environment = ledger.environment
         self._read, self._db = environment.read, environment.db
         self.label = str(environment.path)
-        with _forged(environment.path), self._read() as txn:
+        with _report_corruption(environment.path), self._read() as txn:
             meta = {
                 key: bytes(value)
                 for key in (schema.META_PUBLISHED, schema.META_EDGE)
                 if (value := txn.get(key, db=self._db.meta)) is not None
             }
             if schema.META_EDGE in meta:
-                Edge.decode(meta[schema.META_EDGE])  # nothing may stand behind the partial tiles that are read of it
+                Edge.decode(meta[schema.META_EDGE])  # validate it: no trailing bytes may follow its partial tiles
             with txn.cursor(self._db.spans) as cursor:
                 last = (bytes(cursor.key()), bytes(cursor.value())) if cursor.last() else None
             with txn.cursor(self._db.tips) as cursor:
@@ -58,12 +60,10 @@ class ReplicaFolder:
 
     @classmethod
     def open(cls, path: Path, *, is_proven: bool = False) -> ReplicaFolder:
-        """Open a folder: by its lock where a node is writing it, else after proving its pages sound.
-
-        ``is_proven``: whoever asks has done that a moment ago.
+        """Open a store, first validating its LMDB pages unless a node has it locked or ``is_proven`` is set.
 
         Raises:
-            StoreError: STORE-01 newer schema, STORE-02 none there, STORE-03 torn or forged, STORE-05 the system.
+            StoreError: STORE-01 newer schema; STORE-02 no store; STORE-03 corrupt or forged; STORE-05 system error.
         """
         is_live = is_held(path / OWNER_FILE)
         whole = is_proven or is_live
@@ -75,7 +75,7 @@ class ReplicaFolder:
             raise
 
     def close(self) -> None:
-        """Close the folder."""
+        """Close the store and its index."""
         if self._index is not None:
             self._index.close()
         self._ledger.environment.close()
@@ -83,11 +83,11 @@ class ReplicaFolder:
     # --- the log ----------------------------------------------------------------------------------
 
     def checkpoint(self) -> bytes | None:
-        """Return the published signed note."""
+        """Return the published signed checkpoint."""
         return self._note
 
     def runs(self, start: int = 0) -> Iterator[LeafRun]:
-        """Yield the leaves by the block, from the one with leaf ``start`` on, up to the first that is missing."""
+        """Yield the leaves block by block, from the block that contains ``start`` up to the first missing one."""
         following: int | None = start and self._first_of(start)
         while following is not None:
             spans, following = self._chunk(following)
@@ -95,18 +95,22 @@ class ReplicaFolder:
                 yield LeafRun(first, self._ledger.complete(first, leaves, bundle))
 
     def _first_of(self, index: int) -> int:
-        """Return the first leaf of the block that has this one."""
+        """Return the first log index of the block that contains a leaf."""
         with self._read() as txn, txn.cursor(self._db.spans) as cursor:
             return schema.read_u64(bytes(cursor.key())) if seek(cursor, schema.u64(index)) else index
 
     def _chunk(self, start: int) -> tuple[list[tuple[int, int, bytes]], int | None]:
-        """Return some spans from ``start`` on, and where to go on; None at the end or a missing body.
+        """Read some blocks from ``start`` on, and return them with the next start; None at the end or a missing body.
 
-        Each is its first leaf, how many it has, and those that the store itself holds (S15).
+        Each block is its first log index, its leaf count, and the leaves that are not archived elsewhere (S15).
         """
         runs: list[tuple[int, int, bytes]] = []
         taken = 0
-        with _forged(self._ledger.environment.path), self._read() as txn, txn.cursor(self._db.spans) as cursor:
+        with (
+            _report_corruption(self._ledger.environment.path),
+            self._read() as txn,
+            txn.cursor(self._db.spans) as cursor,
+        ):
             more = cursor.set_range(schema.u64(start))
             while more and taken < _CHUNK_BYTES:
                 first, span = schema.read_u64(bytes(cursor.key())), schema.read_span(bytes(cursor.value()))
@@ -121,48 +125,48 @@ class ReplicaFolder:
         return runs, start if more else None
 
     def entries(self, index: int, width: int) -> bytes | None:
-        """Return the bundle of leaves ``256 * index`` and the following, ``width`` in all."""
-        with _forged(self._ledger.environment.path):
+        """Return the entry bundle of ``width`` leaves that starts at log index ``256 * index``."""
+        with _report_corruption(self._ledger.environment.path):
             return self._ledger.entry_bundle(index, width)
 
     def tile(self, level: int, index: int, width: int) -> bytes | None:
-        """Return the first ``width`` hashes of a tile; those of a moment stay, however the tree has grown since."""
-        with _forged(self._ledger.environment.path):
+        """Return the first ``width`` hashes of a tile, which never change as the tree grows."""
+        with _report_corruption(self._ledger.environment.path):
             return self._ledger.tile(level, index, width)
 
     def dates(self) -> DateList:
-        """Return what dates rest on, by the rows that find a validator's blocks, and the kept notes."""
-        with _forged(self._ledger.environment.path):
+        """Return the date list, built from the validators' blocks and the kept daily checkpoints."""
+        with _report_corruption(self._ledger.environment.path):
             return self._ledger.list_dates(self.size)
 
     def note_of_day(self, day: str) -> bytes | None:
-        """Return the first published note of a day, if it is kept."""
+        """Return the first signed checkpoint of a day, if it is kept."""
         return self._ledger.note_of_day(day)
 
     def approved(self, epoch: int) -> bytes | None:
-        """Return the change that ended an epoch, with its approvals."""
-        with _forged(self._ledger.environment.path):
+        """Return the reconfiguration that ended an epoch, with its approvals."""
+        with _report_corruption(self._ledger.environment.path):
             decision = self._ledger.decision(epoch)
         return None if decision is None else decision.encode()
 
     def hand_over(self, epoch: int) -> bytes | None:
-        """Return what leads from an epoch to the next one, once it is whole."""
-        with _forged(self._ledger.environment.path):
+        """Return the proof of the transition from an epoch to the next, once it is complete."""
+        with _report_corruption(self._ledger.environment.path):
             return make_hand_over(self._ledger, epoch)
 
     def blocks_of(self, author: str) -> Iterator[range]:
-        """Yield where an author's blocks lie, newest first, by the rows that a node finds them by."""
+        """Yield the index ranges of an author's blocks, newest first, from the store's author index."""
         return self._ledger.blocks_of(author)
 
     def statements_of(self, kind: str) -> tuple[int, Iterator[int]] | None:
-        """Return where statements of a type lie, by the index that a running node keeps beside its store (S13)."""
+        """Look up the attestations of a type in the index that a running node keeps next to its store (S13)."""
         index = self._index
         covered = 0 if index is None else index.covered(self._ledger)
         return None if index is None or not covered else (covered, _walk_back(index, kind, covered))
 
     @cached_property
     def _index(self) -> Index | None:
-        """The index of a running node alone: LMDB trusts its file, and that of a copy may be anybody's."""
+        """The running node's index, if any. A copied store's index is not opened, because LMDB trusts its file."""
         path = self._ledger.environment.path
         path = path.with_name(path.name + INDEX_SUFFIX)
         if not self._is_live or not store_exists(path):
@@ -170,40 +174,44 @@ class ReplicaFolder:
         try:
             return Index(path, readonly=True)
         except StoreError:
-            return None  # one that has just been begun: without it more is read, and the same is found
+            return None  # the index is still being created; reading without it is slower but finds the same
 
     # --- the archive ------------------------------------------------------------------------------
 
     def archive(self) -> Archive | None:
-        """A node's replica has one."""
+        """Return this store, which has the consensus archive too."""
         return self
 
     def proposal(self, height: int) -> tuple[bytes, bytes] | None:
         """Return digest and bytes of a height's proposal."""
-        with _forged(self._ledger.environment.path), self._read() as txn:
+        with _report_corruption(self._ledger.environment.path), self._read() as txn:
             value = txn.get(schema.u64(height), db=self._db.heights)
             return None if value is None else schema.read_height(bytes(value))[1:]
 
     def certificates(self, epoch: int, after_view: int, up_to_view: int | None) -> Sequence[bytes]:
-        """Return the archived certificates of these views.
+        """Return the archived certificates of a range of views.
 
         Raises:
-            StoreError: STORE-03, one lies where another belongs, by which a node would send the wrong one.
+            StoreError: STORE-03, a certificate is stored under the wrong key, so that a node would serve the wrong one.
         """
         found: list[bytes] = []
         last = schema.view_key(epoch, _VIEW_MAX if up_to_view is None else up_to_view)
-        with _forged(self._ledger.environment.path), self._read() as txn, txn.cursor(self._db.certificates) as cursor:
+        with (
+            _report_corruption(self._ledger.environment.path),
+            self._read() as txn,
+            txn.cursor(self._db.certificates) as cursor,
+        ):
             more = cursor.set_range(schema.view_key(epoch, after_view + 1))
             while more and bytes(cursor.key()[:16]) <= last:
                 key, value = bytes(cursor.key()), bytes(cursor.value())
                 if not value.startswith(schema.certificate_head(key)):
-                    raise ValueError("a certificate under the key of another")
+                    raise ValueError("a certificate is stored under the wrong key")
                 found.append(value)
                 more = cursor.next()
         return found
 
     def tips(self) -> Mapping[str, Tip]:
-        """Return where the replica says the authors' chains end."""
+        """Return the stored tip of each author's chain."""
         return self._tips
 
     def evidence(self) -> Sequence[bytes]:
@@ -218,9 +226,9 @@ def _walk_back(index: Index, kind: str, before: int) -> Iterator[int]:
 
 
 @contextmanager
-def _forged(path: Path) -> Generator[None]:
-    """A row that is not of its fixed width, or has no name in it, is a forged one."""
+def _report_corruption(path: Path) -> Generator[None]:
+    """Report a malformed database row as a corrupt or forged store (STORE-03)."""
     try:
         yield
     except (struct.error, UnicodeDecodeError, ValueError) as e:
-        raise StoreError("STORE-03", f"{path} has a row of the wrong form ({e})") from e
+        raise StoreError("STORE-03", f"{path} has a malformed row ({e})") from e

@@ -1,7 +1,4 @@
-"""A log in the static layout of C2SP tlog-tiles: a checkpoint, tiles and entry bundles under their paths.
-
-Below a folder they are a static mirror as it would be served; an address has them too (address.py).
-"""
+"""Read a log in the static C2SP tlog-tiles layout: a checkpoint, hash tiles and entry bundles."""
 
 from __future__ import annotations
 
@@ -29,9 +26,10 @@ _HASH_TILE = re.compile(r"tile/[0-9]+/")
 
 
 def find_compression(path: str, data: bytes) -> str | None:
-    """Return the compression that was applied to a file of a log, if any (specs/mirror.md, P7).
+    """Detect gzip or zstd compression of a log file by its magic bytes (specs/mirror.md, P7).
 
-    Files that begin with a hash can have these bytes by chance: a tile is judged by its length too, a shard not at all.
+    Files that begin with a hash can have these bytes by chance, so a tile's length is checked too and shards are
+    skipped.
     """
     if _SHARD.match(path) or (_HASH_TILE.match(path) and len(data) % 32 == 0):
         return None
@@ -39,13 +37,13 @@ def find_compression(path: str, data: bytes) -> str | None:
 
 
 class TlogSource(ABC):
-    """Reads a log by its paths; where they lead is the subclass's business."""
+    """A log source in tlog-tiles layout. Subclasses implement ``read`` for a folder, a URL or a zip file."""
 
     label: str = ""
 
     @abstractmethod
     def read(self, path: str, *, size_max: int) -> bytes | None:
-        """Return the file at a path of the layout; None where there is none. At most ``size_max`` + 1 bytes."""
+        """Return at most ``size_max`` + 1 bytes of the file at a path of the layout; None if it does not exist."""
 
     @cached_property
     def _checkpoint(self) -> bytes | None:
@@ -53,7 +51,7 @@ class TlogSource(ABC):
 
     @property
     def size(self) -> int:
-        """The published size: there is nothing more to ask for. 0 where the checkpoint cannot be read."""
+        """The published log size; 0 if the checkpoint is missing or malformed."""
         return self._size
 
     @cached_property
@@ -61,14 +59,14 @@ class TlogSource(ABC):
         try:
             return 0 if self._checkpoint is None else Checkpoint.parse(Note.parse(self._checkpoint).text).size
         except ProtocolError:
-            return 0  # the audit says why
+            return 0  # the audit reports the malformed checkpoint
 
     def checkpoint(self) -> bytes | None:
-        """Return the published signed note."""
+        """Return the published signed checkpoint."""
         return self._checkpoint
 
     def runs(self, start: int = 0) -> Iterator[LeafRun]:
-        """Yield the entry bundles from the one with leaf ``start`` on, up to the first that is missing."""
+        """Yield the entry bundles from the one that contains leaf ``start`` up to the first missing one."""
         for index in range(start // TILE_WIDTH, -(-self.size // TILE_WIDTH)):
             bundle = self.entries(index, tile_width(self.size, 0, index))
             if bundle is None:
@@ -76,7 +74,7 @@ class TlogSource(ABC):
             yield LeafRun(index * TILE_WIDTH, bundle)
 
     def tile(self, level: int, index: int, width: int) -> bytes | None:
-        """Return a tile; where its partial file is gone, the first hashes of the full one."""
+        """Return a tile, falling back to a prefix of the full tile if the partial one was deleted."""
         found = self.read(tile_path(level, index, width), size_max=TILE_BYTES)
         if found is None and width < TILE_WIDTH:
             full = self.read(tile_path(level, index), size_max=TILE_BYTES)
@@ -84,36 +82,36 @@ class TlogSource(ABC):
         return found
 
     def dates(self) -> DateList | None:
-        """Return what the log's files list beside it."""
+        """Return the served date list, if any."""
         data = self.read(DATES, size_max=DATE_LIST_BYTES_MAX)
         return None if data is None else DateList.decode(data)
 
     def note_of_day(self, day: str) -> bytes | None:
-        """Return the first published note of a day, if it is there."""
+        """Return the first signed checkpoint of a day, if it is served."""
         return self.read(note_path(day), size_max=NOTE_BYTES_MAX)
 
-    def blocks_of(self, author: str) -> Iterator[range] | None:  # noqa: ARG002 - as others have it
-        """A log's files have no table of authors."""
+    def blocks_of(self, author: str) -> Iterator[range] | None:  # noqa: ARG002 - part of the Upstream interface
+        """Return None: static files have no author index."""
         return None
 
-    def statements_of(self, kind: str) -> tuple[int, Iterator[int]] | None:  # noqa: ARG002 - as others have it
-        """A log's files have no table of types."""
+    def statements_of(self, kind: str) -> tuple[int, Iterator[int]] | None:  # noqa: ARG002 - part of the Upstream interface
+        """Return None: static files have no type index."""
         return None
 
     def approved(self, epoch: int) -> bytes | None:
-        """Return the change that ended an epoch, with its approvals, if it is there."""
+        """Return the reconfiguration that ended an epoch, with its approvals, if it is served."""
         return self.read(change_path(epoch), size_max=MESSAGE_BYTES_MAX)
 
     def hand_over(self, epoch: int) -> bytes | None:
-        """Return what leads from an epoch to the next one, if it is there."""
+        """Return the proof of the transition from an epoch to the next, if it is served."""
         return self.read(hand_over_path(epoch), size_max=HANDOVER_BYTES_MAX)
 
     def archive(self) -> Archive | None:
-        """A log's files hold nothing but the log."""
+        """Return None: static files have no consensus archive."""
         return None
 
     def entries(self, index: int, width: int) -> bytes | None:
-        """Return an entry bundle; where its partial file is gone, the first entries of the full one."""
+        """Return an entry bundle, falling back to a prefix of the full bundle if the partial one was deleted."""
         found = self.read(entries_path(index, width), size_max=BUNDLE_BYTES_MAX)
         if found is None and width < TILE_WIDTH:
             full = self.read(entries_path(index), size_max=BUNDLE_BYTES_MAX)
@@ -125,18 +123,18 @@ def _first_entries(bundle: bytes, width: int) -> bytes:
     try:
         return join_entries(split_entries(bundle)[:width])
     except ProtocolError:
-        return bundle  # the audit says what is wrong with it
+        return bundle  # the audit reports the malformed bundle
 
 
 class TilesFolder(TlogSource):
-    """Reads the files below a folder."""
+    """A log source that reads tlog-tiles files from a local folder."""
 
     def __init__(self, path: Path) -> None:
         self._path = path
         self.label = str(path)
 
     def dates(self) -> DateList:
-        """Return what is listed; where nothing is, whoever asks looks through the entries, which lie here."""
+        """Return the date list, or an empty one, which makes the caller scan the local entries instead."""
         return super().dates() or DateList()
 
     def read(self, path: str, *, size_max: int) -> bytes | None:
@@ -149,6 +147,6 @@ class TilesFolder(TlogSource):
         except OSError as error:
             raise cannot_read(self._path / path, error) from error
         if compression := find_compression(path, data):
-            step = "decompress the copy's files, or copy the log again with `glasslog mirror sync`"
+            step = "decompress the copy's files, or copy the log again with `glasslog log mirror sync`"
             refuse("SOURCE-06", f"{self._path / path} is compressed with {compression}", step)
         return data

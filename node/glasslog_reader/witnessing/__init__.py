@@ -1,1 +1,1 @@
-"""Offering a log's checkpoints to public witnesses, and keeping what they cosign (specs/witnessing.md)."""
+"""Submit a log's checkpoints to public witnesses, and store their cosignatures (specs/witnessing.md)."""

@@ -1,7 +1,7 @@
-"""Offering each new checkpoint to every witness, and serving what a quorum of them cosigned (specs/witnessing.md).
+"""Submit each new checkpoint to every witness, and publish it once a quorum has cosigned (specs/witnessing.md).
 
-Each witness has a task of its own: one that is slow or down delays none of the others, nor the log (N1). What a witness
-cosigned is durable before it counts.
+Each witness has its own task, so that a slow or offline one delays neither the others nor the log (N1). A cosignature
+is stored durably before it counts.
 """
 
 from __future__ import annotations
@@ -34,30 +34,30 @@ _HEADERS = {
     "accept-encoding": "identity",
     "content-type": "text/plain; charset=utf-8",
 }
-CONFLICTS_MAX = 4  # sizes tried for one checkpoint, where others feed the same witness
-RENEWED_SECONDS = 3_600.0  # an idle log's checkpoint is cosigned anew: it says that this was the largest then
+CONFLICTS_MAX = 4  # retries for one checkpoint when other feeders advance the same witness
+RENEWED_SECONDS = 3_600.0  # an idle log's checkpoint is cosigned again, to show that it is still the latest
 _PAUSE_SECONDS = 2.0  # after a first failure; doubles
 _CONTRADICTED_SECONDS = 60.0
-_GATHERED_MAX = 16  # checkpoints that slow witnesses may still complete
+_GATHERED_MAX = 16  # recent checkpoints for which slow witnesses can still complete a quorum
 
 
 class WitnessClient:
-    """One witness's interface."""
+    """An HTTP client for one witness (C2SP tlog-witness)."""
 
     def __init__(self, url: str, monitoring_url: str | None = None) -> None:
         self._url = url
         self._monitoring_url = monitoring_url or url
 
     async def add_checkpoint(self, body: bytes) -> Answer:
-        """Offer a checkpoint; any answer is returned.
+        """Submit a checkpoint, and return the response whatever its status.
 
         Raises:
-            UnansweredError: there is none.
+            UnansweredError: the witness did not respond.
         """
         return await self._ask(f"{self._url}/add-checkpoint", ANSWER_BYTES_MAX, body)
 
     async def read_checkpoint(self, origin: str) -> bytes | None:
-        """Return the checkpoint of this log that the witness shows to monitors; None where it shows none."""
+        """Return the checkpoint of this log that the witness serves to monitors; None if it serves none."""
         url = f"{self._monitoring_url}/{sha256(origin.encode()).hexdigest()}/checkpoint"
         try:
             answer = await self._ask(url, NOTE_BYTES_MAX)
@@ -66,21 +66,21 @@ class WitnessClient:
         return answer.body if answer.status == 200 else None
 
     async def _ask(self, url: str, size_max: int, body: bytes | None = None) -> Answer:
-        """Ask once: when to ask again is the feeder's to say."""
-        ends = time.monotonic() + ANSWER_SECONDS_MAX + 1  # of a thread that nobody waits for by then
+        """Send one request without retries, which the feeder schedules itself."""
+        ends = time.monotonic() + ANSWER_SECONDS_MAX + 1  # lets an abandoned thread end
         work = partial(ask, url, size_max=size_max, body=body, headers=_HEADERS, ends=ends, tries=1)
         try:
             with trio.fail_after(ANSWER_SECONDS_MAX):
                 answer = await trio.to_thread.run_sync(work, abandon_on_cancel=True)
         except trio.TooSlowError:
-            raise UnansweredError(f"no whole answer within {ANSWER_SECONDS_MAX:g} s") from None
+            raise UnansweredError(f"no complete response within {ANSWER_SECONDS_MAX:g} s") from None
         if len(answer.body) > size_max:
             raise UnansweredError(f"its answer is larger than {size_max} bytes")
         return replace(answer, retry_after=answer.retry_after and min(answer.retry_after, RETRY_SECONDS_MAX))
 
 
 class RefusedError(Exception):
-    """A witness did not cosign; ``code`` and the text say why, ``pause`` for how long not to ask again."""
+    """A witness's refusal to cosign, with its error ``code``, and the seconds to ``pause`` before retrying."""
 
     def __init__(self, code: str, fact: str, pause: float | None = None) -> None:
         super().__init__(fact)
@@ -90,7 +90,7 @@ class RefusedError(Exception):
 
 @dataclass(frozen=True)
 class Offered:
-    """A published checkpoint, read and as published."""
+    """A published checkpoint to submit, as a signed note and parsed."""
 
     note: Note
     checkpoint: Checkpoint
@@ -98,7 +98,7 @@ class Offered:
 
 @dataclass
 class WitnessState:
-    """What one witness is known to have cosigned last, when, and why it did not since."""
+    """A witness's last cosigned checkpoint, the time of that cosignature, and its current error, if any."""
 
     name: str
     settings: WitnessSettings
@@ -109,7 +109,7 @@ class WitnessState:
 
 
 class Feeder:
-    """Feeds the witnesses of ``settings`` from ``log``; keeps in ``folder`` what they cosigned."""
+    """A service that submits the checkpoints of ``log`` to witnesses, and stores their cosignatures in ``folder``."""
 
     def __init__(self, log: Log, settings: Witnessing, folder: LogFolder) -> None:
         self._log = log
@@ -118,41 +118,41 @@ class Feeder:
         self._logger: structlog.typing.FilteringBoundLogger = structlog.get_logger("witnesses")
         self._newest: Offered | None = None
         self._renewed = trio.Event()
-        # By text: what is published under it, and each witness's lines.
+        # By checkpoint text: the published signed note, and each witness's cosignatures.
         self._gathered: OrderedDict[str, tuple[Note, dict[str, tuple[NoteLine, ...]]]] = OrderedDict()
         self.standings = [
             WitnessState(name, witness, WitnessClient(witness.url, witness.monitoring_url))
             for name, witness in settings.witnesses.items()
         ]
-        for standing in self.standings:
-            note = folder.note(f"{standing.name}.note")
-            standing.last = None if note is None else Checkpoint.parse(note.text)
+        for state in self.standings:
+            note = folder.note(f"{state.name}.note")
+            state.last = None if note is None else Checkpoint.parse(note.text)
 
     async def run(self) -> None:
-        """Feed until cancelled.
+        """Submit checkpoints until cancelled.
 
         Raises:
-            ForkedError: WITNESS-05, the log does not go on from what a witness cosigned.
-            StoreError: MIRROR-06, the folder.
+            ForkedError: WITNESS-05, the log does not extend a checkpoint that a witness cosigned.
+            StoreError: MIRROR-06, the folder cannot be written.
         """
         async with trio.open_nursery() as nursery:
             nursery.start_soon(self._watch)
-            for standing in self.standings:
-                nursery.start_soon(self._feed, standing)
+            for state in self.standings:
+                nursery.start_soon(self._feed, state)
 
     async def run_once(self) -> bool:
-        """Offer what is published now to each witness, once; return whether a quorum cosigned it.
+        """Submit the current checkpoint to each witness once, and return whether a quorum cosigned it.
 
         Raises:
             OperatingError: as ``run``; the log cannot be read; SOURCE-03, nothing is published.
         """
-        await self._look()
+        await self._poll()
         offered = self._newest
         if offered is None:
             refuse("SOURCE-03", f"{self._log.name} has no published checkpoint")
         async with trio.open_nursery() as nursery:
-            for standing in self.standings:
-                nursery.start_soon(self._try, standing, offered)
+            for state in self.standings:
+                nursery.start_soon(self._try, state, offered)
         return len(self._gathered[offered.note.text][1]) >= self._settings.needed
 
     # --- the log ----------------------------------------------------------------------------------
@@ -162,20 +162,20 @@ class Feeder:
         while True:
             started = trio.current_time()
             try:
-                await self._look()
+                await self._poll()
             except (OperatingError, ProtocolError) as error:
                 self._logger.warning("the log cannot be read", code=error.code, fact=error.fact)
             await trio.sleep_until(started + interval)
 
-    async def _look(self) -> None:
-        """Take up what is published now; all witnesses are offered the same checkpoints, so that their lines meet."""
+    async def _poll(self) -> None:
+        """Poll the published checkpoint. All witnesses get the same ones, so that their cosignatures form a quorum."""
         data = await trio.to_thread.run_sync(read_note, self._log, abandon_on_cancel=self._log.slow)
         if data is None:
             return
         note = Note.parse(data)
         checkpoint = Checkpoint.parse(note.text)
         if self._newest is not None and checkpoint.size < self._newest.checkpoint.size:
-            return  # a replica that is behind, where one address leads to several
+            return  # a lagging replica behind a load balancer
         self._newest = Offered(note, checkpoint)
         lines = self._gathered.pop(note.text, (note, {}))[1]
         self._gathered[note.text] = (note, lines)
@@ -186,14 +186,14 @@ class Feeder:
 
     # --- one witness ------------------------------------------------------------------------------
 
-    async def _feed(self, standing: WitnessState) -> None:
+    async def _feed(self, state: WitnessState) -> None:
         failures = 0
         while True:
             offered = self._newest
-            if offered is None or not self._is_due(standing, offered):
+            if offered is None or not self._is_due(state, offered):
                 await self._renewed.wait()
                 continue
-            pause = await self._try(standing, offered)
+            pause = await self._try(state, offered)
             if pause is None:
                 failures = 0
                 continue
@@ -202,83 +202,87 @@ class Feeder:
             await trio.sleep(max(pause, longer))
 
     @staticmethod
-    def _is_due(standing: WitnessState, offered: Offered) -> bool:
-        return standing.last != offered.checkpoint or time.monotonic() - standing.at > RENEWED_SECONDS
+    def _is_due(state: WitnessState, offered: Offered) -> bool:
+        return state.last != offered.checkpoint or time.monotonic() - state.at > RENEWED_SECONDS
 
-    async def _try(self, standing: WitnessState, offered: Offered) -> float | None:
-        """Ask once. Return None where it cosigned, else for how many seconds it does not want to be asked again."""
+    async def _try(self, state: WitnessState, offered: Offered) -> float | None:
+        """Submit once. Return None on success, else the number of seconds that the witness asks to wait."""
         try:
-            lines = await self._ask(standing, offered)
-            await self._keep(standing, offered, lines)
+            lines = await self._ask(state, offered)
+            await self._keep(state, offered, lines)
         except UnansweredError as error:
-            return self._tell(standing, RefusedError("WITNESS-04", f"no answer: {error}"))
+            return self._log_refusal(state, RefusedError("WITNESS-04", f"no answer: {error}"))
         except RefusedError as error:
-            return self._tell(standing, error)
+            return self._log_refusal(state, error)
         except ProtocolError as error:
-            return self._tell(standing, RefusedError(error.code, error.fact))
-        if standing.trouble is not None:
-            self._logger.info("witness cosigns again", witness=standing.name)
-            standing.trouble = None
+            return self._log_refusal(state, RefusedError(error.code, error.fact))
+        if state.trouble is not None:
+            self._logger.info("witness cosigns again", witness=state.name)
+            state.trouble = None
         return None
 
-    def _tell(self, standing: WitnessState, error: RefusedError) -> float:
-        if standing.trouble != str(error):
-            self._logger.warning("witness did not cosign", witness=standing.name, code=error.code, why=str(error))
-            standing.trouble = str(error)
+    def _log_refusal(self, state: WitnessState, error: RefusedError) -> float:
+        if state.trouble != str(error):
+            self._logger.warning("witness did not cosign", witness=state.name, code=error.code, why=str(error))
+            state.trouble = str(error)
         return error.pause or 0.0
 
-    async def _ask(self, standing: WitnessState, offered: Offered) -> tuple[NoteLine, ...]:
-        """Offer the checkpoint from the size that the witness has, and return its verified lines (N3)."""
-        size = 0 if standing.last is None else standing.last.size
+    async def _ask(self, state: WitnessState, offered: Offered) -> tuple[NoteLine, ...]:
+        """Submit the checkpoint with a consistency proof from the witness's size, and return its cosignatures (N3)."""
+        size = 0 if state.last is None else state.last.size
         for _ in range(CONFLICTS_MAX):
             if size > offered.checkpoint.size:
-                fact = f"it has size {size} already, this log publishes {offered.checkpoint.size}"
+                fact = (
+                    f"the witness is already at size {size}, but this log has published only {offered.checkpoint.size}"
+                )
                 raise RefusedError("WITNESS-08", fact)
             growth = await self._prove(size, offered.checkpoint)
-            if standing.last is not None and size == standing.last.size and growth.root != standing.last.root:
-                await self._stop_at_fork(standing, offered)
-            answer = await standing.client.add_checkpoint(format_request(size, growth.proof, offered.note))
+            if state.last is not None and size == state.last.size and growth.root != state.last.root:
+                await self._stop_at_fork(state, offered)
+            answer = await state.client.add_checkpoint(format_request(size, growth.proof, offered.note))
             if answer.status == 200:
-                return read_cosignatures(answer.body, offered.note.text, standing.settings.verifier_keys)
+                return read_cosignatures(answer.body, offered.note.text, state.settings.verifier_keys)
             if answer.status != 409 or not answer.body:
-                raise await self._judge(standing, offered, growth, answer)
+                raise await self._explain_refusal(state, offered, growth, answer)
             stated = read_size(answer.body)
             if stated == size:
-                raise RefusedError("WITNESS-02", f"it names size {size} as the one it has, and refuses it")
-            if standing.last is not None and stated < standing.last.size:
-                fact = f"it cosigned size {standing.last.size}, and has {stated} now"
-                self._logger.warning("witness has forgotten", witness=standing.name, fact=fact)
+                raise RefusedError("WITNESS-02", f"the witness reports size {size}, but refuses a proof from that size")
+            if state.last is not None and stated < state.last.size:
+                fact = f"the witness cosigned size {state.last.size}, but now reports size {stated}"
+                self._logger.warning("witness has forgotten", witness=state.name, fact=fact)
             size = stated
-        raise RefusedError("WITNESS-08", "others feed it faster than this", pause=0.1)
+        raise RefusedError("WITNESS-08", "other feeders keep advancing the witness first", pause=0.1)
 
     async def _prove(self, size: int, checkpoint: Checkpoint) -> Growth:
         work = partial(prove_growth, self._log, size, checkpoint)
         try:
             return await trio.to_thread.run_sync(work, abandon_on_cancel=self._log.slow)
         except OperatingError as error:
-            raise RefusedError(error.code, f"it was not asked: {error.fact}") from error
+            raise RefusedError(error.code, f"the witness was not contacted: {error.fact}") from error
 
-    async def _judge(self, standing: WitnessState, offered: Offered, growth: Growth, answer: Answer) -> RefusedError:
-        """Return what an answer comes to that is neither cosignatures nor the size that the witness has."""
+    async def _explain_refusal(
+        self, state: WitnessState, offered: Offered, growth: Growth, answer: Answer
+    ) -> RefusedError:
+        """Return the error for a response that has neither cosignatures nor the witness's current size."""
         origin, pause = offered.checkpoint.origin, answer.retry_after
         match answer.status:
             case 404:
-                fact = f"it does not know the log {origin}: give its operator the log lines of the policy"
+                fact = f"the witness does not know the log {origin}: give its operator the log lines of the policy"
                 return RefusedError("WITNESS-09", fact, pause or 60.0)
             case 403:
-                fact = "it trusts none of the log keys under this checkpoint"
+                fact = "the witness trusts none of the log keys that signed this checkpoint"
                 silent = await self._explain_silence(offered)
                 return RefusedError("WITNESS-09", fact + (silent or ": give its operator those of the policy"), pause)
             case 429 | 503:
-                return RefusedError("WITNESS-04", "it wants to be asked less often", pause or 10.0)
+                return RefusedError("WITNESS-04", "the witness is rate-limiting requests", pause or 10.0)
             case 409 | 422:
-                return await self._examine(standing, offered, growth)
+                return await self._examine(state, offered, growth)
             case status:
-                fact = f"it answered {status}: {answer.body[:80].decode('utf-8', 'backslashreplace')!r}"
+                fact = f"the witness answered {status}: {answer.body[:80].decode('utf-8', 'backslashreplace')!r}"
                 return RefusedError("WITNESS-04", fact + await self._explain_silence(offered), pause)
 
     async def _explain_silence(self, offered: Offered) -> str:
-        """Return what a witness that holds one log key cannot know: whose line is missing (N2)."""
+        """Explain which validators' signatures are missing, which a witness with only one log key cannot know (N2)."""
         work = partial(list_silent, self._log, offered.note)
         try:
             silent = await trio.to_thread.run_sync(work, abandon_on_cancel=self._log.slow)
@@ -287,22 +291,22 @@ class Feeder:
         if not silent:
             return ""
         return (
-            f"; the line of {' and '.join(silent)} is not under it, who may be down: a witness that holds that log key "
-            "alone cosigns when it is there again, or when its operator enters another validator's"
+            f"; the checkpoint lacks the signature of {' and '.join(silent)}, which may be offline: a witness with "
+            "only that log key cosigns again when it is back, or when its operator adds another validator's key"
         )
 
-    # --- two histories ----------------------------------------------------------------------------
+    # --- forks ---
 
-    async def _stop_at_fork(self, standing: WitnessState, offered: Offered) -> None:
-        """Raise: this log signed one history towards the witness, and publishes another now (N6)."""
-        cosigned = self._folder.note(f"{standing.name}.note")
+    async def _stop_at_fork(self, state: WitnessState, offered: Offered) -> None:
+        """Save both checkpoints and raise ``ForkedError``: the log contradicts one that the witness cosigned (N6)."""
+        cosigned = self._folder.note(f"{state.name}.note")
         assert cosigned is not None, "it was read from there"
-        sides = (*self._keep_both(standing.name, cosigned.format(), offered), self._log.name)
-        raise ForkedError("WITNESS-05", _describe_fork(standing, offered), sides, proven=True)
+        sides = (*self._keep_both(state.name, cosigned.format(), offered), self._log.name)
+        raise ForkedError("WITNESS-05", _describe_fork(state, offered), sides, proven=True)
 
-    async def _examine(self, standing: WitnessState, offered: Offered, growth: Growth) -> RefusedError:
-        """A proof that holds was refused: look at what the witness has instead, and keep it (N6)."""
-        shown = await standing.client.read_checkpoint(offered.checkpoint.origin)
+    async def _examine(self, state: WitnessState, offered: Offered, growth: Growth) -> RefusedError:
+        """Investigate a refused valid proof: fetch the witness's checkpoint, and save the evidence (N6)."""
+        shown = await state.client.read_checkpoint(offered.checkpoint.origin)
         try:
             seen = None if shown is None else Checkpoint.parse(Note.parse(shown).text)
         except ProtocolError:
@@ -310,37 +314,36 @@ class Feeder:
         if shown is not None and seen is not None and 0 < seen.size <= offered.checkpoint.size:
             ours = await self._prove(seen.size, offered.checkpoint)
             if ours.root != seen.root:
-                theirs, _ = self._keep_both(standing.name, shown, offered)
-                fact = _describe_fork(standing, offered)
+                theirs, _ = self._keep_both(state.name, shown, offered)
+                fact = _describe_fork(state, offered)
                 step = f"ask each member for its log at size {seen.size}, and compare: {theirs} was signed too"
                 self._logger.error("two histories", code="WITNESS-05", fact=fact, next=step)
                 return RefusedError("WITNESS-05", fact, _CONTRADICTED_SECONDS)
         body = format_request(growth.size, growth.proof, offered.note)
-        kept = self._folder.put(f"conflicts/{standing.name}-{offered.checkpoint.size}.request", body)
+        kept = self._folder.put(f"conflicts/{state.name}-{offered.checkpoint.size}.request", body)
         fact = (
-            f"it denies that size {offered.checkpoint.size} goes on from size {growth.size}, and shows no other history"
+            f"the witness denies that size {offered.checkpoint.size} extends size {growth.size}, but shows no other "
+            "history"
         )
-        step = f"ask its operator what it has, and show {kept}"
-        self._logger.error(
-            "a witness contradicts the log", witness=standing.name, code="WITNESS-05", fact=fact, next=step
-        )
+        step = f"ask the witness's operator for its checkpoint, and show them {kept}"
+        self._logger.error("a witness contradicts the log", witness=state.name, code="WITNESS-05", fact=fact, next=step)
         return RefusedError("WITNESS-05", fact, _CONTRADICTED_SECONDS)
 
     def _keep_both(self, witness: str, seen: bytes, offered: Offered) -> tuple[Path, Path]:
-        """Keep what the witness has, and what is published; return where."""
+        """Save the witness's checkpoint and the published one, and return their paths."""
         size = offered.checkpoint.size
         theirs = self._folder.put(f"conflicts/{witness}-{size}-seen.note", seen)
         return theirs, self._folder.put(f"conflicts/{witness}-{size}-published.note", offered.note.format())
 
-    # --- what is served ---------------------------------------------------------------------------
+    # --- storing cosignatures ---
 
-    async def _keep(self, standing: WitnessState, offered: Offered, lines: tuple[NoteLine, ...]) -> None:
-        """Make a witness's lines durable, then count them (N5)."""
-        keep = partial(self._folder.put, f"{standing.name}.note", add_cosignatures(offered.note, lines).format())
+    async def _keep(self, state: WitnessState, offered: Offered, lines: tuple[NoteLine, ...]) -> None:
+        """Store a witness's cosignatures durably, then publish the checkpoint if a quorum is reached (N5)."""
+        keep = partial(self._folder.put, f"{state.name}.note", add_cosignatures(offered.note, lines).format())
         await trio.to_thread.run_sync(keep)
-        standing.last, standing.at = offered.checkpoint, time.monotonic()
+        state.last, state.at = offered.checkpoint, time.monotonic()
         note, gathered = self._gathered.get(offered.note.text, (offered.note, {}))
-        gathered[standing.name] = lines
+        gathered[state.name] = lines
         if len(gathered) < self._settings.needed:
             return
         served = self._folder.note("checkpoint")
@@ -351,5 +354,5 @@ class Feeder:
         self._logger.info("witnessed", size=offered.checkpoint.size, witnesses=sorted(gathered))
 
 
-def _describe_fork(standing: WitnessState, offered: Offered) -> str:
-    return f"the log published at size {offered.checkpoint.size} does not go on from what {standing.name} cosigned"
+def _describe_fork(state: WitnessState, offered: Offered) -> str:
+    return f"the log at size {offered.checkpoint.size} does not extend the checkpoint that {state.name} cosigned"

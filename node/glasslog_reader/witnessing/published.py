@@ -1,4 +1,4 @@
-"""The log that is offered, wherever it is published: a node's store, a mirror's folder, an address."""
+"""Read checkpoints and build consistency proofs for witnesses, from a node's store, a mirror or a URL."""
 
 from __future__ import annotations
 
@@ -25,9 +25,9 @@ from glasslog_store.ledger import Ledger
 
 @dataclass(frozen=True)
 class Log:
-    """How to open a log, anew for each reading, and how commands name it.
+    """A log's display name, and a function that opens it again for each read.
 
-    ``slow``: so slow that nobody waits for it when all is to end.
+    If it is ``slow``, a read in progress is abandoned at shutdown.
     """
 
     name: str
@@ -41,12 +41,12 @@ def of_store(store: Ledger) -> Log:
 
 
 def of_source(target: str) -> Log:
-    """Return what ``open_source`` opens."""
+    """Return the log at a path or URL that ``open_source`` accepts."""
     return Log(target, lambda: open_source(target), slow=True)
 
 
 def read_note(log: Log) -> bytes | None:
-    """Return what is published now.
+    """Return the log's current signed checkpoint.
 
     Raises:
         OperatingError: the log cannot be read.
@@ -56,7 +56,7 @@ def read_note(log: Log) -> bytes | None:
 
 
 def list_silent(log: Log, note: Note) -> list[str]:
-    """Return the validators whose log line a published note lacks, as the log's own leaves name them.
+    """Return the validators whose log signature is missing from a published checkpoint.
 
     Raises:
         OperatingError: the log cannot be read.
@@ -67,13 +67,13 @@ def list_silent(log: Log, note: Note) -> list[str]:
         try:
             tenures = read_tenures(SourceReader(published), size)
         except ProtocolError:
-            return []  # as below
+            return []
     try:
         leaves = [] if bundle is None else split_entries(bundle)
         members = takewhile(lambda leaf: isinstance(decode_leaf(leaf), MembershipLeaf), leaves[1:])
         genesis, membership = read_genesis([*leaves[:1], *members])
     except (ProtocolError, IndexError):
-        return []  # not for this to judge
+        return []  # reporting a malformed genesis is an audit's job
     signed = {line.key_id for line in note.lines if line.name == genesis.origin}
     validators = (tenures[-1].members if tenures else membership).validators
     keys = Cosigners(genesis.origin, genesis.network, validators).keys
@@ -82,7 +82,7 @@ def list_silent(log: Log, note: Note) -> list[str]:
 
 @dataclass(frozen=True, slots=True)
 class Growth:
-    """That a log of ``size`` leaves with this root has grown to a checkpoint: the RFC 9162 proof."""
+    """An RFC 9162 consistency proof from the log at ``size``, with this ``root``, to a later checkpoint."""
 
     size: int
     root: bytes
@@ -90,12 +90,13 @@ class Growth:
 
 
 def prove_growth(log: Log, size: int, checkpoint: Checkpoint) -> Growth:
-    """Return the log's root when it had ``size`` leaves, and the proof from there to the checkpoint.
+    """Return the log's root at ``size``, and the consistency proof from there to the checkpoint.
 
-    Every tile is held against the checkpoint's root first, so that what a witness refuses is not a damaged disk.
+    Every tile is first verified against the checkpoint, so that disk corruption is not mistaken for a witness's
+    refusal.
 
     Raises:
-        ProofError: MIRROR-01, the tiles are not of the checkpoint's tree.
+        ProofError: MIRROR-01, the tiles do not match the checkpoint.
         OperatingError: the log cannot be read.
     """
     if not size:

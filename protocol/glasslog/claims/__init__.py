@@ -1,4 +1,4 @@
-"""Whether what a ledger's authors stated fits together: custody rules over an audited ledger (specs/claims.md)."""
+"""Check the attestations of an audited log for consistency, with the custody rules (specs/claims.md)."""
 
 from glasslog.claims.answers import Answer
 from glasslog.claims.assessing import Assessment, assess

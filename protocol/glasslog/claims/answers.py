@@ -1,4 +1,4 @@
-"""What a log answers to who asks about one model: the same weights? trained on what, by what right, how good (Q12)."""
+"""Answer a reader's questions about one model: identity, training data, licences, results and checks (Q12)."""
 
 from __future__ import annotations
 
@@ -21,18 +21,18 @@ from glasslog.predicates.release import Release
 from glasslog.predicates.values import HEAD, STATEMENT, TENSORS, Resource
 from glasslog.sentences import say
 
-_LISTED = 4  # things of one kind; the others are counted
+_LISTED = 4  # items listed in one answer; the rest are counted
 _WEIGHT = {"evidence": 0, "lead": 1, "nothing": 2}
 _CITED = (Basis.ID, Basis.OWN)
-_RELATIONS = {"continued-from": "base", "trained-on": "data"}  # of a run, as phrases of origin
+_RELATIONS = {"continued-from": "base", "trained-on": "data"}  # a run's relations, as keys of the origin phrases
 _NAME_MAX = 80  # characters of a name inside a sentence
 
 
 @dataclass(frozen=True, slots=True)
 class Answer:
-    """The answer to one question. ``says`` stands by itself, ``more`` goes with it; both rest on these log indices.
+    """The answer to one question: a main sentence (``says``), further sentences, and the supporting log indices.
 
-    ``is_answered``: the log says something of it.
+    ``is_answered`` is false if the log has no information on the question.
     """
 
     question: str
@@ -52,9 +52,9 @@ class Answer:
 def answer_about(
     claims: Claims, report: Report, lineage: Lineage, examinations: Sequence[Examination] = ()
 ) -> tuple[Answer, ...]:
-    """Return what the log answers about the claim of a lineage's publisher; ``examinations`` are graded findings.
+    """Return the answers about the publisher's claim on a model; ``examinations`` are graded findings.
 
-    Where the log does not know these weights, or the record does not bear an answer, that is the only one.
+    There is only one answer if the log does not know the weights, is broken or was not read completely.
     """
     if report.verdict is Verdict.BROKEN or report.is_partial:
         return (Answer(say("model.same"), say("model.cannot"), (report.sentence,), is_answered=False),)
@@ -62,7 +62,7 @@ def answer_about(
     stated = claims.about(TENSORS, lineage.root)
     if not stated:
         more = [say("model.unknown"), say("model.searched", size=claims.size)]
-        naming = dict.fromkeys(one.author for one in claims.naming(TENSORS, lineage.root))
+        naming = dict.fromkeys(claim.author for claim in claims.naming(TENSORS, lineage.root))
         more += [say("model.named", names=", ".join([*naming][:_LISTED]))] if naming else []
         more += [say("model.foreign", count=claims.others)] if claims.others else []
         more += [say("model.sealed", count=claims.sealed_entries)] if claims.sealed_entries else []
@@ -70,12 +70,12 @@ def answer_about(
     own = [claim for claim in stated if claim.author == lineage.publisher] or stated
     candidates = sorted(own, key=lambda claim: (not effective.counts(claim), not isinstance(claim.said, Model)))
     first = next((claim for claim in candidates if isinstance(claim.said, Model)), candidates[0])
-    looked_for = [one for one in examinations if one.reference.digest == lineage.root and not one.is_tested_later]
-    used = _collect(say("model.used"), _tell_tests(looked_for))
+    looked_for = [test for test in examinations if test.reference.digest == lineage.root and not test.is_tested_later]
+    used = _collect(say("model.used"), _describe_tests(looked_for))
     return (
         _answer_same(claims, report, lineage, first, own),
         _answer_data(lineage),
-        _answer_right(effective, lineage),
+        _answer_licences(effective, lineage),
         _collect(say("model.quality"), _list_results(effective, first.author, stated)),
         _answer_checked(claims, lineage, stated, examinations),
         *([used] if looked_for else []),
@@ -95,11 +95,11 @@ def describe_named(source: NamedSource) -> str:
     return say("model.origin.by-name", origin=say(f"model.origin.{key}", name=_cut(source.name)))
 
 
-_Told = tuple[str, int]  # a sentence, and the log index that it rests on
+_Sentence = tuple[str, int]  # a sentence, and the log index that supports it
 
 
-def _collect(question: str, told: Iterator[_Told] | Sequence[_Told]) -> Answer:
-    """Return the answer that some sentences make, each once: the first by itself, and the last ones counted."""
+def _collect(question: str, told: Iterator[_Sentence] | Sequence[_Sentence]) -> Answer:
+    """Build an answer from sentences: drop duplicates, keep the first few, and count the rest."""
     places: dict[str, int] = {}
     for sentence, index in told:
         places.setdefault(sentence, index)
@@ -114,7 +114,7 @@ def _collect(question: str, told: Iterator[_Told] | Sequence[_Told]) -> Answer:
 def _answer_same(
     claims: Claims, report: Report, lineage: Lineage, first: Claim[Predicate], own: Sequence[Claim[Predicate]]
 ) -> Answer:
-    """Say who entered the weights, who else did, and what that author and those it cites withdrew (Q6)."""
+    """Report who attested the weights, and any withdrawals by that author or the authors it cites (Q6)."""
     if isinstance(first.said, Model):
         says = say("model.same.named", author=first.author, name=_cut(first.said.name))
     else:
@@ -124,44 +124,44 @@ def _answer_same(
     more += [say("model.same.others", names=", ".join(others[:_LISTED]))] if others else []
     works = [claim for claim in own if isinstance(claim.said, Model | Release)]
     withdrawals = {claim.index: claim.said for work in works for claim in claims.withdrawing(work)}
-    told = [
-        (say("model.same.withdrawn", author=first.author, since=said.since, reason=said.reason), index)
-        for index, said in sorted(withdrawals.items())
+    notices = [
+        (say("model.same.withdrawn", author=first.author, since=withdrawal.since, reason=withdrawal.reason), index)
+        for index, withdrawal in sorted(withdrawals.items())
     ]
     for node in lineage.withdrawn_sources:
         for claim in node.withdrawals[:1]:
             values = {"since": claim.said.since, "reason": claim.said.reason}
             sentence = say("model.same.cited-withdrawn", name=_cut(node.name), author=node.author, **values)
-            told.append((sentence, claim.index))
-    more += [sentence for sentence, _ in told[:_LISTED]]
+            notices.append((sentence, claim.index))
+    more += [sentence for sentence, _ in notices[:_LISTED]]
     more += [] if report.verdict is Verdict.INTACT else [say("model.unconfirmed")]
-    return Answer(say("model.same"), says, tuple(more), (first.index, *(index for _, index in told[:_LISTED])))
+    return Answer(say("model.same"), says, tuple(more), (first.index, *(index for _, index in notices[:_LISTED])))
 
 
 def _answer_data(lineage: Lineage) -> Answer:
-    """Tell what each model of the lineage was made from and trained on, and for which ones nothing is stated."""
-    own, ancestors = list[_Told](), list[_Told]()
+    """Report the base models and training data of each model in the lineage, and which models state none."""
+    own, ancestors = list[_Sentence](), list[_Sentence]()
     sources: list[Derivation | NamedSource] = [*lineage.edges, *lineage.named]
     for edge in sources:
         if lineage.nodes[edge.target].kind is PartKind.DATASET:
             continue
         model = _find_model(lineage, edge.target, edge.author)
         if isinstance(edge, NamedSource):
-            name = _call(lineage, model, edge.author)
+            name = _name_node(lineage, model, edge.author)
             sentences = [say("model.data.stated", author=edge.author, name=name, origin=describe_named(edge))]
         else:
-            sentences = list(_tell_source(lineage, edge, model))
+            sentences = list(_describe_source(lineage, edge, model))
         (own if model == lineage.root else ancestors).extend((sentence, edge.index) for sentence in sentences)
-    told = _collect(say("model.data"), [*own, *_tell_operations(lineage), *ancestors])
+    answer = _collect(say("model.data"), [*own, *_describe_operations(lineage), *ancestors])
     untrained = lineage.untrained[:_LISTED]
     unknown = tuple(say("model.data.unstated", author=node.author, name=_cut(node.name)) for node in untrained)
-    if not unknown or told.is_answered:
-        return replace(told, more=(*told.more, *unknown))
-    return Answer(told.question, unknown[0], unknown[1:], is_answered=False)
+    if not unknown or answer.is_answered:
+        return replace(answer, more=(*answer.more, *unknown))
+    return Answer(answer.question, unknown[0], unknown[1:], is_answered=False)
 
 
-def _tell_source(lineage: Lineage, edge: Derivation, model: bytes) -> Iterator[str]:
-    """Tell an edge in its author's own words, and how the reference was resolved unless it cites an attestation."""
+def _describe_source(lineage: Lineage, edge: Derivation, model: bytes) -> Iterator[str]:
+    """Describe a lineage edge in its author's words, noting a source that is pinned, ambiguous or matched by digest."""
     source, found = lineage.nodes[edge.source], edge.attestation
     if source.kind is PartKind.RUN:
         return
@@ -175,7 +175,7 @@ def _tell_source(lineage: Lineage, edge: Derivation, model: bytes) -> Iterator[s
         origin = say("model.origin.counted", name=name, count=found.said.records)
     else:
         origin = say(f"model.origin.{_RELATIONS.get(edge.key, edge.key)}", name=name)
-    told = say("model.data.stated", author=edge.author, name=_call(lineage, model, edge.author), origin=origin)
+    told = say("model.data.stated", author=edge.author, name=_name_node(lineage, model, edge.author), origin=origin)
     if pin:
         told = say("model.data.pin", told=told)
     elif edge.candidates:
@@ -186,30 +186,30 @@ def _tell_source(lineage: Lineage, edge: Derivation, model: bytes) -> Iterator[s
 
 
 def _find_model(lineage: Lineage, digest: bytes, author: str) -> bytes:
-    """Return the model that a run gave, if ``author`` attests that model; else the digest itself."""
-    made = (edge.target for edge in (lineage.edges if digest in lineage.runs else ()) if edge.source == digest)
-    return next((root for root in made if any(m.author == author for m in lineage.models.get(root, ()))), digest)
+    """Return the model that the run ``digest`` produced, if ``author`` attests that model; else ``digest``."""
+    outputs = (edge.target for edge in (lineage.edges if digest in lineage.runs else ()) if edge.source == digest)
+    return next((root for root in outputs if any(m.author == author for m in lineage.models.get(root, ()))), digest)
 
 
-def _call(lineage: Lineage, digest: bytes, author: str, default: str = "") -> str:
+def _name_node(lineage: Lineage, digest: bytes, author: str, default: str = "") -> str:
     """Return one author's own name for a node, else ``default``, else the start of its digest."""
     runs = [lineage.runs[digest]] if digest in lineage.runs else []
     works = (*lineage.models.get(digest, ()), *lineage.datasets.get(digest, ()), *runs)
     return next((_cut(work.said.name) for work in works if work.author == author), default or f"{digest.hex()[:16]}…")
 
 
-def _tell_operations(lineage: Lineage) -> Iterator[_Told]:
-    """Tell what was done to the numbers after the training, and on whose word."""
+def _describe_operations(lineage: Lineage) -> Iterator[_Sentence]:
+    """Describe the operations that changed the weights after training, and whether they were verified."""
     for claim in lineage.models.get(lineage.root, ()):
         for one in claim.said.operations:
-            if one.name not in ("tied", "renamed", "part", "adapter"):  # which change no number
+            if one.name not in ("tied", "renamed", "part", "adapter"):  # these change no weight
                 what = say(f"model.operation.{one.name}")
                 yield say(f"model.made.{one.repeated}", author=claim.author, what=what), claim.index
 
 
-def _answer_right(claims: Claims, lineage: Lineage) -> Answer:
-    """Tell licences, sources and grants of the model and of what went into it, as stated: by its authors first."""
-    told, added, terms = list[_Told](), list[_Told](), list_terms(claims, lineage)
+def _answer_licences(claims: Claims, lineage: Lineage) -> Answer:
+    """Report the licences, sources and grants of the model and its inputs, those by their own authors first."""
+    told, added, terms = list[_Sentence](), list[_Sentence](), list_terms(claims, lineage)
     for node in lineage.nodes.values():
         if node.leaf is None and node.pin is not None:
             told.append((say("model.right.pinned", name=node.pin.base), node.pin.index))
@@ -218,7 +218,7 @@ def _answer_right(claims: Claims, lineage: Lineage) -> Answer:
         name, found = _cut(node.name), terms[node.digest]
         for licence, author in found.licences.items():
             index = found.licensed_at[licence]
-            called = _call(lineage, node.digest, author, _call_subject(claims.at(index), node.digest))
+            called = _name_node(lineage, node.digest, author, _name_subject(claims.at(index), node.digest))
             said = say("model.right.licence", name=called, licence=licence, author=author)
             (told if author == node.author else added).append((said, index))
         if not found.licences:
@@ -231,33 +231,33 @@ def _answer_right(claims: Claims, lineage: Lineage) -> Answer:
             if one.author == node.author:
                 told.append((say("model.right.grant", name=name, by=stated, to=whom), one.index))
             else:
-                called = _call_subject(claims.at(one.index), node.digest)
+                called = _name_subject(claims.at(one.index), node.digest)
                 added.append((say("model.right.grant", name=called, by=stated, to=whom), one.index))
     return _collect(say("model.right"), [*told, *added])
 
 
-def _call_subject(claim: Claim[Predicate] | None, digest: bytes) -> str:
+def _name_subject(claim: Claim[Predicate] | None, digest: bytes) -> str:
     """Return an attestation's name for its subject of this digest, else the start of the digest."""
     names = (subject.name for subject in (claim.subjects if claim else ()) if digest in subject.digest.values())
     return _cut(next(names, None) or "") or f"{digest.hex()[:16]}…"
 
 
-def _list_results(claims: Claims, author: str, stated: Sequence[Claim[Predicate]]) -> Iterator[_Told]:
-    """Yield what was measured of the model: first what its ``author`` released it on, then its other results."""
-    released = {one.digest.get(STATEMENT) for release in filter(claims.counts, stated)
+def _list_results(claims: Claims, author: str, stated: Sequence[Claim[Predicate]]) -> Iterator[_Sentence]:
+    """Yield the model's evaluation results, starting with those that ``author`` cites in a release."""
+    released = {reference.digest.get(STATEMENT) for release in filter(claims.counts, stated)
                 if isinstance(release.said, Release)
-                for one in release.said.evaluations if one.digest is not None and release.author == author}  # fmt: skip
-    results = [one for one in stated if isinstance(one.said, Evaluation)]
-    results.sort(key=lambda one: (bool(claims.withdrawing(one)), one.id not in released, one.author != author))
-    yield from _tell_checks(claims, results)
+                for reference in release.said.evaluations if reference.digest is not None and release.author == author}  # fmt: skip
+    results = [claim for claim in stated if isinstance(claim.said, Evaluation)]
+    results.sort(key=lambda claim: (bool(claims.withdrawing(claim)), claim.id not in released, claim.author != author))
+    yield from _describe_checks(claims, results)
 
 
-def _tell_checks(claims: Claims, stated: Iterable[Claim[Predicate]]) -> Iterator[_Told]:
-    """Tell results, replays, findings without a grade and reports, and where their authors took them back."""
+def _describe_checks(claims: Claims, stated: Iterable[Claim[Predicate]]) -> Iterator[_Sentence]:
+    """Describe evaluations, replays, ungraded findings and audit reports, noting any that were withdrawn."""
     for one in stated:
         match said := one.said:
             case Evaluation():
-                told = _tell_result(claims, one, said)
+                told = _describe_result(claims, one, said)
             case Replay():
                 count = len(said.sampled)
                 told = say(f"model.replay.{said.outcome}", author=one.author, count=count, segments=said.segments)
@@ -272,7 +272,7 @@ def _tell_checks(claims: Claims, stated: Iterable[Claim[Predicate]]) -> Iterator
         yield told, one.index
 
 
-def _tell_result(claims: Claims, claim: Claim[Predicate], said: Evaluation) -> str:
+def _describe_result(claims: Claims, claim: Claim[Predicate], said: Evaluation) -> str:
     values = {
         "author": claim.author, "metric": _cut(said.metric), "value": said.value, "data": _name(said.dataset),
         "threshold": said.threshold,
@@ -288,27 +288,27 @@ def _tell_result(claims: Claims, claim: Claim[Predicate], said: Evaluation) -> s
 def _answer_checked(
     claims: Claims, lineage: Lineage, stated: Sequence[Claim[Predicate]], examinations: Sequence[Examination]
 ) -> Answer:
-    """Tell what others did to check the model, evidence first. Checks by those who entered it are marked as theirs."""
+    """Report third parties' checks of the model, strongest first. The publisher's own checks are labelled as such."""
     entered = {claim.author for claim in stated if isinstance(claim.said, Model | Release)}
     owners = entered | {run.author for run in lineage.runs.values()}
     replays = [replay for head in lineage.runs for replay in claims.of(Replay, HEAD, head)]
     checks = [claim for claim in stated if not isinstance(claim.said, Replay)]
     tests = [test for test in examinations if test.suspect.digest in lineage.nodes and not test.is_tested_later]
-    told = _tell_tests([test for test in tests if test.author not in owners])
-    told += _tell_checks(claims, [claim for claim in (*replays, *checks) if claim.author not in owners])
+    sentences = _describe_tests([test for test in tests if test.author not in owners])
+    sentences += _describe_checks(claims, [claim for claim in (*replays, *checks) if claim.author not in owners])
     tests = [test for test in tests if test.author in owners and test.suspect.digest == lineage.root]
-    told += _tell_tests([test for test in tests if test.author != lineage.publisher])
-    if told:
-        return _collect(say("model.checked"), told)
-    repeated = _tell_checks(claims, [replay for replay in replays if replay.author in owners][:1])
+    sentences += _describe_tests([test for test in tests if test.author != lineage.publisher])
+    if sentences:
+        return _collect(say("model.checked"), sentences)
+    repeated = _describe_checks(claims, [replay for replay in replays if replay.author in owners][:1])
     own = [(say("model.checked.own", sentence=sentence), index) for sentence, index in repeated]
-    own += _tell_tests(tests)[:1]
+    own += _describe_tests(tests)[:1]
     more, indices = tuple(sentence for sentence, _ in own), tuple(index for _, index in own)
     return Answer(say("model.checked"), say("model.checked.nobody"), more, indices, is_answered=False)
 
 
-def _tell_tests(examinations: Iterable[Examination]) -> list[_Told]:
-    """Tell graded findings, what weighs most first: the first page has room for few."""
+def _describe_tests(examinations: Iterable[Examination]) -> list[_Sentence]:
+    """Describe graded findings, strongest grade first, because the report's first page has room for only a few."""
     return [(one.brief, one.index) for one in sorted(examinations, key=lambda one: _WEIGHT[one.grade])]
 
 

@@ -1,4 +1,4 @@
-"""One model: what it comes from, which rules hold where it is concerned, and what is missing (Q5, Q10)."""
+"""Assess one model: trace its lineage, run the custody rules on it, and list missing information (Q5, Q10)."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ from glasslog.predicates.values import HEAD, STATEMENT
 
 @dataclass(frozen=True, slots=True)
 class Assessment:
-    """What the log says of one author's claim on a model as of ``size``, a height of time ``now`` (ms)."""
+    """The assessment of one author's claim on a model, at log size ``size`` and block time ``now`` (ms)."""
 
     root: bytes
     size: int
@@ -47,18 +47,18 @@ class Assessment:
 
     @property
     def indices(self) -> tuple[int, ...]:
-        """The log indices of everything it rests on, in order: what rules were run over, and where they failed."""
+        """The sorted log indices of all attestations that were checked or are named in a rule violation."""
         failures = {index for result in self.judgement.results for judged in result.kept for index in judged.indices}
-        return tuple(sorted(self.concerned | failures | {one.index for one in self.examinations}))
+        return tuple(sorted(self.concerned | failures | {test.index for test in self.examinations}))
 
     @property
     def date(self) -> Date:
-        """The date of the last height that it is as of."""
+        """The date of the last height that the assessment covers."""
         return self.judgement.report.date(self.size - 1, self.now)
 
     @property
     def known(self) -> bool:
-        """Whether anything in the log is about these tensors."""
+        """Whether the log has any attestation about these weights."""
         return bool(self.lineage.indices)
 
     @property
@@ -68,7 +68,7 @@ class Assessment:
 
     @property
     def status(self) -> int:
-        """Exit status: 1 something contradicts, 2 the log is not whole, 3 incomplete, contested or unconfirmed."""
+        """The exit status: 1 for a contradiction, 2 for a partial log, 3 if incomplete, contested or unconfirmed."""
         judgement = self.judgement
         if judgement.report.is_partial:
             return judgement.report.status
@@ -86,10 +86,10 @@ class Assessment:
             **self.date.to_value(),
             "known": self.known,
             "status": self.status,
-            "answers": [one.to_value() for one in self.answers],
+            "answers": [answer.to_value() for answer in self.answers],
             "lineage": lineage,
-            "examinations": [one.to_value() for one in self.examinations],
-            "terms": {digest.hex(): one.to_value() for digest, one in self.terms.items()},
+            "examinations": [test.to_value() for test in self.examinations],
+            "terms": {digest.hex(): terms.to_value() for digest, terms in self.terms.items()},
             "requirements": [
                 {
                     "requirement": requirement.name,
@@ -111,9 +111,9 @@ class Assessment:
 def assess(
     claims: Claims, report: Report, root: bytes, profile: Requirements = (), *, publisher: str | None = None
 ) -> Assessment:
-    """Follow one author's claim upwards, run every rule on it and on what it cites, and ask a profile's questions.
+    """Trace one author's claim on a model, run all custody rules on it, and check a compliance profile.
 
-    Without ``publisher`` it is the first claim, and contested weights make the result *contested*.
+    Without ``publisher`` the earliest claim is used, and contested weights make the result *contested*.
 
     Raises:
         ProtocolError: as ``trace``.
@@ -137,7 +137,7 @@ def assess(
 
 
 def _list_cases(own: Claims, report: Report, lineage: Lineage) -> list[Case]:
-    """Return what a claim's verdict rests on: its author's part of the lineage, and each part that is cited (Q6)."""
+    """Return the scopes to run the rules on: the publisher's part of the lineage, and each cited author's (Q6)."""
     scopes: dict[tuple[str | None, int | None], tuple[dict[int, Claim[Predicate]], ...]] = {}
     logged = follow(own.logged, lineage.root) if own.has_errors else None
     for traced in filter(None, (lineage, logged)):
@@ -154,7 +154,7 @@ def _list_cases(own: Claims, report: Report, lineage: Lineage) -> list[Case]:
 
 
 def _list_about(view: Claims, node: Node, lineage: Lineage) -> Iterator[Claim[Predicate]]:
-    """Yield one author's attestations about a node, with what goes with them by id; not those of its other users."""
+    """Yield one author's attestations about a node and those linked to them by id, but not the node's other uses."""
     algorithm = node.kind.algorithm
     for claim in (*view.about(algorithm, node.digest), *view.mentioning(Rights, algorithm, node.digest)):
         named = (view.by_id(mention.digest) for mention in list_mentions(claim.said) if mention.algorithm == STATEMENT)
@@ -172,7 +172,7 @@ def _list_about(view: Claims, node: Node, lineage: Lineage) -> Iterator[Claim[Pr
 
 
 def _list_concerned(claims: Claims, lineage: Lineage, cases: list[Case]) -> frozenset[int]:
-    """Return the log indices of all that was judged or is shown, other authors' claims, terms and checks included."""
+    """Return the log indices of all attestations that were checked or are displayed, by any author."""
     found = {*lineage.indices, *(claim.index for case in cases for claim in case.scope or ())}
     for digest, node in lineage.nodes.items():
         algorithm = node.kind.algorithm

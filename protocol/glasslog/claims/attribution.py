@@ -1,4 +1,4 @@
-"""Whose claim some weights are, and which attestation a reference points to (Q5, Q6).
+"""Attribute weights to the authors that claim them, and resolve references between attestations (Q5, Q6).
 
 Weights and datasets have no owner in the log. Each author's attestations of a digest are that author's claim, and a
 reference is resolved from the citing author's side.
@@ -32,35 +32,35 @@ ALGORITHMS: dict[type[Predicate], str] = {Model: TENSORS, Dataset: RECORDS, Trai
 
 
 class Basis(Enum):
-    """How a reference was resolved, in the order in which the ways are tried."""
+    """The way a reference was resolved, in order of precedence."""
 
     ID = "id"  # it carries the attestation's id
     OWN = "own"  # the citing author attests the digest itself
     PIN = "pin"  # the citing author pins the digest (Q13)
-    DIGEST = "digest"  # exactly one other author had entered the digest: matched, not cited
-    AMBIGUOUS = "ambiguous"  # several other authors had
+    DIGEST = "digest"  # exactly one other author had attested the digest: matched, not cited
+    AMBIGUOUS = "ambiguous"  # several other authors had attested the digest
     NONE = "none"
 
 
 @dataclass(frozen=True, slots=True)
 class Candidate(Generic[P_co]):
-    """One author's attestations that a reference may mean, and the ``view`` of that author which the citer had."""
+    """One author's attestations that a reference may point to, with the citing author's ``view`` of that author."""
 
     view: Claims
     attestations: tuple[Claim[P_co], ...]
 
     @property
     def author(self) -> str:
-        """Who made the attestations."""
+        """The author of the attestations."""
         return self.attestations[0].author
 
 
 @dataclass(frozen=True, slots=True)
 class Resolved(Generic[P_co]):
-    """What a reference points to. ``candidates`` has one entry for each author that it may mean, in log order.
+    """The target of a reference. ``candidates`` has one entry for each possible author, in log order.
 
-    It ``binds`` if it leaves no doubt about the author. Only then do that author's attestations count against the
-    citing one.
+    ``binds`` is true if the author is unambiguous. Only then do that author's attestations count against the citing
+    author.
     """
 
     digest: bytes | None
@@ -71,14 +71,14 @@ class Resolved(Generic[P_co]):
 
     @property
     def attestation(self) -> Claim[P_co] | None:
-        """The attestation that is meant or matched; None if there is none, or if it is ambiguous."""
+        """The cited or matched attestation; None if there is none, or if the reference is ambiguous."""
         return self.candidates[0].attestations[0] if self.candidates and self.basis is not Basis.AMBIGUOUS else None
 
 
 def resolve(claims: Claims, by: Claim[Predicate], kind: type[Work], reference: object) -> Resolved[Work]:
-    """Resolve a reference to a model, dataset or run that the attestation ``by`` makes (Q6).
+    """Resolve a reference from the attestation ``by`` to a model, dataset or run (Q6).
 
-    Another author is seen as it stood when ``by`` was logged, so nothing that it logs later changes the result.
+    Other authors' attestations count only if logged before ``by``, so that nothing they log later changes the result.
     """
     algorithm, own, earlier = ALGORITHMS[kind], claims.by(by.author), claims.by(None, by.index)
     digest, identifier = digest_of(reference, algorithm), digest_of(reference, STATEMENT)
@@ -127,7 +127,7 @@ def _group(view: Claims, works: Iterable[Claim[P]]) -> tuple[Candidate[P], ...]:
 
 
 def find_cited(claims: Claims, by: Claim[Predicate], kind: type[P], reference: object) -> Claim[P] | None:
-    """Return the attestation that ``by`` names by id: its author's own entry of that statement, else the first.
+    """Return the attestation that ``by`` cites by id: its own author's copy if there is one, else the earliest.
 
     Another author's withdrawal counts only if it was logged before the citation.
     """
@@ -142,10 +142,10 @@ def find_cited(claims: Claims, by: Claim[Predicate], kind: type[P], reference: o
 
 
 def list_makers(own: Claims, root: bytes) -> list[tuple[Resolved[TrainingRun], Claim[Predicate]]]:
-    """Return the runs that one author says gave some weights, each once, with the attestation that says so.
+    """Return the runs that, according to one author, produced the weights, each with the attestation that says so.
 
-    That is a segment, a release, or a model whose recorded state the run reached. Only a release can name another
-    author's run.
+    That attestation is a segment, a release, or a model whose recorded state the run reached. Only a release can name
+    another author's run.
     """
     named: list[tuple[object, Claim[Predicate]]] = [
         (seg.said.run, seg) for seg in own.of(TrainingSegment, TENSORS, root)
@@ -164,15 +164,15 @@ def list_makers(own: Claims, root: bytes) -> list[tuple[Resolved[TrainingRun], C
     return list(found.values())
 
 
-# --- the claims on some weights -----------------------------------------------------------------------
+# --- competing claims on the same weights ---
 
 
 @dataclass(frozen=True, slots=True)
 class Claimant:
-    """One author's claim on some weights: its model and release attestations that count, in log order.
+    """One author's claim on a set of weights: its valid model and release attestations, in log order.
 
-    ``runs`` are its own runs that it says gave the weights. ``withdrawals`` apply to its attestations.
-    ``first`` is its earliest attestation, even if that was withdrawn as an error: a correction keeps its place.
+    ``runs`` are the author's own runs that produced the weights. ``first`` is its earliest attestation, even if
+    withdrawn as an error, so that a correction does not lose priority.
     """
 
     author: str
@@ -189,12 +189,12 @@ class Claimant:
 
     @property
     def licences(self) -> tuple[str, ...]:
-        """The licences that it states, each once."""
+        """The distinct licences that the author declares."""
         return tuple(dict.fromkeys(claim.said.license for claim in self._attestations if claim.said.license))
 
     @property
     def bases(self) -> list[tuple[str, Resource]]:
-        """The base models that it states, each after its relation, such as ``finetune``."""
+        """The declared base models, as pairs of relation (such as ``finetune``) and reference."""
         return [(m.said.base_model_relation or "base", base) for m in self.models for base in m.said.base_model]
 
     @property
@@ -218,7 +218,7 @@ class Claimant:
 
 
 def call_reference(reference: Resource) -> str:
-    """Return the citing author's own words for what it refers to; empty if it gives only digests."""
+    """Return a reference's name or URI; empty if it has only digests."""
     return reference.name or reference.uri or ""
 
 
@@ -228,7 +228,7 @@ def describe_withdrawal(withdrawal: Claim[Withdrawal]) -> dict[str, object]:
 
 
 def list_claimants(claims: Claims, root: bytes) -> list[Claimant]:
-    """Return each author's claim on a content root, in the order in which they entered it."""
+    """Return each author's claim on a content root, in order of first attestation."""
     claims = claims.effective().everyone
     models = [model for model in claims.of(Model, TENSORS, root) if not is_first_state(claims, model)]
     releases = claims.of(Release, TENSORS, root)
@@ -239,7 +239,7 @@ def list_claimants(claims: Claims, root: bytes) -> list[Claimant]:
         if author not in authors:
             continue
         own = claims.by(author)
-        runs = [run for made, _ in list_makers(own, root) if (run := made.attestation) and run.author == author]
+        runs = [run for resolved, _ in list_makers(own, root) if (run := resolved.attestation) and run.author == author]
         withdrawals = {w.index: w for claim in entered if claim.author == author for w in own.withdrawing(claim)}
         found.append(
             Claimant(
@@ -266,14 +266,14 @@ def find_first_entries(claims: Claims, root: bytes) -> dict[str, Claim[Model] | 
 
 
 def list_conflicts(claimants: Sequence[Claimant]) -> tuple[str, ...]:
-    """Return why weights are contested: ``licences`` that differ, own ``runs`` of several authors; else nothing."""
+    """Return why weights are contested: ``licences`` if these differ, ``runs`` if several authors claim the training."""
     licences = {frozenset(claimant.licences) for claimant in claimants if claimant.licences}
     counts = {"licences": len(licences), "runs": sum(bool(claimant.runs) for claimant in claimants)}
     return tuple(reason for reason, count in counts.items() if count > 1)
 
 
 def list_contested(claims: Claims) -> list[bytes]:
-    """Return every content root that is contested, in the order in which a second author entered it."""
+    """Return every contested content root, in the order in which a second author attested it."""
     first: dict[bytes, str] = {}
     shared: dict[bytes, None] = {}
     for kind in (Model, Release):
@@ -285,9 +285,9 @@ def list_contested(claims: Claims) -> list[bytes]:
 
 
 def choose_publisher(claims: Claims, root: bytes, claimants: Sequence[Claimant], publisher: str | None) -> str | None:
-    """Return the author whose claim is followed: ``publisher``, else the first; None if nobody attests the weights.
+    """Return the author whose claim to trace: ``publisher``, else the earliest; None if the weights are unattested.
 
-    An author whose attestations were withdrawn as errors, or who only has a segment, comes after the claimants.
+    Authors that have only a segment, or only attestations withdrawn as errors, rank after the claimants.
 
     Raises:
         ProtocolError: ASSESS-03, other authors attest the weights and ``publisher`` does not.
@@ -296,5 +296,7 @@ def choose_publisher(claims: Claims, root: bytes, claimants: Sequence[Claimant],
     others = [claim.author for claim in attested if isinstance(claim.said, Model | Release | TrainingSegment)]
     authors = list(dict.fromkeys([*(claimant.author for claimant in claimants), *others]))
     if authors and publisher is not None and publisher not in authors:
-        raise ProtocolError("ASSESS-03", f"{publisher} has not entered these weights; entered by: {', '.join(authors)}")
+        raise ProtocolError(
+            "ASSESS-03", f"{publisher} has not attested these weights; attested by: {', '.join(authors)}"
+        )
     return None if not authors else publisher or authors[0]

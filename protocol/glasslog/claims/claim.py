@@ -1,7 +1,7 @@
-"""One statement of ours as rules see it: where it stands, who made it, and what it refers to (Q4).
+"""Decode a log entry into a typed attestation, and list the digests that it refers to (Q4).
 
-Entries come from blocks that an audit has checked, so they are read by cbor2, which is many times as fast as the judge
-of canonical form and builds the same values from canonical bytes.
+Entries come from audited blocks, so they are decoded with cbor2: it is many times faster than the strict canonical
+decoder and returns the same values for canonical input.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ from glasslog.predicates.vocabulary import BY_TYPE
 from glasslog.statement import Statement
 
 _CACHED = 4_096
-_CACHED_LEAF_BYTES_MAX = 4_096  # what is larger is read again each time: sixty thousand bytes make many objects
+_CACHED_LEAF_BYTES_MAX = 4_096  # larger leaves are not cached: 60 kB decode to many objects
 
 P = TypeVar("P", bound=Predicate)
 P_co = TypeVar("P_co", bound=Predicate, covariant=True)
@@ -33,10 +33,9 @@ P_co = TypeVar("P_co", bound=Predicate, covariant=True)
 
 @dataclass(frozen=True, slots=True)
 class Claim(Generic[P_co]):
-    """One statement of ours in the log.
+    """A logged attestation of one of glasslog's predicate types.
 
-    ``number`` is its author's entry number; ``time`` that of the height it stands in, in milliseconds since 1970: its
-    date (O4).
+    ``number`` is the author's entry number. ``time`` is the time of its height, in milliseconds since 1970 (O4).
     """
 
     index: int
@@ -49,22 +48,22 @@ class Claim(Generic[P_co]):
 
     @property
     def day(self) -> str:
-        """The day (UTC, ``YYYY-MM-DD``) of its date."""
+        """The attestation's day (UTC, ``YYYY-MM-DD``)."""
         return day_of(self.time)
 
     def digest(self, algorithm: str) -> bytes | None:
-        """Return the first of its subjects' digests of one algorithm."""
+        """Return the first subject digest of the given algorithm."""
         found = self.digests(algorithm)
         return found[0] if found else None
 
     def digests(self, algorithm: str) -> list[bytes]:
-        """Return its subjects' digests of one algorithm."""
-        found = [one.digest.get(algorithm) for one in self.subjects]
+        """Return all subject digests of the given algorithm."""
+        found = [subject.digest.get(algorithm) for subject in self.subjects]
         return [digest for digest in found if isinstance(digest, bytes)]
 
 
 def read_claim(index: int, leaf: bytes, time: int) -> Claim[Predicate]:
-    """Return the claim in a leaf that was checked, and read as one of our predicates, before."""
+    """Return the attestation in a leaf that has already been validated against its predicate type."""
     read = _read_claim if len(leaf) <= _CACHED_LEAF_BYTES_MAX else _read_claim.__wrapped__
     return read(index, leaf, time)
 
@@ -78,23 +77,23 @@ def _read_claim(index: int, leaf: bytes, time: int) -> Claim[Predicate]:
 
 
 def read_entry(leaf: bytes) -> tuple[str, int, Statement]:
-    """Return author, number and statement of an entry; only for leaves that ``entry.check_entry`` has passed."""
+    """Return an entry's author, number and statement. The leaf must have passed ``entry.check_entry``."""
     _, author, number, statement = cbor2.loads(leaf)
     return author, number, statement
 
 
 def digest_of(what: object, algorithm: str) -> bytes | None:
-    """Return the digest of one algorithm of a resource or commitment, None where it states none."""
+    """Return a resource's or commitment's digest for an algorithm; None if it has none."""
     digest: Mapping[str, bytes | str] | None = getattr(what, "digest", None)
     value = None if digest is None else digest.get(algorithm)
     return value if isinstance(value, bytes) else None
 
 
 class Mention(NamedTuple):
-    """A digest that a statement refers to something by, and the member in which it stands.
+    """A digest that an attestation refers to, and the field (``member``) that contains it.
 
-    ``names`` is set if the log should have an attestation of it. It is not for a commitment to weights or records,
-    for a pinned base (Q13), or for an id beside a content digest, which only says whose attestation is meant (Q6).
+    ``names`` is true if the log should contain an attestation of the digest. It is false for a commitment to weights or
+    records, a pinned base (Q13), and an id beside a content digest, which only selects the author (Q6).
     """
 
     member: str
@@ -107,21 +106,21 @@ _FOLLOWED = (STATEMENT, HEAD, RECORDS, TENSORS)
 
 
 def list_mentions(said: object) -> list[Mention]:
-    """Return what a predicate refers to by digests of ours; `evidence` is outside the log and left out."""
+    """Return the glasslog digests that a predicate refers to, except in ``evidence``, which is outside the log."""
     found: list[Mention] = []
     _gather(said, "", found)
     return found
 
 
-def _gather(said: object, path: str, found: list[Mention]) -> None:
-    for name, is_list, names in _list_fields(cast("Hashable", type(said))):
-        value = getattr(said, name)
-        for one in value if is_list else () if value is None else (value,):
+def _gather(record: object, path: str, found: list[Mention]) -> None:
+    for name, is_list, names in _list_fields(cast("Hashable", type(record))):
+        value = getattr(record, name)
+        for item in value if is_list else () if value is None else (value,):
             if names is None:
-                _gather(one, f"{path}{name}.", found)
-            elif one.digest is not None:
-                digests = {key: raw for key in _FOLLOWED if isinstance(raw := one.digest.get(key), bytes)}
-                is_named = names and read_pin(one) is None
+                _gather(item, f"{path}{name}.", found)
+            elif item.digest is not None:
+                digests = {key: raw for key in _FOLLOWED if isinstance(raw := item.digest.get(key), bytes)}
+                is_named = names and read_pin(item) is None
                 for algorithm, digest in digests.items():
                     is_meant = len(digests) == 1 if algorithm == STATEMENT else algorithm == HEAD or is_named
                     found.append(Mention(path + name, algorithm, digest, is_meant))
@@ -129,9 +128,9 @@ def _gather(said: object, path: str, found: list[Mention]) -> None:
 
 @cache
 def _list_fields(record: Hashable) -> tuple[tuple[str, bool, bool | None], ...]:
-    """Return the members that records stand in; no other refers to anything.
+    """Return the fields that contain nested records, since only those can refer to anything.
 
-    With each, whether it is a list, and whether a digest in it names something or fixes it; None: that is further down.
+    Each comes with whether it is a list, and True for a reference, False for a commitment, None for another record.
     """
     found: list[tuple[str, bool, bool | None]] = []
     for member in list_members(cast("type[object]", record)):

@@ -1,4 +1,4 @@
-"""Whether one set of tensors derives from another, according to model attestations (Q15)."""
+"""Find how weights derive from other weights or from a training run's outputs, according to attestations (Q6, Q15)."""
 
 from __future__ import annotations
 
@@ -16,9 +16,10 @@ from glasslog.predicates.values import TENSORS
 
 @dataclass(frozen=True, slots=True)
 class DerivationPath:
-    """The model attestations that lead from a source to a target, by log index, starting at the target.
+    """A chain of model attestations from a source to a target, as log indices starting at the target.
 
-    ``doubts`` says why steps do not establish the derivation. ``parameters`` is the target's count, if attested.
+    ``doubts`` lists the reasons why steps do not prove the derivation. ``parameters`` is the target's count, if
+    attested.
     """
 
     indices: tuple[int, ...] = ()
@@ -90,9 +91,10 @@ def _extend(path: DerivationPath, model: Claim[Model], doubt: str | None) -> Der
 
 
 def _list_sources(model: Model, *, strict: bool) -> Iterator[tuple[bytes, str | None]]:
-    """Yield the content roots that a model is attested to come from, each with the doubt about that step, if any.
+    """Yield a model's attested source roots, each with the reason to doubt that step, if any.
 
-    A ``derivation`` names all its sources, so the base model counts beside it only where a run lies between the two.
+    A ``derivation`` names all its sources, so the base model is an additional source only if the model was also
+    trained.
     """
     derivation = model.derivation
     if derivation is None:
@@ -105,7 +107,7 @@ def _list_sources(model: Model, *, strict: bool) -> Iterator[tuple[bytes, str | 
     if not is_checked:
         doubt = "is self-reported, not checked"
     elif derivation is None and not model.base_model and _has_other_tensors(model):
-        doubt = "leaves out tensors that come from no source"
+        doubt = "omits tensors that have no source"
     elif strict and len({*roots, *bases}) > 1:
         doubt = "has other sources too"
     else:

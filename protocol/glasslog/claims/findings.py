@@ -1,6 +1,6 @@
-"""Graded findings as readers meet them: what a test came to, what that is worth, and what it does not show (Z1, Z3).
+"""Describe graded findings for readers: the test's outcome, its strength as evidence, and its limits (Z1, Z3).
 
-The outcome is told in our sentences, from the members of the statement alone. The examiner's own words stand beside it.
+The description is generated from the attestation's fields alone. The examiner's own text is shown separately.
 """
 
 from __future__ import annotations
@@ -23,20 +23,18 @@ from glasslog.predicates.model import Model
 from glasslog.predicates.values import STATEMENT, Resource
 from glasslog.sentences import say
 
-_WORDS_MAX = 1_000  # characters of an examiner's words; the log has all
+_WORDS_MAX = 1_000  # characters shown of the examiner's text
 _ENTERED_MAX = 4  # other names for one side of a finding
 _SUSPECTS = (PartKind.MODEL, PartKind.DATASET)
 
 
 @dataclass(frozen=True, slots=True)
 class Examination:
-    """A graded finding with the two that it is about. ``grade`` is what its own numbers bear (specs/findings.md, Z5).
+    """A graded finding with its suspect and reference, prepared for display.
 
-    It is *nothing* where the author withdrew the finding.
-
-    ``brief`` is the outcome in a sentence or two; ``facts`` say how often chance does the same, which rules were
-    broken or not looked at, and where the statement claims too much; ``says`` and ``does_not_show`` are the examiner's,
-    and so are the names ``suspect_called`` and ``reference_called``.
+    ``grade`` is recomputed from the finding's numbers (specs/findings.md, Z5), and is *nothing* if it was withdrawn.
+    ``brief`` summarises the outcome. ``facts`` give the p-value bound, broken or unchecked rules, and overstatements.
+    ``says``, ``does_not_show``, ``suspect_called`` and ``reference_called`` are the examiner's own text.
     """
 
     index: int
@@ -59,7 +57,7 @@ class Examination:
 
     @property
     def links(self) -> bool:
-        """Whether it is a reason to think that the two are related."""
+        """Whether the finding indicates that suspect and reference are related."""
         return self.outcome == "linked" and self.grade != "nothing"
 
     def to_value(self) -> dict[str, object]:
@@ -74,10 +72,9 @@ class Examination:
 
 
 def list_examinations(claims: Claims, lineage: Lineage | None) -> list[Examination]:
-    """Return the graded findings about a model and what went into it, and those that looked for it in others.
+    """Return the graded findings about a lineage, and those that tested other models against it; all, if it is None.
 
-    Without a lineage, return all. One examiner's on one suspect follow one another, in the order of the log
-    (specs/findings.md, Z4).
+    Findings are grouped by examiner and suspect, and in log order within a group (specs/findings.md, Z4).
     """
     claims = claims.logged  # a withdrawn finding is listed as withdrawn
     found: Iterable[Claim[GradedFinding]] = claims.every(GradedFinding)
@@ -85,75 +82,75 @@ def list_examinations(claims: Claims, lineage: Lineage | None) -> list[Examinati
         parts = [node for node in lineage.nodes.values() if node.kind in _SUSPECTS]
         about = [claims.of(GradedFinding, node.kind.algorithm, node.digest) for node in parts]
         found = chain(*about, _list_looking_for(claims, lineage.root))
-    findings = {one.index: one for one in found}
+    findings = {claim.index: claim for claim in found}
     tests = _find_tests(findings.values())
-    told = [examine(claims, claim, tests.get(index)) for index, claim in findings.items()]
-    return [one for group in group_examinations(told) for one in group]
+    examined = [examine(claims, claim, tests.get(index)) for index, claim in findings.items()]
+    return [test for group in group_examinations(examined) for test in group]
 
 
 def group_examinations(examinations: Iterable[Examination]) -> list[list[Examination]]:
-    """Return what one examiner found of one suspect together, in the order of the log."""
+    """Group findings by suspect and examiner, each group in log order."""
     groups: dict[tuple[bytes, str, str, str], list[Examination]] = {}
-    for one in examinations:
-        groups.setdefault((one.suspect.digest, one.suspect.name, one.author, one.examiner), []).append(one)
-    return [sorted(group, key=lambda one: one.index) for group in groups.values()]
+    for test in examinations:
+        groups.setdefault((test.suspect.digest, test.suspect.name, test.author, test.examiner), []).append(test)
+    return [sorted(group, key=lambda test: test.index) for group in groups.values()]
 
 
 def list_links(lineage: Lineage, examinations: Iterable[Examination]) -> list[Examination]:
-    """Return those that link a part of a lineage with something; no statement of its authors has to say so (Z8)."""
-    return [one for one in examinations if one.links and one.suspect.digest in lineage.nodes]
+    """Return the findings that link a node of the lineage to another artifact, declared or not (Z8)."""
+    return [test for test in examinations if test.links and test.suspect.digest in lineage.nodes]
 
 
 def tell_link(one: Examination) -> str:
-    """Return that a test links two, in words that say neither which came from which nor that it was declared."""
+    """Describe a link that a test found, without implying its direction or that it was declared."""
     values = {"suspect": one.suspect_called, "reference": one.reference_called, "author": one.author}
     return say("finding.link", grade=say(f"finding.grade.{one.grade}"), test=say(f"finding.test.{one.test}"), **values)
 
 
 def examine(claims: Claims, claim: Claim[GradedFinding], test: int | None = None) -> Examination:
-    """Return a finding as readers meet it, with what the log knows of both sides.
+    """Prepare a finding for display, adding the log's attestations of its suspect and reference.
 
-    ``test`` is the log index of the finding that tests what this one measured.
+    ``test`` is the log index of the later finding that tests this finding's measurement.
     """
-    said, borne = claim.said, work_out(claim.said)
+    said, recomputed = claim.said, work_out(claim.said)
     suspect = _find_side(claims, claim, replace(said.suspect, name=said.suspect.name or claim.subjects[0].name))
     reference = _find_side(claims, claim, said.reference)
     if test is None:
-        brief = tell_finding(said, claim.author, borne, suspect.called, reference.called)
+        brief = tell_finding(said, claim.author, recomputed, suspect.called, reference.called)
     else:
         values = {"test": say(f"finding.test.{said.test}"), "suspect": suspect.called}
         brief = say("finding.measured", author=claim.author, index=test, **values)
-    brief = " ".join([brief, *_tell_interest(claims, claim, suspect, reference)])
+    brief = " ".join([brief, *_describe_interest(claims, claim, suspect, reference)])
     withdrawn = next(iter(claims.withdrawing(claim)), None)
     if withdrawn is not None:
         values = {"since": withdrawn.said.since, "reason": withdrawn.said.reason}
         brief = say("finding.withdrawn", author=claim.author, told=brief, **values)
     return Examination(
         claim.index, claim.time, claim.author, said.examiner.name, said.test, said.outcome,
-        borne.grade if withdrawn is None else "nothing", said.grade, suspect.node, reference.node, brief,
-        (*tell_worth(said, borne), *_tell_entered(suspect), *_tell_entered(reference)), cut(said.says, _WORDS_MAX),
+        recomputed.grade if withdrawn is None else "nothing", said.grade, suspect.node, reference.node, brief,
+        (*tell_worth(said, recomputed), *_describe_aliases(suspect), *_describe_aliases(reference)), cut(said.says, _WORDS_MAX),
         cut(said.does_not_show, _WORDS_MAX), test is not None, suspect.called, reference.called,
     )  # fmt: skip
 
 
 class _Side(NamedTuple):
-    """One side of a finding: the examiner's name for it, and each author's first attestation of it."""
+    """A finding's suspect or reference: the examiner's name for it, and each author's first attestation of it."""
 
     node: Node
     called: str
     entered: Sequence[Claim[Model] | Claim[Dataset]] = ()
 
 
-def _find_side(claims: Claims, finding: Claim[GradedFinding], what: Resource) -> _Side:
-    """Return the model or dataset that is meant; for a watermark key, the model whose outputs carry it.
+def _find_side(claims: Claims, finding: Claim[GradedFinding], resource: Resource) -> _Side:
+    """Return the model or dataset that a finding names; for a watermark key, the model whose outputs carry it.
 
-    Its node is the attestation that the examiner cites or made, else that of the only author who entered it.
-    What is neither a model nor a dataset has no digest.
+    The node is the attestation that the examiner cites or made, else that of the only author who attested it. A target
+    that is neither a model nor a dataset gets an empty digest.
     """
-    named = claims.by_id(digest_of(what, STATEMENT))
+    named = claims.by_id(digest_of(resource, STATEMENT))
     if named is not None and isinstance(named.said, Coins):
         named = claims.stated(CoinsPlan, digest_of(named.said.plan, STATEMENT))
-    digests = [(kind, digest_of(what, kind.algorithm)) for kind in _SUSPECTS]
+    digests = [(kind, digest_of(resource, kind.algorithm)) for kind in _SUSPECTS]
     digests += [(kind, named.digest(kind.algorithm)) for kind in _SUSPECTS if named is not None]
     for kind, digest in digests:
         if digest is None:
@@ -164,47 +161,41 @@ def _find_side(claims: Claims, finding: Claim[GradedFinding], what: Resource) ->
         for entry in entries:
             firsts.setdefault(entry.author, entry)
         entered, cited = list(firsts.values()), firsts.get((named or finding).author)
-        own = what.name if digest_of(what, kind.algorithm) else None  # else it is the name of a key or a plan
-        name = own or (cited and cited.said.name) or (named and named.subjects[0].name) or what.name or ""
+        own = resource.name if digest_of(resource, kind.algorithm) else None  # else it is the name of a key or a plan
+        name = own or (cited and cited.said.name) or (named and named.subjects[0].name) or resource.name or ""
         shown = cited or (entered[0] if len(entered) == 1 else None)
         node = Node(kind, digest, name) if shown is None else Node.of(kind, digest, shown)
         return _Side(node, cut(name) or f"{digest.hex()[:16]}…", entered)
-    return _Side(Node(PartKind.MODEL, b"", name_alone(what)), name_alone(what))
-
-
-# --- gathering ----------------------------------------------------------------------------------------
+    return _Side(Node(PartKind.MODEL, b"", name_alone(resource)), name_alone(resource))
 
 
 def _list_looking_for(claims: Claims, root: bytes) -> Iterator[Claim[GradedFinding]]:
-    """Yield the findings of tests that looked for a model in others: for its weights, or for coins in its answers."""
+    """Yield the findings that tested other models for this model's weights or watermark."""
     algorithm = PartKind.MODEL.algorithm
-    for one in claims.mentioning(GradedFinding, algorithm, root):
-        if digest_of(one.said.reference, algorithm) == root:
-            yield one
+    for finding in claims.mentioning(GradedFinding, algorithm, root):
+        if digest_of(finding.said.reference, algorithm) == root:
+            yield finding
     for plan in claims.of(CoinsPlan, algorithm, root):
-        for coins in claims.mentioning(Coins, STATEMENT, plan.id):
-            yield from claims.mentioning(GradedFinding, STATEMENT, coins.id)
+        for commitment in claims.mentioning(Coins, STATEMENT, plan.id):
+            yield from claims.mentioning(GradedFinding, STATEMENT, commitment.id)
 
 
 def _find_tests(findings: Iterable[Claim[GradedFinding]]) -> dict[int, int]:
-    """Return, by log index, which finding tests what another measured: the next on the same file by the same author."""
+    """Map each pending measurement's log index to that of its test: the author's next finding on the same file."""
     tests, following = dict[int, int](), dict[tuple[str, frozenset[tuple[str, bytes | str]]], int]()
-    for one in sorted(findings, key=lambda one: one.index, reverse=True):
-        if one.said.measurement is None:
+    for finding in sorted(findings, key=lambda finding: finding.index, reverse=True):
+        if finding.said.measurement is None:
             continue
-        measured = one.author, frozenset(one.said.measurement.digest.items())
-        if one.said.outcome != "pending":
-            following[measured] = one.index
+        measured = finding.author, frozenset(finding.said.measurement.digest.items())
+        if finding.said.outcome != "pending":
+            following[measured] = finding.index
         elif measured in following:
-            tests[one.index] = following[measured]
+            tests[finding.index] = following[measured]
     return tests
 
 
-# --- telling ------------------------------------------------------------------------------------------
-
-
-def _tell_interest(claims: Claims, claim: Claim[GradedFinding], suspect: _Side, reference: _Side) -> Iterator[str]:
-    """Yield which side the examiner entered itself, if any."""
+def _describe_interest(claims: Claims, claim: Claim[GradedFinding], suspect: _Side, reference: _Side) -> Iterator[str]:
+    """Disclose a conflict of interest: the examiner itself attested the suspect or the reference."""
     named = claims.by_id(digest_of(claim.said.reference, STATEMENT))
     if any(entry is not None and entry.author == claim.author for entry in (named, *reference.entered)):
         yield say("finding.interest.reference", author=claim.author)
@@ -212,8 +203,8 @@ def _tell_interest(claims: Claims, claim: Claim[GradedFinding], suspect: _Side, 
         yield say("finding.interest.suspect", author=claim.author)
 
 
-def _tell_entered(side: _Side) -> Iterator[str]:
-    """Yield who entered one side under another name than the examiner's."""
+def _describe_aliases(side: _Side) -> Iterator[str]:
+    """Yield the other names under which authors attested the suspect or reference."""
     for entry in side.entered[:_ENTERED_MAX]:
         if cut(entry.said.name) != side.called:
             yield say("finding.entered", called=side.called, author=entry.author, name=cut(entry.said.name))

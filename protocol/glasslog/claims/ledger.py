@@ -1,4 +1,4 @@
-"""What a ledger says, by who said it: statements of our predicates, found by id and by subject (Q4)."""
+"""Collect a log's attestations during an audit, and query them by id, subject, author and type (Q4)."""
 
 from __future__ import annotations
 
@@ -32,27 +32,27 @@ from glasslog.predicates.withdrawal import Withdrawal
 from glasslog.predicates.withdrawing import Key, list_keys, list_targets, reaches
 from glasslog.statement import Statement
 
-_SOUGHT_MAX = 10_000  # ids of statements of other types: anybody may refer to as many as there are
-_HELD = 1_024  # statements that wait to be shelved: shelves on disk take many at a time
-_OURS = TYPE_PREFIX.encode()  # only entries that have it are looked into
+_SOUGHT_MAX = 10_000  # ids of foreign attestations to search for: any author can cite arbitrarily many
+_BUFFERED = 1_024  # attestations buffered before a write: on-disk stores are faster in batches
+_OURS = TYPE_PREFIX.encode()  # only entries that contain this prefix are decoded
 _COMMITMENT_BYTES = 32
 _PINS_CACHED = 4_096  # content roots: thousands of runs may share one base
 
 
 class ClaimsReader(Listener):
-    """Listens to an audit and gathers what it reads into a ``batch``, without what is at or above leaf ``up_to``."""
+    """An audit listener that collects the attestations below log index ``up_to`` into a ``batch``."""
 
     def __init__(self, up_to: int | None = None) -> None:
         self.batch = Batch()
         self._up_to = up_to
 
     def take_block(self, block: AuditedBlock) -> None:
-        """Take the statements of the next block."""
+        """Collect the attestations of the next block."""
         if self._up_to is not None and block.first_index >= self._up_to:
             return
         kinds = {leaf[1] for leaf in block.entries}
         if kinds == {LeafKind.STATEMENT} and _OURS not in b"".join(block.entries):
-            self.batch.others += len(block.entries)  # thousands that are none of ours, for two looks at all
+            self.batch.others += len(block.entries)  # fast path: no glasslog predicate in the whole block
             return
         author, number = block.header.author, block.header.first
         for place, leaf in enumerate(block.entries):
@@ -67,140 +67,144 @@ class ClaimsReader(Listener):
                 self.batch.others += 1
 
     def close_height(self, closed: ClosedHeight) -> None:
-        """Note until which leaf a height goes, and its time."""
+        """Record a height's log size, time and root."""
         if closed.ending is not None and (self._up_to is None or closed.size <= self._up_to):
             self.batch.heights.append(Height(closed.size, closed.ending.time, closed.root))
 
     def part(self) -> ClaimsReader:
-        """Return a reader for another stretch of the same log."""
+        """Return a reader for another range of the same log."""
         return type(self)(self._up_to)
 
     def batches(self) -> Iterator[Batch]:
-        """Yield all that was read, in its order."""
+        """Yield the collected batches in log order."""
         yield self.batch
 
     def _take(self, index: int, author: str, number: int, leaf: bytes) -> None:
         _, _, statement = read_entry(leaf)
         name = str(statement["predicateType"])
         predicate = BY_TYPE.get(name)
-        if predicate is None:  # it only mentions one of ours
+        if predicate is None:  # a foreign type that only contains our prefix
             self.batch.others += 1
             return
         try:
-            said = load_record(predicate, statement.get("predicate", {}), "predicate")
+            record = load_record(predicate, statement.get("predicate", {}), "predicate")
         except ProtocolError as error:
             self.batch.unreadable.append((index, str(error)))
             return
-        for evidence in said.evidence:
+        for evidence in record.evidence:
             commitment = digest_of(evidence, SEALED)
             if commitment is not None:
                 self.batch.opened.append(Sealed(index, author, commitment))
-        mentions = tuple(dict.fromkeys((mention.algorithm, mention.digest) for mention in list_mentions(said)))
+        mentions = tuple(dict.fromkeys((mention.algorithm, mention.digest) for mention in list_mentions(record)))
         subjects = _list_digests(read_subjects(statement))
         body = leaf[len(entry_prefix(LeafKind.STATEMENT, author, number)) :]
         self.batch.statements.append(Shelved(index, leaf, name, sha256(body).digest(), subjects, mentions))
 
 
 def _list_digests(subjects: Sequence[Subject]) -> tuple[Digest, ...]:
-    found = ((name, value) for one in subjects for name, value in one.digest.items() if isinstance(value, bytes))
+    found = (
+        (name, value) for subject in subjects for name, value in subject.digest.items() if isinstance(value, bytes)
+    )
     return tuple(dict.fromkeys(found))
 
 
 class Claims(Listener):
-    """All statements of our predicates in a ledger, in its order; only those below leaf ``up_to`` where that is given.
+    """The attestations of glasslog's types below log index ``up_to``, collected from an audit into a claim store.
 
-    Listens to an audit, and keeps what it hears of on ``shelf``. ``reader`` is the kind of part that listens elsewhere.
-    ``effective`` and ``by`` return read-only views: the queries of a view leave out errors that were withdrawn, the
-    attestations of everybody but ``author``, and whatever was logged at or after index ``before``.
+    ``reader`` is the listener class for parallel workers. ``effective`` and ``by`` return read-only views, which hide
+    attestations withdrawn as errors, by other authors than ``author``, or logged at or after index ``before``.
     """
 
     def __init__(self, shelf: Shelf, up_to: int | None = None, reader: type[ClaimsReader] = ClaimsReader) -> None:
-        self.tenures: Tenures = ()  # who was a member when
+        self.tenures: Tenures = ()  # the membership of each epoch
         self._up_to = up_to
         self._shelf = shelf
         self._reader = ClaimsReader(up_to)
         self._part = reader(up_to)
-        self._near: tuple[int, Height | None] = (0, None)  # a leaf and its height: its neighbours are asked for next
-        self._whole = self  # the log of which this is a view
+        self._near: tuple[int, Height | None] = (
+            0,
+            None,
+        )  # the last leaf looked up and its height: lookups tend to be adjacent
+        self._whole = self  # the unfiltered claims behind this view
         self._errors: Mapping[tuple[str, Key], Sequence[int]] | None = None  # withdrawals as an error; set if effective
         self._pins: dict[bytes, dict[str, list[tuple[Claim[Predicate], PinnedBase]]]] = {}  # a view's cache
         self.author: str | None = None
         self.before: int | None = None
 
-    # --- filling --------------------------------------------------------------------------------
+    # --- audit listener ---
 
     def founded(self, genesis: Genesis, membership: Membership) -> None:
-        """Take the first epoch's members."""
+        """Record the first epoch's members."""
         del genesis
         self.tenures = (Tenure(membership),)
 
     def enter_epoch(self, tenure: Tenure) -> None:
-        """Take the next epoch's members."""
+        """Record the next epoch's members."""
         self.tenures += (tenure,)
 
     @property
     def membership(self) -> Membership | None:
-        """The present members; None before any leaf was read."""
+        """The current membership; None before the genesis was read."""
         return self.tenures[-1].members if self.tenures else None
 
     def take_block(self, block: AuditedBlock) -> None:
-        """Take the statements of the next block."""
+        """Collect the attestations of the next block."""
         self._reader.take_block(block)
-        self.shelve(_HELD)
+        self.shelve(_BUFFERED)
 
     def close_height(self, closed: ClosedHeight) -> None:
-        """Note until which leaf a height goes, and its time."""
+        """Record a height's log size, time and root."""
         self._reader.close_height(closed)
-        self.shelve(_HELD)
+        self.shelve(_BUFFERED)
 
     def part(self) -> ClaimsReader:
-        """Return what listens to another stretch of the log, elsewhere."""
+        """Return a listener for a worker that audits another range of the log."""
         return self._part.part()
 
     def join(self, part: ClaimsReader) -> None:
-        """Take what a part heard of the next stretch."""
+        """Add the attestations that a worker collected from the next range."""
         self.shelve()
         for batch in part.batches():
             self._shelf.add(batch)
 
     def shelve(self, least: int = 1) -> None:
-        """Put on the shelf what has been heard of, if it is so much."""
+        """Write the buffered batch to the store if it has at least ``least`` items."""
         if len(self._reader.batch) >= least:
             self._shelf.add(self._reader.batch)
             self._reader.batch = Batch()
 
     def search_foreign(self) -> StatementSearch | None:
-        """Return what has to listen to a second audit of the same log; None where all that is referred to is known.
+        """Return a listener for a second audit pass that finds cited attestations of foreign types; None if not needed.
 
-        It is given to ``add_foreign`` then.
+        Pass the listener to ``add_foreign`` afterwards.
         """
         unknown = frozenset(islice(self.shelf.unknown(), _SOUGHT_MAX)) if self.has_foreign else frozenset[bytes]()
         return StatementSearch(unknown, self._up_to) if unknown else None
 
     def add_foreign(self, search: StatementSearch) -> None:
-        """Take what was found of other types, and what was not."""
-        self.shelf.add_foreign({one: one in search.found for one in search.ids})
+        """Record which of the cited ids the second pass found."""
+        self.shelf.add_foreign({identifier: identifier in search.found for identifier in search.ids})
 
     @property
     def has_foreign(self) -> bool:
-        """Whether there are statements that are not kept."""
+        """Whether the log has attestations that are not stored here: of foreign types, or malformed."""
         counts = self.shelf.counts()
         return counts.others + counts.unreadable > 0
 
     def is_absent(self, statement: bytes) -> bool:
-        """Say whether it is certain that the log has no statement of this id, which none of ours has."""
+        """Return whether an id that is not in the store is certainly not in the log either."""
         return self.shelf.is_foreign(statement) is False or not self.has_foreign
 
     @property
     def shelf(self) -> Shelf:
-        """Where all that was heard of is."""
+        """The claim store, after flushing the buffered batch."""
         self._whole.shelve()
         return self._shelf
 
     # --- views (Q6, Q14) ------------------------------------------------------------------------
 
     def effective(self) -> Claims:
-        """Return this view without what its author has withdrawn as an error."""
+        """Return this view without the attestations that their authors withdrew as errors."""
         if self._errors is not None:
             return self
         errors: dict[tuple[str, Key], list[int]] = defaultdict(list)
@@ -214,7 +218,7 @@ class Claims(Listener):
 
     @property
     def logged(self) -> Claims:
-        """The same view with what was withdrawn as an error."""
+        """The same view, including attestations that were withdrawn as errors."""
         if self.author is None and self.before is None:
             return self._whole
         view = self._view(self.author, self.before)
@@ -222,7 +226,7 @@ class Claims(Listener):
         return view
 
     def by(self, author: str | None, before: int | None = None) -> Claims:
-        """Return one author's attestations, or with None everybody's, as they stood before a log index.
+        """Return a view of one author's attestations (None: all authors') logged before index ``before``.
 
         The result never reaches further into the log than this view does.
         """
@@ -259,24 +263,24 @@ class Claims(Listener):
         """Whether this view may leave out withdrawn errors."""
         return bool(self._errors)
 
-    # --- asking ---------------------------------------------------------------------------------
+    # --- queries ---
 
     @property
     def size(self) -> int:
-        """Where the last height ends, as a log size; 0 before the first."""
+        """The log size at the end of the last height; 0 before the first."""
         last = self.shelf.last_height()
         return 0 if last is None else last.size
 
     @property
     def now(self) -> int:
-        """The time of the view's last height, in milliseconds since 1970; what is due is judged by it. 0 if none."""
+        """The time of the view's last height in ms since 1970, against which deadlines are checked; 0 if none."""
         if self.before is not None:
             return self.time_of(self.before - 1)
         last = self.shelf.last_height()
         return 0 if last is None else last.time
 
     def time_of(self, index: int) -> int:
-        """Return the time of the height that a leaf stands in, in milliseconds since 1970."""
+        """Return the time of the height that contains a leaf, in milliseconds since 1970."""
         if self is not self._whole:
             return self._whole.time_of(index)
         first, height = self._near
@@ -286,30 +290,30 @@ class Claims(Listener):
         return self.now if height is None else height.time
 
     def __len__(self) -> int:
-        """Return how many statements of ours there are, but for validators' word on their votes (V10) and the index."""
+        """Count the attestations, except validators' voting rules (V10) and search index attestations."""
         apart = (ValidatorRules.type_uri(), SearchIndex.type_uri())
         return self.shelf.counts().statements - sum(1 for kind in apart for _ in self.shelf.every(kind))
 
     @property
     def sealed_entries(self) -> int:
-        """How many commitments were sealed."""
+        """The number of sealed commitments."""
         return self.shelf.counts().sealed
 
     @property
     def others(self) -> int:
-        """How many statements are of types that no rule knows."""
+        """The number of attestations of types that no rule covers."""
         return self.shelf.counts().others
 
     def every(self, predicate: type[P]) -> Iterator[Claim[P]]:
-        """Yield every statement of one predicate, in the order of the log."""
+        """Yield every attestation of one predicate type, in log order."""
         return self._typed(self.shelf.every(predicate.type_uri()), predicate)
 
     def by_id(self, statement: bytes | str | None) -> Claim[Predicate] | None:
-        """Return the first entry of a statement, by its id."""
+        """Return the first attestation with this id."""
         return next(iter(self.entries_of(statement)), None)
 
     def entries_of(self, statement: bytes | str | None) -> list[Claim[Predicate]]:
-        """Return every entry of a statement, by its id: any author can enter a statement again."""
+        """Return every attestation with this id: any author can log the same statement again."""
         return list(self._read_all(self.shelf.named(statement) if isinstance(statement, bytes) else ()))
 
     def at(self, index: int) -> Claim[Predicate] | None:
@@ -317,26 +321,26 @@ class Claims(Listener):
         return next(self._read_all([index]), None) if self.shelf.has(index) else None
 
     def stated(self, predicate: type[P], statement: bytes | str | None) -> Claim[P] | None:
-        """Return the first entry of a statement of one predicate, by its id."""
+        """Return the first attestation with this id, if it has the given predicate type."""
         found = self.by_id(statement)
         return None if found is None or not isinstance(found.said, predicate) else cast("Claim[P]", found)
 
     def about(self, algorithm: str, digest: bytes) -> list[Claim[Predicate]]:
-        """Return what has a subject of this digest, in the order of the log."""
+        """Return the attestations whose subject has this digest, in log order."""
         return list(self._read_all(self.shelf.about((algorithm, digest))))
 
     def of(self, predicate: type[P], algorithm: str, digest: bytes | str | None) -> list[Claim[P]]:
-        """Return the statements of one predicate that have a subject of this digest."""
+        """Return the attestations of one predicate type whose subject has this digest."""
         found = self.shelf.about((algorithm, digest), predicate.type_uri()) if isinstance(digest, bytes) else ()
         return list(self._typed(found, predicate))
 
     def mentioning(self, predicate: type[P], algorithm: str, digest: bytes | str | None) -> list[Claim[P]]:
-        """Return the statements of one predicate that refer to this digest, in the order of the log."""
+        """Return the attestations of one predicate type that refer to this digest, in log order."""
         found = self.shelf.mentioning((algorithm, digest), predicate.type_uri()) if isinstance(digest, bytes) else ()
         return list(self._typed(found, predicate))
 
     def naming(self, algorithm: str, digest: bytes) -> list[Claim[Predicate]]:
-        """Return what refers to this digest, in the order of the log."""
+        """Return the attestations of any type that refer to this digest, in log order."""
         return list(self._read_all(self.shelf.mentioning((algorithm, digest))))
 
     def withdrawing(self, claim: Claim[Predicate]) -> list[Claim[Withdrawal]]:
@@ -370,21 +374,21 @@ class Claims(Listener):
         return next((found for found in self._pins[root].get(author, ()) if self.counts(found[0])), None)
 
     def all(self) -> Iterator[Claim[Predicate]]:
-        """Yield every statement of ours, in the order of the log."""
+        """Yield every attestation in this view, in log order."""
         return self._read_all(self.shelf.every())
 
     def statement(self, claim: Claim[Predicate]) -> Statement:
-        """Return a claim's whole statement, members that its predicate does not declare included."""
+        """Return an attestation's complete in-toto statement, including fields that its predicate does not declare."""
         return read_entry(self.shelf.leaf(claim.index))[2]
 
     def size_at(self, root: bytes | str | None) -> int | None:
-        """Return the size at which a height ended with this root, None where none did."""
+        """Return the log size of the height that ended with this root; None if there is none."""
         height = self.shelf.height_with(root) if isinstance(root, bytes) else None
         return None if height is None else height.size
 
     def _typed(self, indices: Iterable[int], predicate: type[P]) -> Iterator[Claim[P]]:
         for claim in self._read_all(indices):
-            assert isinstance(claim.said, predicate), "filed by its type"
+            assert isinstance(claim.said, predicate), "the store indexes by type"
             yield cast("Claim[P]", claim)
 
     def _read_all(self, indices: Iterable[int]) -> Iterator[Claim[Predicate]]:
@@ -396,12 +400,12 @@ class Claims(Listener):
 
 def _is_irrevocable(said: Predicate) -> bool:
     """Return whether an attestation keeps counting after a withdrawal, because others rely on it (Q14)."""
-    is_agreement = isinstance(said, Rights) and said.kind == "agreement"
-    return is_agreement or isinstance(said, EvaluationBar | CompromiseNotice | Withdrawal)
+    is_contract = isinstance(said, Rights) and said.kind == "agreement"
+    return is_contract or isinstance(said, EvaluationBar | CompromiseNotice | Withdrawal)
 
 
 def count_shut(claims: Claims) -> Sequence[tuple[str, int, int]]:
-    """Return who sealed what nobody opened: author, how many entries, and the first one's index, by author."""
+    """Return, for each author with unrevealed sealed entries, its name, their count and the first log index."""
     found: dict[str, tuple[int, int]] = {}
     for author, index, is_open in claims.shelf.seals():
         if not is_open:
@@ -410,11 +414,11 @@ def count_shut(claims: Claims) -> Sequence[tuple[str, int, int]]:
     return [(author, *found[author]) for author in sorted(found)]
 
 
-# --- digests that were taken for a model's ------------------------------------------------------------
+# --- digests mistaken for a model's content root ---
 
 _KINDS = {
-    RECORDS: "the data set",
-    ORDER: "the order of the data set",
+    RECORDS: "the dataset",
+    ORDER: "the record order of the dataset",
     HEAD: "the head of the run or segment",
     STEPS: "the steps of the segment",
     "sha256": "the sha256 of",
@@ -424,28 +428,28 @@ _KINDS = {
 
 @dataclass(frozen=True, slots=True)
 class Identified:
-    """What it is, in words, and the content root of the model that the same statement is about, if any."""
+    """A description of a digest, and the content root of the model in the same attestation, if any."""
 
     what: str
     model: bytes | None = None
 
 
 def identify(claims: Claims, digest: bytes) -> Identified | None:
-    """Return what a digest is known as in the log, None where it is a model's there, or nothing that was kept.
+    """Describe a digest that is not a model's content root; None if it is one, or is unknown.
 
-    Who asks about a model has often copied another digest out of a lineage or a list.
+    Users who ask about a model often copy the wrong digest from a lineage or a listing.
     """
     if claims.about(TENSORS, digest) or claims.naming(TENSORS, digest):
         return None
     stated = claims.by_id(digest)
     if stated is not None:
-        what = f"the id of the {stated.said.NAME} statement at log index {stated.index}"
+        what = f"the id of the {stated.said.NAME} attestation at log index {stated.index}"
         return Identified(what, stated.digest(TENSORS))
     for algorithm, kind in _KINDS.items():
         for claim in claims.about(algorithm, digest):
-            name = next(one.called for one in claim.subjects if one.digest.get(algorithm) == digest)
+            name = next(subject.called for subject in claim.subjects if subject.digest.get(algorithm) == digest)
             return Identified(f"{kind} {name} (log index {claim.index})", claim.digest(TENSORS))
-    for algorithm, kind in ((RECORDS, "a data set"), (HEAD, "a run or segment"), (STATEMENT, "a statement")):
+    for algorithm, kind in ((RECORDS, "a dataset"), (HEAD, "a run or segment"), (STATEMENT, "an attestation")):
         for claim in claims.naming(algorithm, digest):
             return Identified(f"{kind} that log index {claim.index} refers to")
     return None

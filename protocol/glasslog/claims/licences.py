@@ -1,6 +1,6 @@
-"""What SPDX licence expressions ask of whoever passes something on: licences that models and data come under (Q8).
+"""Look up the conditions of common model and data licences, given as SPDX expressions (Q8).
 
-Facts are those of the licences' own texts; identifiers are SPDX's (https://spdx.org/licenses/, list 3.27).
+Conditions are taken from the licence texts; identifiers are SPDX's (https://spdx.org/licenses/, list 3.27).
 """
 
 from __future__ import annotations
@@ -15,12 +15,12 @@ class Trait(Enum):
 
     NON_COMMERCIAL = "non-commercial use only"
     NO_DERIVATIVES = "no derivatives"
-    SHARE_ALIKE = "the same licence for what is made from it"
-    USE_RESTRICTED = "restrictions of use that are passed on"
+    SHARE_ALIKE = "share-alike"
+    USE_RESTRICTED = "use restrictions"
 
     @property
     def carries_on(self) -> bool:
-        """Whether it holds for what is made from the work too."""
+        """Whether the condition also applies to derived works."""
         return self is not Trait.NO_DERIVATIVES
 
 
@@ -42,23 +42,22 @@ _USE_RESTRICTED = frozenset(
 
 @cache
 def read_traits(expression: str | None) -> frozenset[Trait] | None:
-    """Return the conditions of an expression, None where they are not known here.
+    """Return the conditions of an SPDX expression; None if they are unknown or it contains parentheses.
 
-    Of ``A OR B`` they are what both ask for, since one may choose; of ``A AND B`` what either asks for. Expressions in
-    parentheses are not taken apart.
+    ``A OR B`` has the conditions common to both, since the licensee may choose. ``A AND B`` has those of either.
     """
     if expression is None or "(" in expression or ")" in expression:
         return None
-    choices = [_read_all(one) for one in expression.split(" OR ")]
-    known = [one for one in choices if one is not None]
+    choices = [_read_all(choice) for choice in expression.split(" OR ")]
+    known = [choice for choice in choices if choice is not None]
     if len(known) < len(choices):
         return None
     return known[0].intersection(*known)
 
 
 def _read_all(conjunction: str) -> frozenset[Trait] | None:
-    parts = [_read_one(one.split(" WITH ")[0].strip().removesuffix("+")) for one in conjunction.split(" AND ")]
-    known = [one for one in parts if one is not None]
+    parts = [_read_one(part.split(" WITH ")[0].strip().removesuffix("+")) for part in conjunction.split(" AND ")]
+    known = [part for part in parts if part is not None]
     if len(known) < len(parts):
         return None
     return known[0].union(*known)

@@ -1,6 +1,6 @@
-"""What a model comes from according to one author, and to those it cites: models, runs and datasets, upwards (Q5).
+"""Trace a model's lineage of base models, training runs and datasets, as one author and its sources attest it (Q5).
 
-Every edge rests on an attestation, given by its log index. What is named and has no attestation is listed as missing.
+Every edge is backed by an attestation, given by its log index. A source without an attestation is listed as missing.
 """
 
 from __future__ import annotations
@@ -41,28 +41,33 @@ _Work: TypeAlias = Model | Dataset | TrainingRun
 
 
 class PartKind(Enum):
-    """What a node of a lineage is; each is known by a digest of its own."""
+    """The kind of a lineage node. The values appear in JSON; ``label`` is for people."""
 
     MODEL = "model"
     RUN = "training run"
     DATASET = "data set"
 
     @property
+    def label(self) -> str:
+        """The kind's name for people."""
+        return "dataset" if self is PartKind.DATASET else self.value
+
+    @property
     def algorithm(self) -> str:
-        """The digest that names it."""
+        """The digest algorithm that identifies nodes of this kind."""
         return {PartKind.MODEL: TENSORS, PartKind.RUN: HEAD, PartKind.DATASET: RECORDS}[self]
 
 
 @dataclass(frozen=True, slots=True)
 class Pin:
-    """``author`` cites a base model by repository and commit, at log ``index``. It says nothing of its maker (Q13)."""
+    """A base model that ``author`` cites by repository and commit at log ``index``. Its creator stays unknown (Q13)."""
 
     base: PinnedBase
     author: str
     index: int
 
     def __str__(self) -> str:
-        """Return it as a phrase."""
+        """Describe the pin."""
         return f"pinned to {self.base.repository}@{self.base.commit} by {self.author}"
 
     def to_value(self) -> dict[str, object]:
@@ -73,11 +78,11 @@ class Pin:
 
 @dataclass(frozen=True, slots=True, order=True)
 class Node:
-    """A model by content root, a run by the head of its empty chain, a data set by records root.
+    """A lineage node: a model (by content root), a run (by initial chain head) or a dataset (by records root).
 
-    ``leaf`` is the log index of the attestation that the first reference to it resolved to, by ``basis``; ``name``,
-    ``author`` and ``time`` are that attestation's. ``candidates`` are the authors among whom none was picked.
-    It is ``cited`` if binding references lead to it all the way from the model, and only then has ``withdrawals``.
+    ``leaf``, ``name``, ``author`` and ``time`` come from the attestation that the first reference resolved to, by
+    ``basis``. ``candidates`` are the possible authors of an ambiguous reference. ``cited`` is true if binding
+    references lead here all the way from the model; only then are ``withdrawals`` set.
     """
 
     kind: PartKind = field(compare=False)
@@ -94,7 +99,7 @@ class Node:
 
     @classmethod
     def of(cls, kind: PartKind, digest: bytes, claim: Claim[_Work]) -> Node:
-        """Return what a statement says that it is."""
+        """Return the node that an attestation describes."""
         return cls(kind, digest, claim.said.name, claim.author, claim.index, claim.time)
 
     def to_value(self, date: DateOf) -> dict[str, object]:
@@ -111,11 +116,11 @@ class Node:
 
 @dataclass(frozen=True, slots=True)
 class Derivation:
-    """``source`` went into ``target``, in the way of ``relation``, as the statement at ``index`` says.
+    """A lineage edge: ``source`` is an input of ``target``, according to ``author``'s attestation at ``index``.
 
-    ``author`` made that statement. ``called`` is its own name for the source: the reference's, else that of the
-    attestation which it cites or made itself. ``pin`` is set if it pins the source. ``key`` names the relation in the
-    catalogue of sentences. The reference resolved to ``attestation`` by ``basis``, or to none of the ``candidates``.
+    ``called`` is that author's name for the source, and ``pin`` is set if it pins the source. ``key`` is the relation's
+    key in the sentence catalogue. The reference resolved to ``attestation`` by ``basis``, or is ambiguous between
+    ``candidates``.
     """
 
     source: bytes
@@ -142,7 +147,7 @@ class Derivation:
 
 @dataclass(frozen=True, slots=True)
 class NamedSource:
-    """``author`` says at ``index`` that something went into ``target``, and gives only a name or URL for it."""
+    """An input of ``target`` that ``author``'s attestation at ``index`` identifies only by name or URL."""
 
     kind: PartKind
     name: str
@@ -176,11 +181,11 @@ class Attested(Generic[P_co]):
 
 @dataclass(slots=True)
 class Lineage:
-    """All that went into one model; ``missing`` says what has no statement, each with the index of who names it.
+    """The inputs of one model as claimed by ``publisher``; ``claimants`` are all authors' claims on the model.
 
-    It is the lineage that ``publisher`` claims; ``claimants`` are the claims of all authors on the model.
-    ``releases`` are the publisher's. ``withdrawn`` are the attestations that no longer count (Q14). ``views`` has, for
-    each node, the attestations of each author through whom it was followed, and ``cited`` those that bind (Q6).
+    ``missing`` describes each unattested input, with the log index that names it. ``releases`` are the publisher's.
+    ``withdrawn`` are the attestations that no longer count (Q14). ``views`` has, for each node, the attestations of
+    each author through whom it was traced, and ``cited`` those reached by binding references (Q6).
     """
 
     root: bytes
@@ -200,14 +205,14 @@ class Lineage:
 
     @property
     def conflicts(self) -> tuple[str, ...]:
-        """Why the model's weights are contested: ``licences``, ``runs``, both or neither."""
+        """The reasons why the model's weights are contested: ``licences``, ``runs``, both or neither."""
         return list_conflicts(self.claimants)
 
     @property
     def pins(self) -> list[Pin]:
-        """The pinned bases at which the lineage ends: the log does not say what went into them."""
-        made = {edge.target for edge in self.edges}
-        return [node.pin for node in self.nodes.values() if node.pin is not None and node.digest not in made]
+        """The pinned base models at which the lineage ends, because the log does not have their inputs."""
+        targets = {edge.target for edge in self.edges}
+        return [node.pin for node in self.nodes.values() if node.pin is not None and node.digest not in targets]
 
     @property
     def withdrawn_sources(self) -> list[Node]:
@@ -216,7 +221,7 @@ class Lineage:
         return [node for node, _ in self.cited if node.withdrawals and (node.digest, node.author) != own]
 
     def find_source(self, edge: Derivation) -> Node:
-        """Return an edge's source as the author that it resolved to entered it; ``nodes`` has only the first author."""
+        """Return an edge's source as attested by the author it resolved to; ``nodes`` has only the first author's."""
         node, found = self.nodes[edge.source], edge.attestation
         if found is None or found.author == node.author:
             return node
@@ -226,7 +231,7 @@ class Lineage:
     def describe_other_source(self, edge: Derivation) -> str | None:
         """Return the name and author of an edge's source if they are not those of its node, for a drawing."""
         source = self.find_source(edge)
-        return None if source is self.nodes[edge.source] else f"{source.name}, entered by {source.author}"
+        return None if source is self.nodes[edge.source] else f"{source.name}, attested by {source.author}"
 
     @property
     def tree_edges(self) -> list[Derivation]:
@@ -237,16 +242,16 @@ class Lineage:
 
     @property
     def untrained(self) -> list[Node]:
-        """The models that have a statement, and of which none says what run or model they come from."""
-        made = {edge.target for edge in self.edges} | {pin.base.root for pin in self.pins}
+        """The attested models that declare neither a training run nor a base model."""
+        explained = {edge.target for edge in self.edges} | {pin.base.root for pin in self.pins}
         return [
             self.nodes[root] for root, models in self.models.items()
-            if models and root not in made and not any(model.said.base_model for model in models)
+            if models and root not in explained and not any(model.said.base_model for model in models)
         ]  # fmt: skip
 
     @property
     def indices(self) -> tuple[int, ...]:
-        """The log indices of everything it rests on, in order."""
+        """The sorted log indices of all attestations in the lineage."""
         found = {edge.index for edge in self.edges} | {run.index for run in self.runs.values()}
         found |= {claim.index for claims in self.models.values() for claim in claims}
         found |= {claim.index for claims in self.datasets.values() for claim in claims}
@@ -254,7 +259,7 @@ class Lineage:
         return tuple(sorted(found))
 
     def to_value(self, date: DateOf) -> dict[str, object]:
-        """Return the JSON object of a report, in the order in which things were come upon."""
+        """Return the JSON object of a report, with nodes and edges in traversal order."""
         return {
             "publisher": self.publisher,
             "claims": [claimant.to_value(date) for claimant in self.claimants],
@@ -295,7 +300,7 @@ def describe_withdrawn(lineage: Lineage) -> list[str]:
 
 
 def trace(claims: Claims, root: bytes, *, publisher: str | None = None) -> Lineage:
-    """Return the lineage that one author claims, by default the first to enter the weights, and everybody's claims.
+    """Return the lineage that ``publisher`` claims (default: the first author to attest the weights).
 
     Raises:
         ProtocolError: ASSESS-03, other authors attest the weights and ``publisher`` does not.
@@ -327,9 +332,9 @@ def _find_withdrawal(own: Claims, release: Claim[Release]) -> Claim[Withdrawal] 
 
 
 def follow(own: Claims, root: bytes, begin: PartKind = PartKind.MODEL, *, every_candidate: bool = False) -> Lineage:
-    """Follow a model or dataset upwards from one author's view.
+    """Trace the inputs of a model or dataset, starting from one author's view.
 
-    With ``every_candidate``, an ambiguous reference is followed through each author that it may mean.
+    With ``every_candidate``, an ambiguous reference is followed through each possible author.
     """
     return _Walk(own, root, every_candidate=every_candidate).run(begin)
 
@@ -346,10 +351,10 @@ _Reference: TypeAlias = tuple[PartKind, str, Claim[Predicate], Resource | None, 
 
 
 class _Walk:
-    """Visits each digest once for each author, so cycles end too.
+    """A breadth-first lineage traversal that visits each digest once per author, so that cycles terminate.
 
-    What binding references lead to is visited first: nothing that was only matched by digest can take its place.
-    A ``probe`` only finds out whether a lineage has gaps, and takes an ambiguous reference in it for none.
+    Binding references are followed first, so that a mere digest match cannot displace a cited attestation. A ``probe``
+    only looks for gaps, and does not count an ambiguous reference as a gap.
     """
 
     def __init__(self, own: Claims, root: bytes, *, every_candidate: bool = False, probe: bool = False) -> None:
@@ -376,7 +381,7 @@ class _Walk:
             fact = say("lineage.missing.origin", author=node.author, name=node.name)
             lineage.missing.append((fact, -1 if node.leaf is None else node.leaf))
         if not (lineage.runs or lineage.missing or lineage.pins or self._filled) and begin is PartKind.MODEL:
-            lineage.missing.append((say("lineage.missing.run"), -1))  # models that name one another in a circle
+            lineage.missing.append((say("lineage.missing.run"), -1))  # models that cite each other in a cycle
         return lineage
 
     def _visit(self, visit: _Visit) -> None:
@@ -405,7 +410,7 @@ class _Walk:
                 self._add_edge(node, *reference)
 
     def _add_works(self, node: Node, view: Claims | None) -> list[Claim[_Work]]:
-        """Enter one author's attestations of a node into the lineage, and return them."""
+        """Add one author's attestations of a node to the lineage, and return them."""
         lineage, digest = self._lineage, node.digest
         if node.kind is PartKind.MODEL:
             models = [] if view is None else view.of(Model, TENSORS, digest)
@@ -479,19 +484,19 @@ class _Walk:
             (self._cited if is_cited else self._matched).append(_Visit(node, view, at))
 
     def _pick(self, kind: PartKind, digest: bytes, resolved: Resolved[_Work]) -> tuple[Candidate[_Work], ...]:
-        """Return the authors to follow. A further author who enters a digest never opens a gap that was filled."""
+        """Return the authors to follow. Another author attesting the same digest never reopens a filled gap."""
         candidates = resolved.candidates
         if len(candidates) < 2 or self._every_candidate:
             return candidates
         probes = (c for c in candidates if self._probe or not _Walk(c.view, digest, probe=True).run(kind).missing)
         complete = next(probes, None)
-        if resolved.basis is Basis.ID and not self._probe:  # several authors entered the very statement that is cited
+        if resolved.basis is Basis.ID and not self._probe:  # several authors logged the very statement that is cited
             return (complete or candidates[0],)
         self._filled.update(() if complete is None else [digest])
         return ()
 
     def _apply_pins(self) -> None:
-        """Mark each pinned base, which is then not missing (Q13)."""
+        """Attach each pin to its base model's node, so that the base is not reported as missing (Q13)."""
         nodes = self._lineage.nodes
         for edge in self._lineage.edges:
             node, views = nodes[edge.source], self._lineage.views[edge.target]

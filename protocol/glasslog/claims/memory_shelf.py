@@ -11,7 +11,7 @@ from glasslog.predicates.values import STATEMENT
 
 
 class MemoryShelf:
-    """Implements ``Shelf``."""
+    """A claim store in dictionaries, for small logs and for parts of large ones."""
 
     def __init__(self) -> None:
         self._leaves: dict[int, bytes] = {}
@@ -30,15 +30,15 @@ class MemoryShelf:
 
     def add(self, batch: Batch) -> None:
         """See ``Shelf``."""
-        for shelved in batch.statements:
-            self._leaves[shelved.at] = shelved.leaf
-            self._types[shelved.at] = shelved.type
-            self._by_type[shelved.type].append(shelved.at)
-            self._ids[shelved.id].append(shelved.at)
-            for digest in shelved.subjects:
-                self._subjects[digest].append(shelved.at)
-            for digest in shelved.mentions:
-                self._mentions[digest].append(shelved.at)
+        for stored in batch.statements:
+            self._leaves[stored.at] = stored.leaf
+            self._types[stored.at] = stored.type
+            self._by_type[stored.type].append(stored.at)
+            self._ids[stored.id].append(stored.at)
+            for digest in stored.subjects:
+                self._subjects[digest].append(stored.at)
+            for digest in stored.mentions:
+                self._mentions[digest].append(stored.at)
         for sealed in batch.sealed:
             self._sealed.setdefault((sealed.author, sealed.commitment), sealed.at)
         self._opened.update((opening.author, opening.commitment) for opening in batch.opened)

@@ -1,7 +1,7 @@
-"""What a body of law asks to be documented of a model, and which statements answer it (Q10).
+"""Check which legal documentation requirements (EU AI Act) a model's attestations cover (Q10).
 
-A requirement that is *stated* is one that somebody answered for in the log. Whether the answer is enough, or true, is
-for whoever the law appoints. What the log cannot answer is *not assessed*, and counts against nobody.
+A requirement is *stated* if an attestation addresses it; whether that is sufficient or true is for the regulator to
+decide. A requirement that the log cannot answer is *not assessed*, and counts against nobody.
 """
 
 from __future__ import annotations
@@ -29,47 +29,47 @@ SYSTEMIC_RISK = 10**25  # FLOP; presumed above this: Regulation (EU) 2024/1689 A
 
 
 class Coverage(Enum):
-    """What became of a requirement."""
+    """The status of a documentation requirement."""
 
     STATED = "stated"
     MISSING = "missing"
-    NOT_ASKED = "not asked"  # the law does not ask it of this model
+    NOT_ASKED = "not asked"  # the law does not require it for this model
     NOT_ASSESSED = "not assessed"  # the log cannot answer it
 
 
 @dataclass(frozen=True, slots=True)
 class Documented:
-    """What became of it, by the leaves at ``indices``; of what is missing, those that leave it out."""
+    """A requirement's status, and the log indices of the attestations that cover it or omit the information."""
 
     coverage: Coverage
     indices: tuple[int, ...] = ()
     note: str = ""
 
 
-Judge: TypeAlias = Callable[[Claims, Lineage], Documented]
+Check: TypeAlias = Callable[[Claims, Lineage], Documented]
 
 
 @dataclass(frozen=True, slots=True)
 class Requirement:
-    """One thing that the law asks for."""
+    """A documentation requirement: its text (``asks``), its legal source (``cites``) and its check."""
 
     name: str
     asks: str
     cites: str
-    judge: Judge
+    check: Check
 
 
 Requirements: TypeAlias = Sequence[Requirement]
 
 
 def _answer(found: Iterable[Claim[Predicate]], missing: str = "") -> Documented:
-    """Return that it is stated, or what is missing."""
-    indices = tuple(sorted({one.index for one in found}))
+    """Return *missing* with the note ``missing`` if one is given, else *stated*."""
+    indices = tuple(sorted({claim.index for claim in found}))
     return Documented(Coverage.MISSING if missing else Coverage.STATED, indices, missing)
 
 
 def _up_to_pins(lineage: Lineage, answer: Documented) -> Documented:
-    """Note that an answer leaves out what went into a pinned base (Q13)."""
+    """Add a note that the answer does not cover the inputs of pinned base models (Q13)."""
     if not lineage.pins:
         return answer
     bases = ", ".join(str(pin.base) for pin in lineage.pins)
@@ -89,7 +89,7 @@ def _summaries(claims: Claims, lineage: Lineage) -> list[Claim[ContentSummary]]:
 
 
 def _licensed(claims: Claims, lineage: Lineage) -> list[Claim[Predicate]]:
-    return [*(one for one in _models(claims, lineage) if one.said.license), *_releases(claims, lineage)]
+    return [*(claim for claim in _models(claims, lineage) if claim.said.license), *_releases(claims, lineage)]
 
 
 def _unassessed(_claims: Claims, _lineage: Lineage) -> Documented:
@@ -97,12 +97,12 @@ def _unassessed(_claims: Claims, _lineage: Lineage) -> Documented:
 
 
 def _use(claims: Claims, lineage: Lineage) -> Documented:
-    owners = {one.author for one in (*_models(claims, lineage), *_releases(claims, lineage))}
-    terms = [one for one in claims.of(Rights, TENSORS, lineage.root) if one.author in owners]
-    policies = [one for one in terms if one.said.assignee is None]
+    owners = {claim.author for claim in (*_models(claims, lineage), *_releases(claims, lineage))}
+    terms = [claim for claim in claims.of(Rights, TENSORS, lineage.root) if claim.author in owners]
+    policies = [claim for claim in terms if claim.said.assignee is None]
     if policies or not terms:
         return _answer(policies, "" if policies else "no terms of use are stated")
-    return _answer(terms, "terms of use are stated for single parties alone")
+    return _answer(terms, "terms of use are stated only for individual parties")
 
 
 def _release(claims: Claims, lineage: Lineage) -> Documented:
@@ -112,10 +112,10 @@ def _release(claims: Claims, lineage: Lineage) -> Documented:
 
 def _architecture(claims: Claims, lineage: Lineage) -> Documented:
     found = _models(claims, lineage)
-    whole = [one for one in found if one.said.architecture]
+    whole = [claim for claim in found if claim.said.architecture]
     if whole or not found:
-        return _answer(whole, "" if whole else "the model has no statement")
-    return _answer(found, "the architecture is left out, the parameters are stated")
+        return _answer(whole, "" if whole else "the model has no attestation")
+    return _answer(found, "the parameter count is stated, but not the architecture")
 
 
 def _licence(claims: Claims, lineage: Lineage) -> Documented:
@@ -130,48 +130,48 @@ def _training(claims: Claims, lineage: Lineage) -> Documented:
         if not (segments := list_segments(claims, run)) or segments[-1].said.closed not in ("finished", "aborted")
     ]
     note = f"not closed: {', '.join(sorted(open_runs))}" if open_runs else ""
-    missing = note if lineage.runs else "no run is stated to have given this model"
+    missing = note if lineage.runs else "no training run is attested for this model"
     return _up_to_pins(lineage, _answer(lineage.runs.values(), missing))
 
 
 def _data(_: Claims, lineage: Lineage) -> Documented:
     stated = [claim for found in lineage.datasets.values() for claim in found]
     lacking = {
-        "without statement": [root.hex()[:16] for root, found in lineage.datasets.items() if not found],
+        "without an attestation": [root.hex()[:16] for root, found in lineage.datasets.items() if not found],
         "without a source": [claim.said.name for claim in stated if "sourceCategory" in claim.said.declared_unverified],
-        "without a number of records": [claim.said.name for claim in stated if claim.said.records is None],
+        "without a record count": [claim.said.name for claim in stated if claim.said.records is None],
     }
     note = "; ".join(f"{gap}: {', '.join(names)}" for gap, names in lacking.items() if names)
-    return _up_to_pins(lineage, _answer(stated, note if lineage.datasets else "no data set is named"))
+    return _up_to_pins(lineage, _answer(stated, note if lineage.datasets else "no dataset is named"))
 
 
 def _compute(claims: Claims, lineage: Lineage) -> Documented:
-    found = [one for one in _summaries(claims, lineage) if one.said.compute is not None]
+    found = [claim for claim in _summaries(claims, lineage) if claim.said.compute is not None]
     if found:
         return _answer(found)
     segments = [list_segments(claims, run) for run in lineage.runs.values()]
-    counted = [one for of_run in segments for one in of_run if one.said.flop is not None]
+    counted = [claim for of_run in segments for claim in of_run if claim.said.flop is not None]
     is_whole = bool(segments) and all(segments) and len(counted) == sum(map(len, segments))
-    missing = "" if is_whole else "neither a summary nor every segment of its runs states it"
+    missing = "" if is_whole else "neither a content summary nor every training segment states the compute"
     return _up_to_pins(lineage, _answer(counted, missing))
 
 
 def _summary(claims: Claims, lineage: Lineage) -> Documented:
     found = _summaries(claims, lineage)
-    return _answer(found, "" if found else "no summary is stated")
+    return _answer(found, "" if found else "no content summary is attested")
 
 
 def _copyright(claims: Claims, lineage: Lineage) -> Documented:
     found = _summaries(claims, lineage)
     silent = [
-        one.said.name
+        claim.said.name
         for stated in lineage.datasets.values()
-        for one in stated
-        if "crawled" in one.said.source_category
-        and (one.said.reservation is None or one.said.reservation.reserved == "not-checked")
+        for claim in stated
+        if "crawled" in claim.said.source_category
+        and (claim.said.reservation is None or claim.said.reservation.reserved == "not-checked")
     ]
-    gaps = [] if found else ["no summary states any measures"]
-    gaps += [f"reservations not looked for: {', '.join(sorted(set(silent)))}"] if silent else []
+    gaps = [] if found else ["no content summary states copyright measures"]
+    gaps += [f"rights reservations were not checked: {', '.join(sorted(set(silent)))}"] if silent else []
     return _answer(found, "; ".join(gaps))
 
 
@@ -182,7 +182,7 @@ def _description(claims: Claims, lineage: Lineage) -> Documented:
 
 def _downstream(claims: Claims, lineage: Lineage) -> Documented:
     """Answer the points of Annex XII for which attestations have fields."""
-    parts = [judge(claims, lineage) for judge in (_description, _use, _release, _architecture, _licence, _data)]
+    parts = [check(claims, lineage) for check in (_description, _use, _release, _architecture, _licence, _data)]
     gaps = [part.note for part in parts if part.coverage is Coverage.MISSING]
     indices = tuple(sorted({index for part in parts for index in part.indices}))
     return _up_to_pins(lineage, Documented(Coverage.MISSING if gaps else Coverage.STATED, indices, "; ".join(gaps)))
@@ -198,7 +198,7 @@ def _has_systemic_risk(claims: Claims, lineage: Lineage) -> bool | None:
     return False if declared or is_complete else None
 
 
-def _if_systemic(judge: Judge) -> Judge:
+def _if_systemic(check: Check) -> Check:
     """Apply a requirement only to models with systemic risk."""
 
     def apply(claims: Claims, lineage: Lineage) -> Documented:
@@ -206,7 +206,7 @@ def _if_systemic(judge: Judge) -> Judge:
         if is_systemic is None:
             return Documented(Coverage.NOT_ASSESSED, (), "the log does not have the total training compute")
         if is_systemic:
-            return judge(claims, lineage)
+            return check(claims, lineage)
         note = "the stated training compute is at most 10^25 FLOP; the Commission can still designate the model"
         return Documented(Coverage.NOT_ASKED, (), note)
 
@@ -234,11 +234,11 @@ def _list_exempt_releases(claims: Claims, lineage: Lineage) -> list[Claim[Releas
     return [] if found and _has_systemic_risk(claims, lineage) else found
 
 
-def _unless_open_source(judge: Judge) -> Judge:
-    """Apply the exemption of Article 53(2) to a requirement. What is stated anyway remains stated."""
+def _unless_open_source(check: Check) -> Check:
+    """Apply the open-source exemption of Article 53(2) to a requirement, unless the requirement is covered anyway."""
 
     def apply(claims: Claims, lineage: Lineage) -> Documented:
-        answer, releases = judge(claims, lineage), _list_exempt_releases(claims, lineage)
+        answer, releases = check(claims, lineage), _list_exempt_releases(claims, lineage)
         if answer.coverage is Coverage.STATED or not releases:
             return answer
         note = f"exempt by Article 53(2), as its weights are released under {releases[0].said.license}"
@@ -250,7 +250,7 @@ def _unless_open_source(judge: Judge) -> Judge:
 def _exemption(claims: Claims, lineage: Lineage) -> Documented:
     """Name the conditions of the exemption that the log cannot show."""
     if releases := _list_exempt_releases(claims, lineage):
-        note = "it is applied here, and holds only if the model has no systemic risk and is not monetised"
+        note = "applied here, but valid only if the model has no systemic risk and is not monetised"
         return Documented(Coverage.NOT_ASSESSED, (releases[0].index,), note)
     if _has_systemic_risk(claims, lineage):
         return Documented(Coverage.NOT_ASKED, (), "there is no exemption for a model with systemic risk")
@@ -258,16 +258,16 @@ def _exemption(claims: Claims, lineage: Lineage) -> Documented:
 
 
 _ACT = "Regulation (EU) 2024/1689"
-_DOCUMENTATION: Sequence[tuple[str, str, str, Judge]] = (
-    ("tasks", "what it is meant to do, and in which AI systems", "Annex XI 1(1)(a)", _unassessed),
-    ("acceptable-use", "which policies of acceptable use apply", "Annex XI 1(1)(b)", _use),
-    ("release", "when it was released, and how it is distributed", "Annex XI 1(1)(c)", _release),
+_DOCUMENTATION: Sequence[tuple[str, str, str, Check]] = (
+    ("tasks", "intended tasks, and the AI systems it can be integrated into", "Annex XI 1(1)(a)", _unassessed),
+    ("acceptable-use", "acceptable use policies", "Annex XI 1(1)(b)", _use),
+    ("release", "release date and methods of distribution", "Annex XI 1(1)(c)", _release),
     ("architecture", "its architecture and number of parameters", "Annex XI 1(1)(d)", _architecture),
     ("modality", "modality and format of inputs and outputs", "Annex XI 1(1)(e)", _unassessed),
     ("licence", "its licence", "Annex XI 1(1)(f)", _licence),
-    ("integration", "what it takes to build it into AI systems", "Annex XI 1(2)(a)", _unassessed),
+    ("integration", "technical means for integration into AI systems", "Annex XI 1(2)(a)", _unassessed),
     ("design", "design specifications, and the reasons for them", "Annex XI 1(2)(b)", _unassessed),
-    ("training", "how it was trained, run by run", "Annex XI 1(2)(b)", _training),
+    ("training", "the training process, run by run", "Annex XI 1(2)(b)", _training),
     ("data", "the training datasets, their sources and numbers of records", "Annex XI 1(2)(c)", _data),
     ("compute", "the floating-point operations of its training", "Annex XI 1(2)(d)", _compute),
     ("energy", "its known or estimated energy consumption", "Annex XI 1(2)(e)", _unassessed),
@@ -287,14 +287,14 @@ _DOCUMENTATION: Sequence[tuple[str, str, str, Judge]] = (
         "Annex XII 1(a), 1(d), 1(e), 1(g), 2(a), 2(b), 2(c)", _unassessed,
     ),
 )  # fmt: skip
-_OBLIGATIONS: Sequence[tuple[str, str, str, Judge]] = (
+_OBLIGATIONS: Sequence[tuple[str, str, str, Check]] = (
     ("content-summary", "a summary of training content", "Article 53(1)(d); template C(2025) 8311", _summary),
-    ("copyright", "a policy that keeps reservations of rights", "Article 53(1)(c)", _copyright),
+    ("copyright", "a copyright policy that respects rights reservations", "Article 53(1)(c)", _copyright),
     (
         "open-source-exemption", "public information on architecture and usage, to be exempt from Annexes XI and XII",
         "Article 53(2), Recital 103", _exemption,
     ),
-    ("systemic-risk", "evaluations, of a model with systemic risk", "Article 55(1)(a)", _if_systemic(_evaluations)),
+    ("systemic-risk", "evaluations, for a model with systemic risk", "Article 55(1)(a)", _if_systemic(_evaluations)),
     (
         "systemic-risk-measures", "adversarial testing, risk mitigation, incident reports and cybersecurity",
         "Article 55(1), Annex XI section 2", _if_systemic(_unassessed),

@@ -1,4 +1,4 @@
-"""The rule engine: what a custody rule is, what it may give, and what it gave (specs/claims.md, Q1 and Q3)."""
+"""Define and register custody rules, and collect their results (specs/claims.md, Q1 and Q3)."""
 
 from __future__ import annotations
 
@@ -23,11 +23,11 @@ COMPARE: Mapping[str, Callable[[Decimal, Decimal], bool]] = {
     "eq": operator.eq, "neq": operator.ne, "lt": operator.lt, "lte": operator.le, "lteq": operator.le,
     "gt": operator.gt, "gte": operator.ge, "gteq": operator.ge,
 }  # fmt: skip
-"""By the words of evaluations and of ODRL."""
+"""Comparison operators, by their names in evaluations and in ODRL."""
 
 
 class Severity(Enum):
-    """How much a failure weighs. Only *critical* and *major* ones make claims inconsistent."""
+    """The severity of a rule violation. Only *critical* and *major* ones make claims inconsistent."""
 
     CRITICAL = "critical"
     MAJOR = "major"
@@ -41,7 +41,10 @@ class Severity(Enum):
 
 
 class Outcome(Enum):
-    """What a rule gave. *unable*: what would decide it is sealed, missing or not of this ledger."""
+    """The outcome of a rule.
+
+    *unable* (undetermined): the deciding information is sealed, missing or outside the log.
+    """
 
     PASS = "pass"  # noqa: S105 - a result, not a secret
     FAIL = "fail"
@@ -53,7 +56,7 @@ _BAD = (Outcome.FAIL, Outcome.UNABLE)
 
 
 class Question(Enum):
-    """Which of the verdicts a rule belongs to."""
+    """The verdict that a rule contributes to."""
 
     LEDGER = "ledger"
     SIGNER = "signer"
@@ -62,11 +65,11 @@ class Question(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Judged:
-    """One thing that a rule looked at: what came out, the log indices it rests on, and in words why.
+    """One application of a rule: the outcome, the log indices involved, and an explanation (``fact``).
 
-    It is charged to the attestation at ``charged``, by default the first of ``indices``. In a judgement's results,
-    ``author`` is that attestation's, ``model`` that author's name for the model concerned, and ``subject`` the model,
-    run or dataset in words.
+    It is attributed to the attestation at ``charged``, by default the first of ``indices``. In final results,
+    ``author`` is that attestation's author, ``model`` the author's name for the model, and ``subject`` describes the
+    model, run or dataset.
     """
 
     outcome: Outcome
@@ -79,8 +82,8 @@ class Judged:
 
     @property
     def line(self) -> str:
-        """The fact, after whose attestation of what it is about."""
-        return self.fact if self.author is None else f"{self.subject}, entered by {self.author}: {self.fact}"
+        """The explanation, prefixed with the subject and its author."""
+        return self.fact if self.author is None else f"{self.subject}, attested by {self.author}: {self.fact}"
 
     def to_value(self) -> dict[str, object]:
         """Return the JSON object of a report, without the outcome."""
@@ -89,32 +92,32 @@ class Judged:
 
 
 def passed(*indices: int, note: str = "") -> Judged:
-    """Return that the rule holds here, with what a reader should know all the same."""
+    """Return a pass, with an optional note for the reader."""
     return Judged(Outcome.PASS, indices, note)
 
 
 def out_of_scope(note: str, *indices: int) -> Judged:
-    """Return that the rule cannot see something that the log need not contain. It affects no verdict."""
+    """Return a note that the rule cannot check something that the log need not contain. It affects no verdict."""
     return Judged(Outcome.NOT_APPLICABLE, indices, note)
 
 
 def failed(fact: str, *indices: int) -> Judged:
-    """Return that the rule does not hold here."""
+    """Return a rule violation."""
     return Judged(Outcome.FAIL, indices, fact)
 
 
 def unable(fact: str, *indices: int) -> Judged:
-    """Return that it cannot be said here."""
+    """Return an undetermined outcome."""
     return Judged(Outcome.UNABLE, indices, fact)
 
 
-def weigh(resolved: Resolved[P], judge: Callable[[Candidate[P]], Iterable[Judged]]) -> Iterator[Judged]:
-    """Judge a use of what a reference resolved to, so that no third party can make it worse (Q6).
+def weigh(resolved: Resolved[P], check: Callable[[Candidate[P]], Iterable[Judged]]) -> Iterator[Judged]:
+    """Check the use of a referenced source against each candidate author, so that no third party can harm it (Q6).
 
-    Of several candidates the most favourable counts, and objections by the others become notes. An attestation that
-    only matches by digest never makes a failure: if it objects, the gap that it would have filled stays open.
+    The most favourable candidate counts, and the others' objections become notes. An attestation that only matches by
+    digest never causes a failure: if it objects, the outcome is undetermined.
     """
-    results = [(candidate, list(judge(candidate))) for candidate in resolved.candidates]
+    results = [(candidate, list(check(candidate))) for candidate in resolved.candidates]
     best = min(results, key=lambda pair: [sum(j.outcome is bad for j in pair[1]) for bad in _BAD], default=None)
     for result in results:
         for judged in result[1]:
@@ -128,10 +131,10 @@ def weigh(resolved: Resolved[P], judge: Callable[[Candidate[P]], Iterable[Judged
 
 @dataclass(frozen=True, slots=True)
 class Case:
-    """What rules judge: a view of the effective claims (Q14), and what the audit of the ledger came to.
+    """The input of a rule: a view of the effective attestations (Q14), and the log's audit report.
 
-    With a ``scope``, only those attestations are judged. ``history`` then also has what their author withdrew as an
-    error, with all that this led to: replays, findings and pre-registered thresholds outlast a withdrawal.
+    With a ``scope``, only those attestations are checked. ``history`` then adds the ones withdrawn as errors and their
+    inputs, because replays, findings and pre-registered thresholds outlast a withdrawal.
     """
 
     claims: Claims
@@ -140,21 +143,21 @@ class Case:
     history: Sequence[Claim[Predicate]] = ()
 
     def all(self) -> Iterable[Claim[Predicate]]:
-        """Return the attestations to judge."""
+        """Return the attestations to check."""
         return self.claims.all() if self.scope is None else filter(self.claims.counts, self.scope)
 
     def every(self, predicate: type[P]) -> Iterable[Claim[P]]:
-        """Return the attestations of one type to judge."""
+        """Return the attestations of one type to check."""
         if self.scope is None:
             return self.claims.every(predicate)
         return filter(self.claims.counts, _select(self.scope, predicate))
 
     def ever(self, predicate: type[P]) -> Iterable[Claim[P]]:
-        """Return the attestations of one type to judge, with those that were withdrawn as errors."""
+        """Return the attestations of one type to check, including those withdrawn as errors."""
         return self.claims.logged.every(predicate) if self.scope is None else _select(self.history, predicate)
 
     def checks(self, predicate: type[P]) -> Iterable[Claim[P]]:
-        """Return anybody's replays or findings, at any place of the log, that may concern what is judged."""
+        """Return all authors' replays or findings, from anywhere in the log, that may concern the scope."""
         everyone = self.claims.everyone
         if self.scope is None:
             return everyone.every(predicate)
@@ -167,7 +170,7 @@ class Case:
         return [found[index] for index in sorted(found)]
 
     def checked(self, predicate: type[P], digest: bytes | None) -> list[Claim[P]]:
-        """Return each author's first attestation, among those judged, of the model, dataset or run of a check."""
+        """Return each author's first in-scope attestation of the model, dataset or run with this digest."""
         algorithm = ALGORITHMS[predicate]
         if self.scope is None:
             found = self.claims.logged.of(predicate, algorithm, digest)
@@ -180,12 +183,12 @@ def _select(claims: Iterable[Claim[Predicate]], predicate: type[P]) -> Iterator[
     return (cast("Claim[P]", claim) for claim in claims if isinstance(claim.said, predicate))
 
 
-Judge: TypeAlias = Callable[[Case], Iterator[Judged]]
+Check: TypeAlias = Callable[[Case], Iterator[Judged]]
 
 
 @dataclass(frozen=True, slots=True)
 class CustodyRule:
-    """A custody rule. ``shows`` and ``does_not_show`` are of a failure, in words that stand in reports."""
+    """A custody rule. ``shows`` and ``does_not_show`` explain in reports what a violation does and does not prove."""
 
     name: str
     severity: Severity
@@ -194,12 +197,14 @@ class CustodyRule:
     cites: str
     shows: str
     does_not_show: str
-    judge: Judge
+    check: Check
 
 
 @dataclass(slots=True)
 class Result:
-    """What one rule gave over a ledger. ``counts`` has every instance, ``kept`` the first that did not pass.
+    """The results of one rule over a log.
+
+    ``counts`` covers all instances; ``kept`` lists the first that did not pass.
 
     ``notes`` are remarks on instances that passed or are out of scope.
     """
@@ -211,14 +216,17 @@ class Result:
 
     @property
     def outcome(self) -> Outcome:
-        """The worst of its instances, or that there was none."""
+        """The worst outcome of any instance; *not-applicable* if there was none."""
         for outcome in (Outcome.FAIL, Outcome.UNABLE, Outcome.PASS):
             if self.counts[outcome]:
                 return outcome
         return Outcome.NOT_APPLICABLE
 
     def add(self, judged: Judged) -> None:
-        """Take one instance; failures push out what could not be said, so that no flood of the latter hides one."""
+        """Record one instance.
+
+        Failures displace undetermined instances, so that a flood of those cannot hide a failure.
+        """
         self.counts[judged.outcome] += 1
         if judged.outcome in (Outcome.PASS, Outcome.NOT_APPLICABLE):
             if judged.fact and len(self.notes) < KEPT_MAX and all(note.fact != judged.fact for note in self.notes):
@@ -227,8 +235,8 @@ class Result:
         if len(self.kept) < KEPT_MAX:
             self.kept.append(judged)
         elif judged.outcome is Outcome.FAIL and self.counts[Outcome.FAIL] <= KEPT_MAX:
-            for place, one in enumerate(self.kept):
-                if one.outcome is Outcome.UNABLE:
+            for place, kept in enumerate(self.kept):
+                if kept.outcome is Outcome.UNABLE:
                     self.kept[place] = judged
                     return
 
@@ -244,14 +252,14 @@ class Result:
             "cites": rule.cites,
             "shows": rule.shows,
             "does_not_show": rule.does_not_show,
-            "counts": {one.value: self.counts[one] for one in (Outcome.PASS, Outcome.FAIL, Outcome.UNABLE)},
+            "counts": {outcome.value: self.counts[outcome] for outcome in (Outcome.PASS, Outcome.FAIL, Outcome.UNABLE)},
             "instances": [{"result": judged.outcome.value, **judged.to_value()} for judged in self.kept],
             "notes": [note.to_value() for note in self.notes],
         }
 
 
 CUSTODY_RULES: dict[str, CustodyRule] = {}
-"""Every rule by name, in the order of their modules."""
+"""All registered rules by name, in registration order."""
 
 
 def rule(
@@ -263,12 +271,12 @@ def rule(
     shows: str,
     does_not_show: str,
     question: Question = Question.CLAIMS,
-) -> Callable[[Judge], Judge]:
-    """Enter a judge as a custody rule."""
+) -> Callable[[Check], Check]:
+    """Return a decorator that registers a check function as a custody rule."""
 
-    def enter(judge: Judge) -> Judge:
-        assert name not in CUSTODY_RULES, "a rule has one name"
-        CUSTODY_RULES[name] = CustodyRule(name, severity, question, holds, cites, shows, does_not_show, judge)
-        return judge
+    def enter(check: Check) -> Check:
+        assert name not in CUSTODY_RULES, "rule names are unique"
+        CUSTODY_RULES[name] = CustodyRule(name, severity, question, holds, cites, shows, does_not_show, check)
+        return check
 
     return enter

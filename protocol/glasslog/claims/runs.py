@@ -13,7 +13,7 @@ from glasslog.predicates.values import HEAD, TENSORS
 
 
 def list_segments(claims: Claims, run: Claim[TrainingRun]) -> list[Claim[TrainingSegment]]:
-    """Return a run's segments, each once, by number and then as logged."""
+    """Return a run's distinct segments, sorted by number and log index. Only the run's author can attest them."""
     found: dict[bytes, Claim[TrainingSegment]] = {}
     for claim in claims.by(run.author).mentioning(TrainingSegment, HEAD, run.digest(HEAD)):
         if digest_of(claim.said.run, HEAD) == run.digest(HEAD):
@@ -32,7 +32,7 @@ def lacks_segments(segments: Sequence[Claim[TrainingSegment]]) -> bool:
 
 
 def find_runs(claims: Claims, head: bytes | None) -> list[Claim[TrainingRun]]:
-    """Return the runs that a head names: a run by its own, or by the head of one of its segments."""
+    """Return the runs that a hash-chain head identifies: a run's initial head, or the head of one of its segments."""
     runs = claims.of(TrainingRun, HEAD, head)
     for segment in claims.of(TrainingSegment, HEAD, head):
         owners = claims.by(segment.author).of(TrainingRun, HEAD, digest_of(segment.said.run, HEAD))
@@ -41,9 +41,9 @@ def find_runs(claims: Claims, head: bytes | None) -> list[Claim[TrainingRun]]:
 
 
 def list_outputs(claims: Claims, run: Claim[TrainingRun]) -> set[bytes]:
-    """Return the content roots that a run's segments state, after a segment or at a checkpoint.
+    """Return the content roots that a run produced: after a segment, at a checkpoint, or at a step inside a segment.
 
-    And those that its author states as of a step inside a segment, where the segment shows no root of its own.
+    A root inside a segment comes from a model attestation by the run's author.
     """
     found: set[bytes | None] = set()
     segments = list_segments(claims, run)

@@ -1,8 +1,7 @@
-"""Everything a ledger says about given digests, whoever says it and in whatever type of statement (Q9).
+"""Search all log entries for given digests during an audit, whatever their author or type (Q9).
 
-Entries are searched for the digest's own bytes and for its hexadecimal text while the audit reads them, so that nothing
-is missed for being of a type that glasslog does not know. What is sealed cannot be searched, and is counted; so is what
-has the digest, but not under the algorithm that was asked for.
+Entries are searched for a digest's raw bytes and its hexadecimal text, so that foreign attestation types are covered.
+Sealed entries cannot be searched and are only counted, as are matches under another algorithm name than requested.
 """
 
 from __future__ import annotations
@@ -44,11 +43,11 @@ _ORIGINS = {Model.type_uri(): "baseModel", Release.type_uri(): "runs", TrainingS
 
 @dataclass(frozen=True, slots=True)
 class Hit:
-    """An entry that has a sought digest. ``time`` is its height's, in milliseconds since 1970, 0 while that is open.
+    """A log entry that contains a searched digest. ``time`` is its height's (ms since 1970), or 0 until that ends.
 
-    ``kind`` is the predicate's type, or what else the entry is; ``subject`` what the subject is called that has the
-    digest, or None where it stands elsewhere in the entry. ``author`` entered it. ``tells_origin``: the digest is a
-    model's, and the statement says what that was made from or by. ``said`` tells a graded finding in words.
+    ``kind`` is the predicate type or entry kind. ``subject`` names the subject with the digest; None if the digest
+    occurs elsewhere. ``tells_origin`` is true if the entry gives the model's base or run. ``summary`` describes a
+    graded finding.
     """
 
     index: int
@@ -59,14 +58,14 @@ class Hit:
     id: bytes
     time: int = 0
     tells_origin: bool = False
-    said: str | None = None
+    summary: str | None = None
 
 
 class Search(Listener):
-    """Listens to an audit, keeps up to ``HITS_MAX`` hits, one for each digest that an entry has, and counts all.
+    """An audit listener that keeps up to ``HITS_MAX`` hits, one per entry and digest, and counts all of them.
 
-    ``entries`` counts the entries that have any of them.
-    With ``algorithm`` only those have it where it stands under that name; ``elsewhere`` counts the others.
+    ``entries`` counts the matching entries. With ``algorithm``, a digest matches only under that name, and
+    ``elsewhere`` counts the other occurrences.
     """
 
     def __init__(self, digests: Iterable[bytes], algorithm: str | None = None) -> None:
@@ -77,8 +76,10 @@ class Search(Listener):
         self.sealed = 0
         self._digests = tuple(dict.fromkeys(digests))
         self._algorithm = algorithm
-        self._named = {} if algorithm is None else {one: _compile_named(algorithm, one) for one in self._digests}
-        self._dated = 0  # hits before this one have their time
+        self._named = (
+            {} if algorithm is None else {digest: _compile_named(algorithm, digest) for digest in self._digests}
+        )
+        self._dated = 0  # the number of hits that already have their time
 
     def take_block(self, block: AuditedBlock) -> None:
         """Search the next entries."""
@@ -98,17 +99,17 @@ class Search(Listener):
                 self.entries += self.count > before
 
     def close_height(self, closed: ClosedHeight) -> None:
-        """Give the hits of a height its time."""
+        """Set the time of the hits in the height that just ended."""
         time = 0 if closed.ending is None else closed.ending.time
         self.hits[self._dated :] = [replace(hit, time=time) for hit in self.hits[self._dated :]]
         self._dated = len(self.hits)
 
     def part(self) -> Search:
-        """Return what searches another stretch of the same log."""
+        """Return a search for a worker that audits another range of the log."""
         return Search(self._digests, self._algorithm)
 
     def join(self, part: Search) -> None:
-        """Take what a part found in the next stretch."""
+        """Add the hits that a worker found in the next range."""
         self.hits += part.hits[: HITS_MAX - len(self.hits)]
         self._dated = len(self.hits)
         self.count += part.count
@@ -127,19 +128,18 @@ class Search(Listener):
             return
         statement = decode_statement(entry.statement)
         kind, subjects = str(statement["predicateType"]), list_subjects(statement)
-        name = next((one.called for one in subjects if digest in one.digest.values()), None)
-        is_model = any(one.digest.get(TENSORS) == digest for one in subjects)
-        tells = is_model and kind in _ORIGINS and _ORIGINS[kind] in cast("Map", statement.get("predicate", {}))
-        said = _tell(statement, author) if kind == GradedFinding.type_uri() else None
-        self.hits.append(Hit(index, author, kind, name, digest, statement_id(statement), 0, tells, said))
+        name = next((subject.called for subject in subjects if digest in subject.digest.values()), None)
+        is_model = any(subject.digest.get(TENSORS) == digest for subject in subjects)
+        has_origin = is_model and kind in _ORIGINS and _ORIGINS[kind] in cast("Map", statement.get("predicate", {}))
+        summary = _describe_finding(statement, author) if kind == GradedFinding.type_uri() else None
+        self.hits.append(Hit(index, author, kind, name, digest, statement_id(statement), 0, has_origin, summary))
 
 
 class StatementSearch(Listener):
-    """Listens to an audit for the statements of these ids, of whatever type, below leaf ``up_to`` if that is given.
+    """An audit listener that finds attestations of any type by id, below log index ``up_to`` if given.
 
-    Statements of other types are not kept: they are found again where one of ours refers to them (Q11). So every audit
-    of a ledger in which somebody names one reads its leaves a second time. To know all ids beforehand would take as
-    long as the audit itself, in every ledger.
+    Attestations of foreign types are not stored, so a reference to one costs a second pass over the log (Q11). Hashing
+    all ids in the first pass would double the time of every audit.
     """
 
     def __init__(self, ids: AbstractSet[bytes], up_to: int | None = None) -> None:
@@ -148,7 +148,7 @@ class StatementSearch(Listener):
         self._up_to = up_to
 
     def take_block(self, block: AuditedBlock) -> None:
-        """Compare the ids of a block's statements."""
+        """Hash the block's statements and record the ids that match."""
         author, number = block.header.author, block.header.first
         last = None if self._up_to is None else max(0, self._up_to - block.first_index)
         for place, leaf in enumerate(block.entries[:last]):
@@ -159,16 +159,16 @@ class StatementSearch(Listener):
                     self.found.add(found)
 
     def part(self) -> StatementSearch:
-        """Return what searches another stretch of the same log."""
+        """Return a search for a worker that audits another range of the log."""
         return StatementSearch(self.ids, self._up_to)
 
     def join(self, part: StatementSearch) -> None:
-        """Take what a part found."""
+        """Add the ids that a worker found."""
         self.found |= part.found
 
 
-def _tell(statement: Statement, author: str) -> str | None:
-    """Return a graded finding in words, None where it is not as its type declares."""
+def _describe_finding(statement: Statement, author: str) -> str | None:
+    """Describe a graded finding; None if it is malformed."""
     with suppress(DecodeError):
         return tell_alone(GradedFinding.read(statement), author, list_subjects(statement)[0].called)
     return None
@@ -180,13 +180,16 @@ def _has(data: bytes, digest: bytes) -> bool:
 
 
 def _compile_named(algorithm: str, digest: bytes) -> re.Pattern[bytes]:
-    """Return what finds a digest under a name: as a member of a CBOR map, or in text, as in ``sha256:1f2e...``.
+    """Return a pattern for a digest under an algorithm name: as a CBOR map field, or as text like ``sha256:1f2e...``.
 
-    Entries of any type are searched, and JSON inside them, so that their bytes are looked at, not what they decode to.
+    It matches raw bytes, so that it works for entries of any type and for JSON embedded in them.
     """
     name, text = algorithm.encode(), digest.hex()
-    key, member, value = (re.escape(codec.encode(one)) for one in (algorithm, digest, text))
-    key, value = key.removesuffix(re.escape(name)), value.removesuffix(text.encode())  # the heads, whatever the case
+    key, member, value = (re.escape(codec.encode(item)) for item in (algorithm, digest, text))
+    key, value = (
+        key.removesuffix(re.escape(name)),
+        value.removesuffix(text.encode()),
+    )  # keep only the CBOR heads: the text matches in any case
     begins = rb"(?:(?<![\w.+-])|(?<=%b)|(?<=\x78.)|(?<=\x79..))" % key  # a text's length may look like a letter
     joins = rb"(?:%b|[\"']?\s*[:=/-]\s*[\"']?)" % value
     return re.compile(

@@ -1,6 +1,6 @@
-"""Where the claims of a ledger are kept and found again: what the shell gives, for memory has no room for them all.
+"""Store a log's attestations by log index and look them up by digest: the interface, and an in-memory store.
 
-Everything is known by its log index, so that stretches of a log can be added as they come.
+Large logs do not fit in memory, so the reader supplies an on-disk implementation.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ Digest: TypeAlias = tuple[str, bytes]  # algorithm, value
 
 
 class Shelved(NamedTuple):
-    """One statement of ours: its log index, its leaf, and everything it is found by."""
+    """An attestation to store: its log index, its leaf, and its lookup keys."""
 
     at: int
     leaf: bytes
@@ -24,7 +24,7 @@ class Shelved(NamedTuple):
 
 
 class Sealed(NamedTuple):
-    """One sealed entry, or an opening of one: ``at`` is the log index of the entry, or of who opens it."""
+    """A sealed entry, or an attestation that reveals one, at log index ``at``."""
 
     at: int
     author: str
@@ -41,7 +41,7 @@ class Height(NamedTuple):
 
 @dataclass(slots=True)
 class Batch:
-    """What some leaves add to a shelf, in the order of the log. ``others`` counts statements of unknown types."""
+    """The rows that a range of leaves adds to a claim store, in log order. ``others`` counts foreign attestations."""
 
     statements: list[Shelved] = field(default_factory=list[Shelved])
     sealed: list[Sealed] = field(default_factory=list[Sealed])
@@ -51,14 +51,14 @@ class Batch:
     others: int = 0
 
     def __len__(self) -> int:
-        """Return how many things are in it."""
+        """Return the number of rows."""
         listed = len(self.statements) + len(self.sealed) + len(self.opened) + len(self.unreadable) + len(self.heights)
         return listed + (self.others > 0)
 
 
 @dataclass(frozen=True, slots=True)
 class ShelfCounts:
-    """How much a shelf holds."""
+    """The numbers of entries that a claim store has seen, by kind."""
 
     statements: int
     sealed: int
@@ -67,50 +67,50 @@ class ShelfCounts:
 
 
 class Shelf(Protocol):
-    """Claims by what they are found by. Batches come in the order of the log; whatever is listed is in it too."""
+    """A searchable store of attestations. Batches must be added in log order; results are log indices in log order."""
 
     def add(self, batch: Batch) -> None:
-        """Take what the next leaves add."""
+        """Append the next batch."""
         ...
 
     def counts(self) -> ShelfCounts:
-        """Return how much there is."""
+        """Count the entries by kind."""
         ...
 
     def has(self, index: int) -> bool:
-        """Return whether the leaf at a log index is a statement that is here."""
+        """Return whether an attestation is stored at this log index."""
         ...
 
     def leaf(self, index: int) -> bytes:
-        """Return the leaf of a statement that is here."""
+        """Return the leaf of a stored attestation."""
         ...
 
     def every(self, type_uri: str | None = None) -> Iterator[int]:
-        """Yield the statements, or those of one type."""
+        """Yield all attestations, or those of one type."""
         ...
 
     def named(self, statement: bytes) -> Sequence[int]:
-        """Return the entries of a statement, by its id."""
+        """Return the attestations with this statement id."""
         ...
 
     def about(self, digest: Digest, type_uri: str | None = None) -> Sequence[int]:
-        """Return the statements, or those of one type, that have a subject of this digest."""
+        """Return the attestations, optionally of one type, whose subject has this digest."""
         ...
 
     def mentioning(self, digest: Digest, type_uri: str | None = None) -> Sequence[int]:
-        """Return the statements, or those of one type, that refer to this digest."""
+        """Return the attestations, optionally of one type, that refer to this digest."""
         ...
 
     def unknown(self) -> Iterator[bytes]:
-        """Yield the ids of statements that are referred to, are not here, and were not looked for elsewhere."""
+        """Yield the cited statement ids that are not stored and have not yet been searched for among foreign types."""
         ...
 
     def add_foreign(self, ids: Mapping[bytes, bool]) -> None:
-        """Know of statements that are not here whether the log has them, of another type."""
+        """Record for each statement id whether the log has it as an attestation of a foreign type."""
         ...
 
     def is_foreign(self, statement: bytes) -> bool | None:
-        """Say whether the log has a statement of another type with this id; None: it was not looked for."""
+        """Return whether the log has a foreign attestation with this id; None if it was not searched for."""
         ...
 
     def sealed(self, author: str, commitment: bytes) -> int | None:
@@ -118,11 +118,11 @@ class Shelf(Protocol):
         ...
 
     def seals(self) -> Iterator[tuple[str, int, bool]]:
-        """Yield each sealed commitment once: author, first index, whether a statement of that author opens it."""
+        """Yield each sealed commitment's author, first log index, and whether that author has revealed it."""
         ...
 
     def unreadable(self) -> Iterator[tuple[int, str]]:
-        """Yield the statements that are not as their type declares, with the reason."""
+        """Yield the log index and error of each attestation that does not match its type's schema."""
         ...
 
     def last_height(self) -> Height | None:
@@ -130,7 +130,7 @@ class Shelf(Protocol):
         ...
 
     def height_of(self, index: int) -> Height | None:
-        """Return the end of the height that a leaf is in, None where it is not there."""
+        """Return the end of the height that contains a leaf; None if that height is not stored."""
         ...
 
     def height_with(self, root: bytes) -> Height | None:

@@ -1,6 +1,7 @@
-"""By what right: where the data sets and models of a lineage are from, their licences, and who granted terms to whom.
+"""List the sources, licences and usage terms in a lineage, and look up the conditions of common licences (Q8).
 
-This repeats what was stated. Whether terms bind a use, or were kept, is for the rules about rights (Q7).
+This only reports attested terms; the custody rules check whether they were respected (Q7). Conditions are taken from
+the licence texts, and identifiers are SPDX's (https://spdx.org/licenses/, list 3.27).
 """
 
 from __future__ import annotations
@@ -24,9 +25,9 @@ _GRANTS_SHOWN = 3
 
 @dataclass(frozen=True, slots=True)
 class Grant:
-    """Terms that the statement at ``index`` says ``by`` granted ``to`` somebody, None: to everybody.
+    """Terms that ``by`` grants ``to`` a party (None: everybody), according to ``author``'s attestation at ``index``.
 
-    ``author`` stated it; ``used`` says what the same author did with the thing in this lineage, if anything.
+    ``used`` says how the same author used the artifact in this lineage, if at all.
     """
 
     index: int
@@ -36,7 +37,7 @@ class Grant:
     used: str = ""
 
     def __str__(self) -> str:
-        """Return it as a phrase."""
+        """Describe the grant."""
         stated = "" if self.by == self.author else f" as {self.author} states"
         used = f", who also {self.used} it" if self.used else ""
         return f"terms to {self.to or 'everybody'} by {self.by}{stated} (log index {self.index}){used}"
@@ -44,10 +45,10 @@ class Grant:
 
 @dataclass(frozen=True, slots=True)
 class Terms:
-    """What is stated of one dataset or model, by the ``author`` through whom the lineage goes.
+    """The attested source, licences and grants of a dataset or model; the lineage runs through ``author``.
 
-    ``licences`` are SPDX expressions, each with who states it. ``grants`` are anybody's.
-    ``licensed_at`` has the log index of each.
+    ``licences`` maps SPDX expressions to their authors, and ``licensed_at`` to their log indices. ``grants`` are by any
+    author.
     """
 
     author: str
@@ -59,12 +60,12 @@ class Terms:
 
     @property
     def source(self) -> str:
-        """Where it is from."""
-        return ", ".join(say(f"model.source.{one}") for one in self.sources)
+        """The source categories as a phrase."""
+        return ", ".join(say(f"model.source.{category}") for category in self.sources)
 
     @property
     def brief(self) -> str:
-        """Source and licence alone."""
+        """The source and licence as a phrase, without the grants."""
         licences = [
             licence if author == self.author else f"{licence} as {author} states"
             for licence, author in self.licences.items()
@@ -72,9 +73,9 @@ class Terms:
         return ", ".join([*([self.source] if self.sources else []), *(licences or ["no licence stated"])])
 
     def __str__(self) -> str:
-        """Return it as a phrase."""
+        """Describe the size, source, licences and first grants."""
         records = "" if self.records is None else f"{self.records:,} records, "
-        shown = [str(one) for one in self.grants[:_GRANTS_SHOWN]]
+        shown = [str(grant) for grant in self.grants[:_GRANTS_SHOWN]]
         more = [f"{len(self.grants) - _GRANTS_SHOWN} more terms"] if len(self.grants) > _GRANTS_SHOWN else []
         return "; ".join([records + self.brief, *shown, *more])
 
@@ -83,21 +84,23 @@ class Terms:
         return {
             "records": self.records,
             "sources": list(self.sources),
-            "licences": [{"licence": one, "author": author} for one, author in self.licences.items()],
-            "terms": [{"index": one.index, "author": one.author, "by": one.by, "to": one.to} for one in self.grants],
+            "licences": [{"licence": licence, "author": author} for licence, author in self.licences.items()],
+            "terms": [
+                {"index": grant.index, "author": grant.author, "by": grant.by, "to": grant.to} for grant in self.grants
+            ],
             "sentence": str(self),
         }
 
 
 def rights_in(claims: Claims, algorithm: str, digest: bytes) -> list[Claim[Rights]]:
-    """Return the terms that are stated about something, in the order of the log."""
-    named = {one.id: one for one in claims.mentioning(Rights, algorithm, digest)}
-    named |= {one.id: one for one in claims.of(Rights, algorithm, digest)}
-    return sorted(named.values(), key=lambda one: one.index)
+    """Return the rights attestations about a digest, in log order."""
+    named = {claim.id: claim for claim in claims.mentioning(Rights, algorithm, digest)}
+    named |= {claim.id: claim for claim in claims.of(Rights, algorithm, digest)}
+    return sorted(named.values(), key=lambda claim: claim.index)
 
 
 def list_terms(claims: Claims, lineage: Lineage) -> Mapping[bytes, Terms]:
-    """Return the terms of each data set and model of a lineage of which the log says anything."""
+    """Return the terms of each dataset and model in a lineage that has any attestation."""
     claims, found = claims.effective(), dict[bytes, Terms]()
     for digest, node in lineage.nodes.items():
         if node.kind is PartKind.RUN:
@@ -109,16 +112,16 @@ def list_terms(claims: Claims, lineage: Lineage) -> Mapping[bytes, Terms]:
         if not works and not rights:
             continue
         licences: dict[str, Claim[Predicate]] = {}
-        for one in sorted(works, key=lambda one: one.author != node.author):
-            if one.said.license is not None:
-                licences.setdefault(one.said.license, one)
+        for claim in sorted(works, key=lambda claim: claim.author != node.author):
+            if claim.said.license is not None:
+                licences.setdefault(claim.said.license, claim)
         found[digest] = Terms(
             node.author,
             datasets[0].said.records if datasets else None,
             datasets[0].said.source_category if datasets else (),
-            {licence: one.author for licence, one in licences.items()},
-            {licence: one.index for licence, one in licences.items()},
-            tuple(_read_grant(one, _find_use(lineage, digest, one.author)) for one in rights),
+            {licence: claim.author for licence, claim in licences.items()},
+            {licence: claim.index for licence, claim in licences.items()},
+            tuple(_read_grant(claim, _find_use(lineage, digest, claim.author)) for claim in rights),
         )
     return found
 
@@ -133,9 +136,9 @@ def _call(organisation: Organisation, author: str = "") -> str:
 
 
 def _find_use(lineage: Lineage, digest: bytes, author: str) -> str:
-    """Return what an author did with a thing itself, from which its own terms do not follow."""
-    made = [lineage.nodes[edge.target] for edge in lineage.edges if edge.source == digest]
-    kinds = {one.kind for one in made if one.author == author}
+    """Return how an author itself used an artifact, because terms attested by their beneficiary are self-reported."""
+    outputs = [lineage.nodes[edge.target] for edge in lineage.edges if edge.source == digest]
+    kinds = {node.kind for node in outputs if node.author == author}
     if not kinds:
         return ""
     return "trained on" if lineage.nodes[digest].kind is PartKind.DATASET and PartKind.RUN in kinds else "built on"

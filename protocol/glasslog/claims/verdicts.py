@@ -1,4 +1,4 @@
-"""Four verdicts, never merged: the ledger, the signer, the claims, the world (specs/claims.md, Q2)."""
+"""Run the custody rules and derive four separate verdicts: ledger, signer, claims and world (specs/claims.md, Q2)."""
 
 from __future__ import annotations
 
@@ -25,18 +25,18 @@ from glasslog.sentences import say
 
 WORLD = "not assessed"
 _ORDER = {severity: place for place, severity in enumerate(Severity)}
-assert rules.__all__, "importing them enters them"
+assert rules.__all__, "importing the modules registers the rules"
 
 
 class SignerVerdict(Enum):
-    """Whether the keys are those of who they should be, by the policy's word."""
+    """The verdict on whether the trust policy confirms the signers' keys."""
 
     KNOWN = "known"
     UNKNOWN = "unknown"
 
 
 class ClaimsVerdict(Enum):
-    """Whether statements fit one another. *unable*: something that would decide it is sealed or missing."""
+    """The verdict on whether attestations are consistent. *unable*: deciding information is sealed or missing."""
 
     CONSISTENT = "consistent"
     INCONSISTENT = "inconsistent"
@@ -55,7 +55,7 @@ class ClaimsResult(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Judgement:
-    """What all custody rules gave over one ledger, or over one claim in it.
+    """The results of all custody rules over a whole log, or over one author's claim on a model.
 
     ``contested`` are the contested content roots that count for the verdict. ``has_gaps`` is set if information is
     missing that no rule asks for, such as a model's origin.
@@ -69,22 +69,19 @@ class Judgement:
 
     @property
     def ledger(self) -> Verdict:
-        """First verdict, by the audit alone: leaves, tree, signatures, chains."""
+        """The audit's verdict on the log's integrity: leaves, Merkle tree, signatures and hash chains."""
         return self.report.verdict
 
     @property
     def signer(self) -> SignerVerdict:
-        """Second: known only where a policy confirms the members, and no rule about signers fails."""
+        """The signer verdict: *known* only if the trust policy confirms the members and no signer rule fails."""
         doubtful = self._worst(Question.SIGNER) is Outcome.FAIL
         return SignerVerdict.KNOWN if self.report.policy_confirms and not doubtful else SignerVerdict.UNKNOWN
 
     @property
     def consistency(self) -> ClaimsVerdict:
-        """Third. Of a ledger that is broken or not whole nothing is said: what its authors stated is not known.
-
-        Nor where no rule is about anything here.
-        """
-        is_empty = all(one.outcome is Outcome.NOT_APPLICABLE for one in self.weighing)
+        """The claims verdict. It is undetermined if the log is broken or partial, or if no rule applies."""
+        is_empty = all(result.outcome is Outcome.NOT_APPLICABLE for result in self.weighing)
         if self.ledger is Verdict.BROKEN or self.report.is_partial or is_empty:
             return ClaimsVerdict.UNABLE
         match self._worst(Question.CLAIMS):
@@ -97,7 +94,7 @@ class Judgement:
 
     @property
     def result(self) -> ClaimsResult:
-        """Whether attestations contradict each other, else whether weights are contested, else whether gaps remain."""
+        """The overall result, in order of precedence: contradictory, contested, incomplete, consistent."""
         if self.ledger is Verdict.BROKEN or self.report.is_partial:
             return ClaimsResult.UNDETERMINED
         if self.consistency is ClaimsVerdict.INCONSISTENT:
@@ -109,8 +106,8 @@ class Judgement:
 
     @property
     def rules_sentence(self) -> str:
-        """How many of the rules that weigh are kept, where they are about anything: the one count that people read."""
-        about = [one.outcome for one in self.weighing if one.outcome is not Outcome.NOT_APPLICABLE]
+        """A sentence that counts the applicable critical and major rules that passed, failed or are undetermined."""
+        about = [result.outcome for result in self.weighing if result.outcome is not Outcome.NOT_APPLICABLE]
         if not about:
             return say("claims.none")
         broken, undecided = about.count(Outcome.FAIL), about.count(Outcome.UNABLE)
@@ -121,13 +118,15 @@ class Judgement:
 
     @property
     def weighing(self) -> list[Result]:
-        """What the rules gave that make the claims consistent or not."""
-        return [one for one in self.results if one.rule.question is Question.CLAIMS and one.rule.severity.weighs]
+        """The results of the critical and major rules, which decide the claims verdict."""
+        return [
+            result for result in self.results if result.rule.question is Question.CLAIMS and result.rule.severity.weighs
+        ]
 
     def _worst(self, question: Question) -> Outcome:
-        mine = [one for one in self.results if one.rule.question is question and one.rule.severity.weighs]
-        outcomes = {one.outcome for one in mine}
-        return next((one for one in (Outcome.FAIL, Outcome.UNABLE) if one in outcomes), Outcome.PASS)
+        mine = [result for result in self.results if result.rule.question is question and result.rule.severity.weighs]
+        outcomes = {result.outcome for result in mine}
+        return next((outcome for outcome in (Outcome.FAIL, Outcome.UNABLE) if outcome in outcomes), Outcome.PASS)
 
     def to_value(self) -> dict[str, object]:
         """Return the JSON object of a report; ``dates`` are those of all entries that a rule names."""
@@ -150,7 +149,7 @@ class Judgement:
         }
 
     def list_dates(self, indices: Iterable[int]) -> list[dict[str, object]]:
-        """Return the JSON objects that date these leaves."""
+        """Return the dates of these log entries as JSON objects."""
         return [{"index": index, **self.date(index).to_value()} for index in indices]
 
     def date(self, index: int) -> Date:
@@ -159,20 +158,20 @@ class Judgement:
 
 
 def judge_claims(claims: Claims, report: Report) -> Judgement:
-    """Run all rules on a whole log. Each attestation is judged from its own author's side (Q6)."""
+    """Run all rules on a whole log. Each attestation is checked from its own author's view (Q6)."""
     whole = Case(claims.effective(), report)
-    results = [_collect(whole.claims, rule, rule.judge(whole)) for rule in _list_rules()]
+    results = [_collect(whole.claims, rule, rule.check(whole)) for rule in _list_rules()]
     return Judgement(report, claims.logged, tuple(results), tuple(list_contested(whole.claims)))
 
 
 def judge_cases(claims: Claims, report: Report, cases: Sequence[Case]) -> Judgement:
-    """Run all rules on the scopes of some cases. Without any, no rule about claims is about anything."""
+    """Run all rules on the given scopes. With no scopes, no rule about claims applies."""
     whole = Case(claims.effective(), report)
     within = {claim.index for case in cases for claim in case.history}
     results: list[Result] = []
     for rule in _list_rules():
         found = (
-            judged for case in (cases if rule.question is Question.CLAIMS else [whole]) for judged in rule.judge(case)
+            judged for case in (cases if rule.question is Question.CLAIMS else [whole]) for judged in rule.check(case)
         )
         kept = (judged for judged in found if not judged.indices or not within.isdisjoint(judged.indices))
         results.append(_collect(whole.claims, rule, dict.fromkeys(kept)))
@@ -193,7 +192,7 @@ def _collect(claims: Claims, rule: CustodyRule, found: Iterable[Judged]) -> Resu
 
 
 def charge(claims: Claims, judged: Judged) -> Judged:
-    """Return a finding with the author and the model of the attestation that it is charged to."""
+    """Return a rule instance with the author and model of the attestation that it is attributed to."""
     index = next(iter(judged.indices), None) if judged.charged is None else judged.charged
     claim = None if index is None else claims.everyone.logged.at(index)
     if claim is None:
@@ -204,7 +203,7 @@ def charge(claims: Claims, judged: Judged) -> Judged:
 
 
 def _name_model(own: Claims, claim: Claim[Predicate]) -> str | None:
-    """Return the author's name for the model that an attestation is about, or that its run gave."""
+    """Return the author's name for the model that an attestation is about, or that its run produced."""
     if isinstance(claim.said, Model):
         return claim.said.name
     if isinstance(claim.said, TrainingRun | TrainingSegment):
@@ -220,9 +219,9 @@ def _name_model(own: Claims, claim: Claim[Predicate]) -> str | None:
 
 
 def standing_sentence(report: Report, *, leaf: int, time: int, author: str, said: str) -> str:
-    """Return what an audited ledger shows of the statement at a published ``leaf``, in the words of Q4.
+    """Return the standard sentence (Q4) on what an audited log proves about the attestation at index ``leaf``.
 
-    ``time`` is that of the height it stands in, in milliseconds.
+    ``time`` is the time of its height in milliseconds, and ``said`` describes the attestation.
     """
     date = report.date(leaf, time)
     by = None if date.is_bounded else report.no_later_than(leaf, date)

@@ -1,6 +1,5 @@
-"""What is looked at before a statement enters the log, which forgets nothing (specs/statements.md, V11 to V15).
+"""The pre-submission check, which keeps mistakes and secrets out of the append-only log (V11 to V15).
 
-``holding`` is asked by everybody who sends or takes statements, and says what is wrong with one: ``declared`` holds it
-against our own predicates, ``searching`` looks everywhere in it for what ``credentials`` knows keys and tokens by.
-``forms`` spares the work for what is like a statement that passed.
+Clients and nodes call ``check``. It validates fields with ``schema_check``, looks for ``credentials`` with
+``secret_scan``, and uses ``template_cache`` to skip work for attestations that resemble one that passed.
 """

@@ -1,4 +1,4 @@
-"""Recognises keys, tokens and passwords in one string: by their format, or by the name they are assigned to.
+"""Recognise keys, tokens and passwords in a string, by their format or by the name they are assigned to.
 
 Prefixes are the issuers' own, as public scanners (gitleaks, TruffleHog) list them. Lengths are lower bounds, because a
 truncated key is still a leak. Every pattern runs in linear time: a repetition is bounded, or is consumed by its match,
@@ -12,14 +12,14 @@ from collections.abc import Callable
 from functools import lru_cache, partial
 from typing import Literal, NamedTuple, TypeAlias
 
-# What a name says of its value. A ``key`` may as well be a lookup key; a ``token`` may be a tokenizer's.
+# The kind of secret that a field name suggests. A ``key`` may also be a lookup key, and a ``token`` a tokenizer's.
 Role: TypeAlias = Literal["password", "secret", "token", "key"]
 
 
 class Credential(NamedTuple):
     """A suspected secret: its ``kind`` with an article, and the public prefix of that kind, if it has one.
 
-    ``identity`` tells it from every other finding in the same field; ``glasslog.gate.searching`` sets it.
+    ``identity`` distinguishes it from other findings in the same field; the secret scan sets it.
     """
 
     kind: str
@@ -40,7 +40,7 @@ _TOKEN_MIN = 16
 
 
 def _is_generated(value: str, share: float = 0.25) -> bool:
-    """Whether a value is hexadecimal, or at least this share of it is neither words nor a number that ends a word."""
+    """Return whether a value looks randomly generated: hexadecimal, or at least ``share`` of it is not words."""
     if _FILLER.search(value):
         return False
     if _HEXADECIMAL.search(value):
@@ -129,7 +129,7 @@ _FORMATS = (
     ("a private key", "private key", r"-{4,5} ?BEGIN [A-Z0-9 ]{0,60}PRIVATE KEY(?:[A-Z -]{0,12}[\s\\\w+/=]*)"),
     ("a private key", "putty-user-key-file-", r"PuTTY-User-Key-File-\d"),
     ("an age key", "age-", "(?i:AGE-(?:SECRET-KEY|PLUGIN-[A-Z0-9]+)-1[A-Z0-9]{20,})"),
-    ("a note signer's key", "private+key+", r"PRIVATE\+KEY\+[^\s+]+\+[0-9a-f]{8}\+[\w+/]*"),  # C2SP signed-note
+    ("a checkpoint signing key", "private+key+", r"PRIVATE\+KEY\+[^\s+]+\+[0-9a-f]{8}\+[\w+/]*"),  # C2SP signed-note
     ("a glasslog reader's key", "private+glasslog", r"PRIVATE\+glasslog-reader-key-v1[\w+/]*"),
     ("a glasslog key", "glasslog-key/v1", r"glasslog-key/v1\s+[a-z0-9-]+\s+\S+\s+[0-9a-f]{32,}"),
     ("an Azure client secret", "q~", r"(?<![\w.~-])[\w.~-]{3}\dQ~[\w.~-]{31,34}(?![\w.~-])"),
@@ -164,35 +164,35 @@ _REDACTED = "***"
 
 
 def may_hold_secret(text: str) -> bool:
-    """Whether a text needs a closer look; this takes a fraction of the time of ``redact``."""
+    """Return whether a text might contain a secret. This pre-filter is much faster than ``redact``."""
     return _LIKELY.search(text) is not None
 
 
 def redact(text: str, role: Role | None = None) -> tuple[str, list[Credential]]:
-    """Return a text without the secrets that it contains, and what they were. ``role`` is that of the text's name."""
+    """Return a text with its secrets masked, and the secrets found. ``role`` comes from the text's field name."""
     found, lowered = list[Credential](), text.lower()
 
-    def remove(pattern: re.Pattern[str], judge: Callable[[re.Match[str]], Credential | None], text: str) -> str:
+    def remove(pattern: re.Pattern[str], classify: Callable[[re.Match[str]], Credential | None], text: str) -> str:
         def replace(match: re.Match[str]) -> str:
-            if (credential := judge(match)) is None:
+            if (credential := classify(match)) is None:
                 return match[0]
             found.append(credential)
             return _REDACTED
 
         return pattern.sub(replace, text)
 
-    text = remove(_TOKEN, _judge_token, text)
+    text = remove(_TOKEN, _classify_token, text)
     for kind, needs, pattern in _FORMATS:
         if needs in lowered:
-            text = remove(re.compile(pattern), partial(_judge_format, kind), text)
+            text = remove(re.compile(pattern), partial(_classify_format, kind), text)
     if _SOUNDS.search(lowered):
         text = _redact_assignments(text, found)
     if role is not None and not (found and role == "password") and _fits(role, text):
         return _REDACTED, [*found, Credential(f"a {role}")]
-    return remove(_FORTY, _judge_forty, text), found
+    return remove(_FORTY, _classify_forty, text), found
 
 
-def _judge_token(match: re.Match[str]) -> Credential | None:
+def _classify_token(match: re.Match[str]) -> Credential | None:
     group = str(match.lastgroup)
     prefix, rest = match[group], match.string[match.end(group) : match.end()]
     if group == "aws":
@@ -203,13 +203,13 @@ def _judge_token(match: re.Match[str]) -> Credential | None:
     return Credential(kind, prefix[:_PREFIX_SHOWN]) if is_mixed or _is_generated(rest, 0.0) else None
 
 
-def _judge_format(kind: str, match: re.Match[str]) -> Credential | None:
+def _classify_format(kind: str, match: re.Match[str]) -> Credential | None:
     if match.lastgroup == "password" and _PLACEHOLDER.fullmatch(match["password"]):
         return None
     return None if match.lastgroup == "random" and not _is_generated(match["random"]) else Credential(kind)
 
 
-def _judge_forty(match: re.Match[str]) -> Credential | None:
+def _classify_forty(match: re.Match[str]) -> Credential | None:
     is_key = not _REFERENCE.fullmatch(match[0]) and _is_generated(match[0], _FORTY_NOISE)
     return Credential("an AWS secret key or another API key") if is_key else None
 
@@ -284,7 +284,7 @@ _NOT_PROSE = re.compile(r"[0-9!#%^]|[a-z][A-Z]|[A-Z]{2}[a-z]")
 
 
 def names_secret(name: str, parent: str = "") -> Role | None:
-    """Return what a field's name, below a field named ``parent``, says that its value is; None if nothing secret."""
+    """Return the kind of secret that a field's name and its parent's name suggest; None if they suggest none."""
     return _find_role(name[-_NAME_MAX:], parent[-_NAME_MAX:])
 
 
@@ -305,7 +305,7 @@ def _is_secret(name: str) -> bool:
 
 
 def _fits(role: Role, value: str) -> bool:
-    """Whether a value looks like what its name says."""
+    """Return whether a value looks like the kind of secret that its field name suggests."""
     value = value.strip()
     if len(value) < 4 or _REFERENCE.fullmatch(value):
         return False
@@ -319,7 +319,7 @@ def _fits(role: Role, value: str) -> bool:
 
 
 def _redact_assignments(text: str, found: list[Credential]) -> str:
-    """Return a text without the secrets that it assigns to names, and add them to ``found``."""
+    """Mask the secrets in assignments such as ``token=...``, and add them to ``found``."""
     kept, done = list[str](), 0
     for match in _ASSIGNMENT.finditer(text):
         if match.start() < done:

@@ -1,4 +1,4 @@
-"""Holds a statement against what is declared: our own predicates, and the digests of every predicate (V12)."""
+"""Check a statement for schema violations, misspelt field names and malformed digests (V12)."""
 
 from __future__ import annotations
 
@@ -23,29 +23,29 @@ _HEX = re.compile("[0-9A-Fa-f]+")
 
 
 def judge_predicate(statement: Statement) -> Iterator[Fault]:
-    """Yield what is wrong with the predicate of a statement, if it is one of ours or is meant to be."""
+    """Yield the faults in a statement's predicate, if its type is one of glasslog's or a typo of one."""
     stated = str(statement["predicateType"])
     if stated in BY_TYPE:
-        yield from _judge_record(BY_TYPE[stated], statement.get("predicate", {}), "predicate")
+        yield from _check_record(BY_TYPE[stated], statement.get("predicate", {}), "predicate")
         return
     found = _OUR_TYPE.fullmatch(stated)
     name = None if found is None else found[1] if found[1] in _BY_NAME else find_near(found[1], _BY_NAME)
     meant = find_near(stated, BY_TYPE) if name is None else _BY_NAME[name]
     if meant is not None and (found is None or name is not None):
-        fact = f"predicateType {spell_name(stated)} is none of glasslog's (did you mean {meant}?)"
+        fact = f"predicateType {spell_name(stated)} is not a glasslog type (did you mean {meant}?)"
         yield Fault("GATE-04", "predicateType", fact)
 
 
 def judge_members(statement: Statement) -> Iterator[Fault]:
-    """Yield members that are nearly one of a statement's, or a subject's name: nobody would look for it there."""
-    yield from _judge_names(statement, _MEMBERS, "")
+    """Yield a fault for each typo of a top-level field or of a subject's ``name``, since readers would ignore it."""
+    yield from _check_names(statement, _MEMBERS, "")
     subjects = statement["subject"]
     for index, subject in enumerate(subjects if isinstance(subjects, list) else ()):
         if isinstance(subject, dict) and "name" not in subject:
-            yield from _judge_names(subject, ("name",), f"subject[{index}].")
+            yield from _check_names(subject, ("name",), f"subject[{index}].")
 
 
-def _judge_names(members: Map, known: tuple[str, ...], path: str) -> Iterator[Fault]:
+def _check_names(members: Map, known: tuple[str, ...], path: str) -> Iterator[Fault]:
     for name in members:
         near = find_near(str(name), known)
         if near is not None:
@@ -53,7 +53,7 @@ def _judge_names(members: Map, known: tuple[str, ...], path: str) -> Iterator[Fa
             yield Fault("GATE-04", place, f"{place} is not declared (did you mean {near}?)")
 
 
-def _judge_record(record: type[Any], value: Value, path: str) -> Iterator[Fault]:
+def _check_record(record: type[Any], value: Value, path: str) -> Iterator[Fault]:
     if not isinstance(value, dict):
         yield Fault("GATE-01", path, f"{path} is not an object")
         return
@@ -66,25 +66,25 @@ def _judge_record(record: type[Any], value: Value, path: str) -> Iterator[Fault]
     sound = not any(meant.values())
     for name, member in members.items():
         if name in value:
-            for fault in _judge_member(member.kind, value[name], path + member.step):
+            for fault in _check_member(member.kind, value[name], path + member.step):
                 sound = False
                 yield fault
         elif member.required:
             sound = False
             if name not in meant.values():
                 yield Fault("GATE-01", path + member.step, f"{path}{member.step} is missing")
-    if sound:  # what is left are members that do not go together
-        yield from _judge_loading(lambda: load_record(record, value, path), value, path)
+    if sound:  # only cross-field checks remain
+        yield from _check_loading(lambda: load_record(record, value, path), value, path)
 
 
-def _judge_member(kind: ValueKind, value: Value, path: str) -> Iterator[Fault]:
+def _check_member(kind: ValueKind, value: Value, path: str) -> Iterator[Fault]:
     if isinstance(kind, RecordKind):
-        yield from _judge_record(kind.record, value, path)
+        yield from _check_record(kind.record, value, path)
     elif isinstance(kind, ListKind) and isinstance(value, list) and len(value) <= kind.most:
         for index, item in enumerate(value):
-            yield from _judge_member(kind.item, item, f"{path}[{index}]")
+            yield from _check_member(kind.item, item, f"{path}[{index}]")
     else:
-        wrong = next(_judge_loading(lambda: kind.load(value, path), value, path), None)
+        wrong = next(_check_loading(lambda: kind.load(value, path), value, path), None)
         if wrong is not None:
             yield wrong
         elif isinstance(kind, TextKind) and kind.objection is not None and isinstance(value, str):
@@ -95,19 +95,22 @@ def _judge_member(kind: ValueKind, value: Value, path: str) -> Iterator[Fault]:
                 yield Fault("GATE-03", path, f"{path} is {value[:60]!r}, which is not {kind.what} ({objection})")
 
 
-def _judge_loading(load: Callable[[], object], value: Value, path: str) -> Iterator[Fault]:
-    """Yield what a reader says against a value. Its words may quote the value, so they are left out for a secret."""
+def _check_loading(load: Callable[[], object], value: Value, path: str) -> Iterator[Fault]:
+    """Yield the validation error for a value.
+
+    The message may quote the value, so it is replaced if that is a secret.
+    """
     try:
         load()
     except DecodeError as error:
-        yield Fault("GATE-01", path, f"{path} is not as declared" if any(search(value)) else error.fact)
+        yield Fault("GATE-01", path, f"{path} is invalid" if any(search(value)) else error.fact)
 
 
 def judge_digests(value: Value, place: Place = ()) -> Iterator[Fault]:
-    """Yield what is wrong with the digests anywhere in a value: the members of a map that is named ``digest``."""
+    """Yield the faults in every map named ``digest``, at any depth of a value."""
     if isinstance(value, dict):
         if place and place[-1] == "digest":
-            yield from _judge_digest_set(value, spell_place(place))
+            yield from _check_digest_set(value, spell_place(place))
         for name, item in value.items():
             if isinstance(item, dict | list):
                 yield from judge_digests(item, (*place, str(name)))
@@ -117,22 +120,24 @@ def judge_digests(value: Value, place: Place = ()) -> Iterator[Fault]:
                 yield from judge_digests(item, (*place, index))
 
 
-def _judge_digest_set(digests: Map, path: str) -> Iterator[Fault]:
+def _check_digest_set(digests: Map, path: str) -> Iterator[Fault]:
     for name, digest in digests.items():
         lengths = DIGEST_BYTES.get(str(name))
         place = f"{path}.{spell_name(str(name))}"
         if lengths is None:
             near = find_near(str(name), DIGEST_BYTES)
             if near is not None:
-                yield Fault("GATE-04", place, f"{place} is no algorithm's name (did you mean {near}?)")
+                yield Fault("GATE-04", place, f"{place} is not a known digest algorithm (did you mean {near}?)")
         elif isinstance(digest, bytes) and len(digest) not in lengths:
             yield Fault("GATE-02", place, f"{place} has {2 * len(digest)} hexadecimal digits, {_allow(lengths)}")
         elif isinstance(digest, str):
             fact = "is not lowercase hexadecimal"
-            if _HEX.fullmatch(digest) and digest == digest.lower():  # of odd length, or it were bytes
+            if (
+                _HEX.fullmatch(digest) and digest == digest.lower()
+            ):  # odd length, or it would have been decoded to bytes
                 fact = f"has {len(digest)} hexadecimal digits"
             yield Fault("GATE-02", place, f"{place} {fact}, {_allow(lengths)}")
 
 
 def _allow(lengths: tuple[int, ...]) -> str:
-    return f"it takes {' or '.join(str(2 * length) for length in lengths)}"
+    return f"expected {' or '.join(str(2 * length) for length in lengths)} hexadecimal digits"

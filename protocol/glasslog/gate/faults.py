@@ -68,7 +68,7 @@ def spell_query(waivers: Collection[str], *, as_is: bool) -> str:
 
 
 class GateError(ProtocolError):
-    """The check refuses a batch of ``count`` statements because of ``faults``.
+    """The pre-submission check refused a batch of ``count`` statements because of ``faults``.
 
     The message names a finding once, even if several statements have it.
     """

@@ -1,9 +1,8 @@
-"""The form of a statement that passed the gate, by which its like is judged without another look at all of it.
+"""Cache the byte layout of statements that passed the pre-submission check, to check similar ones faster.
 
-Statements of one pipeline mostly differ in digests, numbers and a few texts. A form says which of a statement's bytes
-are such, and what stands between them. Another statement with the same bytes between has the same names, digests of
-the same lengths and the same type; what is left to judge are texts that differ and, in a predicate of ours, whether
-its members are still what they may be.
+A pipeline's statements differ mostly in digests, numbers and a few texts. A template records which bytes may vary. A
+statement whose other bytes are equal has the same type, field names and digest lengths, so only its changed texts and,
+for a glasslog predicate, its field values need checking.
 """
 
 from __future__ import annotations
@@ -26,18 +25,19 @@ from glasslog.predicates.base import Predicate
 from glasslog.predicates.schema import ListKind, TextKind, list_members, list_records, load_record
 from glasslog.predicates.vocabulary import BY_TYPE
 
-_LEARNT_BYTES_MAX = 2_048  # larger statements are few
+_LEARNT_BYTES_MAX = 2_048  # larger statements are rare
 _LIKELY = re.compile(LIKELY.encode())
 _BYTES, _TEXT, _MAP = 2, 3, 5  # major types of CBOR
-# Fields that are secret, or make others secret, depending on what is around them (glasslog.gate.searching).
+# Whether these fields or their siblings are secret depends on context (see the secret scan).
 _TOGETHER = frozenset(("value", "Value", "kty", "api", "login"))
 
 
 @dataclass(frozen=True, slots=True)
 class Form:
-    """``layout`` cuts a statement into parts, digests and numbers left out; those at ``texts`` may be other texts.
+    """The byte layout of a statement that passed. ``layout`` splits it into ``parts``, skipping digests and numbers.
 
-    ``choose`` returns the parts that may not. ``ours`` is the predicate that it is of, if it is one of ours.
+    The parts at the positions ``texts`` may vary, and ``choose`` returns the others. ``ours`` is its glasslog predicate
+    class, if any.
     """
 
     layout: struct.Struct
@@ -47,7 +47,7 @@ class Form:
     ours: type[Predicate] | None
 
     def admits(self, item: bytes) -> bool:
-        """Whether an item of the same length has this form and nothing in it that is to be judged otherwise."""
+        """Return whether an item of the same length matches the template and its variable parts pass the check."""
         parts, known = self.layout.unpack(item), self.parts
         if parts == known and self.ours is None:
             return True
@@ -64,7 +64,7 @@ class Form:
         return True
 
     def is_of_all(self, items: Sequence[bytes]) -> bool:
-        """Whether all items have the texts of the first, which has this form, so that none needs another look."""
+        """Return whether all items differ from the first, which matches the template, only in digests and numbers."""
         if self.ours is not None or len(items[-1]) != len(items[0]) or len(set(map(len, items))) > 1:
             return False
         parts = self.layout.unpack(items[0])
@@ -75,8 +75,13 @@ class Form:
 
 @cache
 def _list_exact() -> frozenset[str]:
-    """Return the names of members whose texts are judged by more than reading them."""
-    members = (member for one in BY_TYPE.values() for record in list_records(one) for member in list_members(record))
+    """Return the names of the text fields that must not vary, because they need more than schema validation."""
+    members = (
+        member
+        for predicate in BY_TYPE.values()
+        for record in list_records(predicate)
+        for member in list_members(record)
+    )
     kinds = (
         (member.name, member.kind.item if isinstance(member.kind, ListKind) else member.kind) for member in members
     )
@@ -85,7 +90,7 @@ def _list_exact() -> frozenset[str]:
 
 
 def learn_form(item: bytes) -> Form | None:
-    """Return the form of an item that has passed; None where it is no statement, or a large one."""
+    """Build the template of an item that passed the check; None if it is large or not a statement."""
     if len(item) > _LEARNT_BYTES_MAX or item[0] >> 5 != _MAP:
         return None
     statement: dict[str, Any] = cbor2.loads(item)
@@ -105,7 +110,7 @@ def learn_form(item: bytes) -> Form | None:
 
 
 class _Cutter:
-    """Finds what may differ in a statement: ``free`` has the beginning and end of each such part, and if it is text."""
+    """A CBOR walker that finds a statement's variable bytes: ``free`` has each range, and whether it is text."""
 
     def __init__(self, item: bytes, statement: dict[str, Any]) -> None:
         self._item = item
@@ -115,26 +120,29 @@ class _Cutter:
     def _walk(
         self, value: object, at: int, *, is_digest: bool = False, in_digest: bool = False, fixed: bool = False
     ) -> int:
-        """Look at the item at ``at``, which says ``value``; return its end. What is ``fixed`` keeps its texts."""
+        """Walk the encoding of ``value`` at offset ``at``, and return its end.
+
+        Texts in a ``fixed`` value must not vary.
+        """
         major, argument, after = read_head(self._item, at)
         if isinstance(value, dict):
             members = cast("dict[str, object]", value)
             fixed = fixed or not _TOGETHER.isdisjoint(members)
-            for name, one in members.items():
+            for name, child in members.items():
                 _, size, name_at = read_head(self._item, after)
                 keeps = fixed or name in _list_exact() or names_secret(name) is not None
-                after = self._walk(one, name_at + size, is_digest=name == "digest", in_digest=is_digest, fixed=keeps)
+                after = self._walk(child, name_at + size, is_digest=name == "digest", in_digest=is_digest, fixed=keeps)
         elif isinstance(value, list):
             listed = cast("list[object]", value)
             fixed = fixed or (
                 len(listed) > 1 and any(isinstance(item, str) for item in listed)
-            )  # one may name the next
-            for one in listed:
-                after = self._walk(one, after, fixed=fixed)
+            )  # an item may name the next, as in ["--token", "..."]
+            for child in listed:
+                after = self._walk(child, after, fixed=fixed)
         elif major in (_BYTES, _TEXT):
             after += argument
             if argument and (major == _BYTES or not (fixed or in_digest)):
                 self.free.append((after - argument, after, major == _TEXT))
-        elif after > at + 1:  # a number that is not part of its head
+        elif after > at + 1:  # a number that is too large for the initial byte
             self.free.append((at + 1, after, False))
         return after

@@ -1,4 +1,4 @@
-"""The gate, through which all passes that enters the log, and fast what is like its forerunner (statements.md, V11)."""
+"""Check attestations before submission, caching results by structure (specs/statements.md, V11)."""
 
 from __future__ import annotations
 
@@ -21,88 +21,90 @@ from glasslog.rules import FIRST
 from glasslog.statement import Statement, check_statement, decode_statement, from_json
 from glasslog.wellformed import decode_wellformed
 
-_FORMS_MAX = 1_024
-_FORMS_PER_LENGTH_MAX = 16
+_TEMPLATES_MAX = 1_024
+_TEMPLATES_PER_LENGTH_MAX = 16
 _MAP = 5  # the CBOR major type of a statement
 
 
 def judge_item(item: bytes) -> Iterator[Fault]:
-    """Yield what is wrong with one item of a submission, which is known to be one that the log takes.
+    """Yield the faults in one well-formed item of a submission.
 
-    A sealed item passes: what is in it was looked at before it was sealed (specs/secrecy.md, X2).
+    A sealed item passes, because its content was checked before it was sealed (specs/secrecy.md, X2).
     """
     if item.startswith(SIGNED_START):
-        yield from _judge_signed(item)
+        yield from _check_signed(item)
     elif item[0] >> 5 == _MAP:
         yield from judge_statement(cast("Statement", cbor2.loads(item)))
 
 
 def judge_statement(statement: Statement) -> Iterator[Fault]:
-    """Yield what is wrong with a statement: secrets first, for they cannot be called back."""
-    yield from _judge_secrets(statement)
+    """Yield the faults in a statement, secrets first, because a leak cannot be undone."""
+    yield from _check_secrets(statement)
     for fault in (*judge_members(statement), *judge_predicate(statement), *judge_digests(statement)):
         yield replace(fault, waiver=make_waiver(fault.code, fault.fact))
 
 
-def _judge_secrets(value: object, place: Place = ()) -> Iterator[Fault]:
+def _check_secrets(value: object, place: Place = ()) -> Iterator[Fault]:
     for found_at, found in search(value, place):
         shown = f" ({found.begins}…)" if found.begins else ""
         where = spell_place(found_at)
         yield Fault("GATE-05", where, f"{where} looks like {found.kind}{shown}", 0, make_waiver(where, found.identity))
 
 
-def _judge_signed(item: bytes) -> Iterator[Fault]:
-    """Judge a signed statement by what it signs: as a statement of in-toto where it is one, else by its texts alone."""
+def _check_signed(item: bytes) -> Iterator[Fault]:
+    """Check a COSE signed statement: fully if its payload is an in-toto statement, else only for secrets."""
     signed = parse_signed_statement(item)
-    yield from _judge_secrets(_say(signed.headers), ("protected",))
+    yield from _check_secrets(_decode_texts(signed.headers), ("protected",))
     if signed.payload is None:
         return
     for read in (from_json, decode_statement):
         with suppress(ProtocolError):
             statement = read(signed.payload)
-            check_statement(statement, FIRST)  # what else in-toto allows is judged by its texts, as ever
+            check_statement(statement, FIRST)  # statements that only later rules accept are scanned for secrets only
             yield from judge_statement(statement)
             return
-    yield from _judge_secrets(_read_payload(signed.payload), ("payload",))
+    yield from _check_secrets(_read_payload(signed.payload), ("payload",))
 
 
 def _read_payload(payload: bytes) -> object:
-    """Return what a payload of any type says, as far as can be told: JSON, CBOR, or some text."""
+    """Decode a payload of unknown type as JSON, else as CBOR, else as text."""
     with suppress(ValueError, RecursionError):
         return cast("object", json.loads(payload))
     with suppress(ProtocolError):
-        return _say(decode_wellformed(payload))
-    return _say(payload)
+        return _decode_texts(decode_wellformed(payload))
+    return _decode_texts(payload)
 
 
-def _say(value: Value) -> object:
-    """Return a CBOR value with texts where its bytes are UTF-8; other bytes are certificates, digests and the like."""
+def _decode_texts(value: Value) -> object:
+    """Convert a CBOR value's UTF-8 byte strings to text, and drop other bytes, such as certificates and digests."""
     match value:
         case bytes():
             return value.decode() if is_text(value) else None
         case Tagged():
-            return _say(value.value)
+            return _decode_texts(value.value)
         case dict():
-            return {_say(name): _say(item) for name, item in value.items()}
+            return {_decode_texts(name): _decode_texts(item) for name, item in value.items()}
         case list():
-            return [_say(item) for item in value]
+            return [_decode_texts(item) for item in value]
         case _:
             return value
 
 
 class Gate:
-    """Remembers the forms of what passed: that changes how fast a statement is judged, never how."""
+    """The pre-submission check, with a cache of templates that affects its speed but never its result."""
 
     def __init__(self) -> None:
-        self._forms = dict[int, tuple[Form, ...]]()  # by the statement's length
+        self._templates = dict[int, tuple[Form, ...]]()  # by the statement's length
         self._count = 0
-        self._passed: bytes | None = None  # its form is learnt when another comes: most commands state one thing
+        self._passed: bytes | None = (
+            None  # its template is built only when another item comes: most commands submit just one
+        )
 
     def hold(self, items: Sequence[bytes], waivers: Collection[str] = ()) -> None:
-        """Let items of a submission pass, each known to be one that the log takes, if they may enter as they stand.
+        """Require that the well-formed items of a submission pass the check, apart from waived findings.
 
         Raises:
-            GateError: GATE-nn, with what is wrong with all of them.
+            GateError: GATE-nn, with the faults of all items.
         """
         if faults := self.judge(items, waivers=waivers):
             raise GateError(faults, len(items))
@@ -116,32 +118,32 @@ class Gate:
             if self._find(item) is None:
                 found = [replace(fault, statement=position) for fault in judge_item(item)]
                 faults += [fault for fault in found if fault.waiver not in waivers]
-                if not found:  # an item that needed a waiver is no model for others
+                if not found:  # an item that needed a waiver must not become a template
                     self._passed = item
         return faults
 
     def _are_alike(self, items: Sequence[bytes]) -> bool:
-        """Whether all are as a statement that passed but for their digests and numbers: one look at all of them."""
-        form = self._find(items[0]) if len(items) > 1 else None
-        return form is not None and form.is_of_all(items)
+        """Return whether all items equal a cached template except for digests and numbers: the fast path for batches."""
+        template = self._find(items[0]) if len(items) > 1 else None
+        return template is not None and template.is_of_all(items)
 
     def _find(self, item: bytes) -> Form | None:
         if (passed := self._passed) is not None:
             self._passed = None
             self._learn(passed)
-        for form in self._forms.get(len(item), ()):
-            if form.admits(item):
-                return form
+        for template in self._templates.get(len(item), ()):
+            if template.admits(item):
+                return template
         return None
 
     def _learn(self, item: bytes) -> None:
-        form = learn_form(item)
-        if form is None:
+        template = learn_form(item)
+        if template is None:
             return
-        if self._count >= _FORMS_MAX:
-            self._forms, self._count = {}, 0
-        self._forms[len(item)] = (form, *self._forms.get(len(item), ())[: _FORMS_PER_LENGTH_MAX - 1])
+        if self._count >= _TEMPLATES_MAX:
+            self._templates, self._count = {}, 0
+        self._templates[len(item)] = (template, *self._templates.get(len(item), ())[: _TEMPLATES_PER_LENGTH_MAX - 1])
         self._count += 1
 
 
-GATE = Gate()  # one for a process: it is a function of nothing but the statements it has seen
+GATE = Gate()  # one per process, so that all callers share the template cache

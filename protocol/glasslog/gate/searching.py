@@ -1,6 +1,6 @@
-"""Looks for keys, tokens and passwords in every text of a value: names, values, and what is inside a text (V15).
+"""Scan all field names and texts of a value for keys, tokens and passwords (V15).
 
-Texts are also read as what they often hold: JSON, base64, and a URL's percent signs, to a depth of three.
+JSON, base64 and percent-encoding inside a text are decoded and scanned too, to a depth of three.
 """
 
 from __future__ import annotations
@@ -36,12 +36,12 @@ _JWK_SECRETS = ("d", "k")  # RFC 7518, 6.2.2 to 6.4.1
 
 
 def search(value: object, place: Place = ()) -> Iterator[tuple[Place, Credential]]:
-    """Yield everything that looks like a key, a token or a password anywhere in a value, with its place."""
+    """Yield every suspected key, token or password in a value, with its path."""
     return _search(value, place, "", None, _DEPTH_MAX)
 
 
 def search_text(text: str) -> Credential | None:
-    """Return the first thing in a text that looks like a key, a token or a password."""
+    """Return the first suspected key, token or password in a text."""
     return next(iter(_search_text(text, None, _DEPTH_MAX)), None)
 
 
@@ -60,7 +60,7 @@ def _search(value: object, place: Place, name: str, role: Role | None, depth: in
 
 
 def _find_argument_role(items: list[object], index: int) -> Role | None:
-    """Return what the preceding items say of one: ``--token X``, ``wandb login X``, or a pair of name and value."""
+    """Return the kind of secret that preceding items suggest for a list item: ``--token X``, ``wandb login X``."""
     before, item = items[index - 1] if index else None, items[index]
     if not isinstance(before, str) or "=" in before or (isinstance(item, str) and item.startswith("--")):
         return None
@@ -122,7 +122,7 @@ def _search_base64(text: str, depth: int) -> list[Credential]:
 
 
 def is_text(data: bytes) -> bool:
-    """Whether bytes are UTF-8 without control characters but those of lines."""
+    """Return whether bytes are UTF-8 without control characters other than tabs and line breaks."""
     if _TEXT.fullmatch(data) is None:
         return False
     try:
@@ -133,12 +133,12 @@ def is_text(data: bytes) -> bool:
 
 
 def spell_place(place: Place) -> str:
-    """Return a place as people write it, ``predicate.files[2].name``; a name that is itself a secret is not shown."""
+    """Format a path like ``predicate.files[2].name``, hiding any field name that looks like a secret."""
     return "".join(f"[{step}]" if isinstance(step, int) else f".{spell_name(step)}" for step in place).lstrip(".")
 
 
 def spell_name(name: str) -> str:
-    """Return a member's name on one line, cut short where it is long, and none where it looks like a secret."""
+    """Format a field name for one line: truncated if it is long, hidden if it looks like a secret."""
     if len(name) > _NAME_SEARCHED_MAX or search_text(name) is not None:
         return "(a name that is not shown)"
     shown = name if name.isprintable() else ascii(name)[1:-1]

@@ -1,5 +1,5 @@
-"""Predicates that glasslog itself writes and reads: what each says, as pure functions on statements.
+"""The in-toto predicate types of glasslog's attestations, as typed and validated dataclasses.
 
-Their types are ``urn:glasslog:predicate:<name>:v<n>``. A URN names the predicate for good without claiming a host name
-that somebody would have to keep; a change that an old reader would misread takes the next version.
+Type URIs are ``urn:glasslog:predicate:<name>:v<n>``, because a URN needs no domain name to be maintained. A change that
+an old reader would misread gets the next version number.
 """

@@ -1,4 +1,4 @@
-"""What every predicate has: a type (V1), evidence (V7), and a way to and from statements (specs/statements.md)."""
+"""Define the predicate base class: type URI (V1), evidence (V7), and conversion to and from in-toto statements."""
 
 from __future__ import annotations
 
@@ -21,17 +21,14 @@ _DIGITS_SHOWN = 16
 
 @dataclass(frozen=True, slots=True)
 class Subject:
-    """What a statement is about: a name for people, and the digests by which it is found.
-
-    Others' statements may leave the name out; then it is empty here.
-    """
+    """An in-toto subject: a display name, which foreign attestations may omit, and identifying digests."""
 
     name: str
     digest: DigestSet
 
     @property
     def called(self) -> str:
-        """What to call it in a sentence: its name, or else its first digest, cut short."""
+        """The display name, or else the abbreviated first digest."""
         if self.name or not self.digest:
             return self.name
         algorithm, digest = next(iter(self.digest.items()))
@@ -39,7 +36,7 @@ class Subject:
         return f"{algorithm}:{text if len(text) <= _DIGITS_SHOWN else text[:_DIGITS_SHOWN] + '…'}"
 
     def to_value(self) -> Map:
-        """Return the subject as it stands in a statement."""
+        """Return the subject's in-toto JSON structure."""
         digests: Map = {}
         digests.update(self.digest)
         return {"name": self.name, "digest": digests}
@@ -47,7 +44,7 @@ class Subject:
 
 @record
 class Predicate:
-    """A predicate of ours. A class states its ``NAME`` and, for people, what it shows and what it does not (V9)."""
+    """The base class of glasslog's predicates. ``SHOWS`` and ``DOES_NOT_SHOW`` say what an attestation proves (V9)."""
 
     NAME: ClassVar[str]
     VERSION: ClassVar[int] = 1
@@ -55,13 +52,11 @@ class Predicate:
     SHOWS: ClassVar[str]
     DOES_NOT_SHOW: ClassVar[str]
 
-    evidence: tuple[Resource, ...] = member(
-        "Originals kept outside the log, each by its digest (specs/statements.md, V7).", default=()
-    )
+    evidence: tuple[Resource, ...] = member("Supporting documents kept outside the log, by digest.", default=())
 
     @classmethod
     def label(cls) -> str:
-        """Return the predicate's name for files and commands: with its version from the second on."""
+        """Return the predicate's name in files and commands, with a version suffix from version 2 on."""
         return cls.NAME if cls.VERSION == 1 else f"{cls.NAME}-v{cls.VERSION}"
 
     @classmethod
@@ -70,12 +65,12 @@ class Predicate:
         return f"{TYPE_PREFIX}{cls.NAME}:v{cls.VERSION}"
 
     def statement(self, *subjects: Subject) -> Statement:
-        """Return the statement that says this about the subjects.
+        """Return the in-toto statement of this predicate about the subjects.
 
         Raises:
-            DecodeError: PRED-nn a member is not what it may be; STMT-nn it is no statement or too long for one.
+            DecodeError: PRED-nn, a field is invalid; STMT-nn, the statement is malformed or too long.
         """
-        listed: list[Value] = [one.to_value() for one in subjects]
+        listed: list[Value] = [subject.to_value() for subject in subjects]
         statement: Statement = {
             "_type": STATEMENT_TYPE,
             "subject": listed,
@@ -87,10 +82,10 @@ class Predicate:
 
     @classmethod
     def read(cls, statement: Statement) -> Self:
-        """Return what a statement of this predicate says; members that are not declared are passed over (V2).
+        """Parse the predicate of a statement of this type, ignoring undeclared fields (V2).
 
         Raises:
-            DecodeError: STMT-nn no statement; PRED-01 of another type; PRED-02 to PRED-05 not as declared.
+            DecodeError: STMT-nn, malformed statement; PRED-01, another type; PRED-02 to PRED-05, invalid fields.
         """
         check_statement(statement)
         if statement["predicateType"] != cls.type_uri():
@@ -100,25 +95,25 @@ class Predicate:
 
 
 def statement_id(statement: Statement) -> bytes:
-    """Return a statement's id: SHA-256 of its canonical CBOR, known before any node has seen it (V6).
+    """Return a statement's id: the SHA-256 of its canonical CBOR, which is known before submission (V6).
 
     Raises:
-        DecodeError: STMT-nn, it is not a statement.
+        DecodeError: STMT-nn, the statement is malformed.
     """
     return sha256(encode_statement(statement, NEWEST)).digest()
 
 
 def list_subjects(statement: Statement) -> Sequence[Subject]:
-    """Return a statement's subjects.
+    """Validate a statement and return its subjects.
 
     Raises:
-        DecodeError: STMT-nn, it is not a statement.
+        DecodeError: STMT-nn, the statement is malformed.
     """
     check_statement(statement)
     return read_subjects(statement)
 
 
 def read_subjects(statement: Statement) -> Sequence[Subject]:
-    """Return the subjects of what is known to be a statement."""
+    """Return the subjects of a statement that is already validated."""
     subjects = cast("list[dict[str, Any]]", statement["subject"])
-    return [Subject(one.get("name", ""), dict(one["digest"])) for one in subjects]
+    return [Subject(subject.get("name", ""), dict(subject["digest"])) for subject in subjects]

@@ -1,4 +1,7 @@
-"""Sealed coins: what an owner fixes before anybody can have learned from its answers (specs/coins.md)."""
+"""Predicates for keyed text watermarks: the test plan, key commitment and randomness beacon (specs/coins.md).
+
+They are logged before any model can have been distilled from the watermarked outputs.
+"""
 
 from __future__ import annotations
 
@@ -13,88 +16,88 @@ Random: TypeAlias = Annotated[str, TextKind("32 bytes as base64", 44, "[A-Za-z0-
 
 @record
 class Beacon(Predicate):
-    """An institute enters them on the hour, whether anybody waits for them or not."""
+    """Publish a randomness beacon value. An institute logs one every hour, whether or not anybody needs it."""
 
     NAME = "beacon"
     SUBJECTS = "The random bytes, by their sha256."
-    SHOWS = "That the author had drawn these bytes no later than the checkpoint."
-    DOES_NOT_SHOW = "That it drew them at random, no earlier than it says, and told nobody before."
+    SHOWS = "That the author had generated these bytes no later than the checkpoint."
+    DOES_NOT_SHOW = "That the bytes are random, were generated no earlier than stated, and were kept secret until then."
 
     random: Random = member("32 random bytes.")
-    after: Count = member("The size of the published log when its author drew them.")
-    previous: Commitment | None = member("The statement before, by id; left out in an author's first.", default=None)
+    after: Count = member("The size of the published log when the bytes were generated.")
+    previous: Commitment | None = member("The author's previous beacon, by id; omitted in its first.", default=None)
 
     def seen_at(self, index: int) -> int:
-        """Return how much of the log was fixed when the bytes of log index ``index`` were drawn (specs/coins.md, B4).
+        """Return the log size when the beacon at log index ``index`` was generated (specs/coins.md, B4).
 
-        It is their author's word; but what comes behind a statement, nobody had seen who made it.
+        The size is self-reported, but is capped at ``index``, because the author cannot have seen later entries.
         """
         return min(self.after, index)
 
 
 @record
 class NamedSuspects:
-    """A list of suspects that was fixed with the plan: then the owner cannot have tried all the world's models."""
+    """A list of suspects committed with the plan, which limits the multiple-testing factor."""
 
     list: Commitment = member("Salted digest of the list.")
-    count: Count = member("How many are on it.")
+    count: Count = member("Number of suspects on the list.")
 
 
 @record
 class CoinsPlan(Predicate):
-    """Everything that a later measurement uses, but for the suspect. The files stay outside the log."""
+    """Pre-register a watermark test plan. It fixes every input except the suspect; the files stay outside the log."""
 
     NAME = "coins-plan"
-    SUBJECTS = "The model whose answers the coins are for, by content root."
-    SHOWS = "That the author had fixed how a suspect will be measured no later than the checkpoint."
-    DOES_NOT_SHOW = "That the files are at hand, or that a test with them finds anything."
+    SUBJECTS = "The model whose outputs are watermarked, by content root."
+    SHOWS = "That the author had fixed the test procedure no later than the checkpoint."
+    DOES_NOT_SHOW = "That the files are available, or that the test will find anything."
 
     texts: Commitment | None = member("Texts on which suspects are measured.", default=None)
-    prompts: Commitment | None = member(
-        "Prompts that a suspect continues, where it answers in text alone.", default=None
-    )
+    prompts: Commitment | None = member("Prompts for a suspect that returns only text.", default=None)
     inputs: Commitment | None = member(
-        "Inputs, each with the two candidates between which a coin decides.", default=None
+        "Inputs, each with the two candidates that the watermark chooses between.", default=None
     )
     references: tuple[Resource, ...] = member("Models that a suspect may be compared with.", default=())
-    tokenizer: Commitment | None = member("What cuts texts into tokens.", default=None)
-    program: Resource = member("What measures: glasslog and its version.")
-    window: Count = member("How many tokens before choose the coins.")
-    layers: Count = member("How many coins fall for each candidate.")
-    weighting: Name = member("How differences are weighted (specs/coins.md).")
-    skipped: Count | None = member("How many tokens at the beginning of a text are not counted.", default=None)
-    kept: Count | None = member("How many of the reference's likeliest tokens count at each place.", default=None)
-    places: Count | None = member("At how many places of the texts it is measured.", default=None)
-    length: Count | None = member("How many tokens a suspect continues a prompt by.", default=None)
-    temperature: Decimal | None = member("At which temperature.", default=None)
-    suspects: NamedSuspects | None = member("Whom it is meant for, where that is known beforehand.", default=None)
+    tokenizer: Commitment | None = member("The tokenizer, by digest.", default=None)
+    program: Resource = member("The measuring program: glasslog and its version.")
+    window: Count = member("Number of preceding tokens that seed the g-values.")
+    layers: Count = member("Number of g-values (tournament layers) per candidate token.")
+    weighting: Name = member("Name of the weighting of probability differences.")
+    skipped: Count | None = member("Number of tokens skipped at the start of each text.", default=None)
+    kept: Count | None = member(
+        "Number of the reference's most likely tokens that count at each position.", default=None
+    )
+    places: Count | None = member("Number of token positions to measure.", default=None)
+    length: Count | None = member("Number of tokens that a suspect generates per prompt.", default=None)
+    temperature: Decimal | None = member("Sampling temperature.", default=None)
+    suspects: NamedSuspects | None = member("The intended suspects, if known in advance.", default=None)
 
 
 @record
 class Coins(Predicate):
-    """One secret, one statement, one key. The secret itself is sealed whole in an entry of its own."""
+    """Commit to a watermark key. Each key has one attestation, and its secret is in a separate sealed entry."""
 
     NAME = "coins"
     SUBJECTS = "The secret, by its commitment (glasslogSealedV1)."
     SHOWS = "That the author had fixed this secret and this plan no later than the checkpoint."
-    DOES_NOT_SHOW = "That anything was served under the key, or that the secret stayed one."
+    DOES_NOT_SHOW = "That any output was watermarked with the key, or that the secret stayed secret."
 
     secret: Commitment = member("The sealed entry with the secret (glasslogSealedV1).")
     plan: Resource = member("The plan (predicate coins-plan), by its id.")
     institute: Name | None = member(
-        "Whose random bytes go into the key: a member's name. Left out where nobody's do.", default=None
+        "The member whose randomness beacon is mixed into the key; omitted if none is.", default=None
     )
-    use: Literal["text", "labels", "dataset"] = member("What the coins choose.")
+    use: Literal["text", "labels", "dataset"] = member("The kind of output that is watermarked.")
 
 
 @record
 class CoinsSecret(Predicate):
-    """Always sealed whole. Who opens it ends its use: it tests nobody who came into the log later."""
+    """Record a watermark secret, always in a sealed entry. Once revealed, it cannot test models logged later."""
 
     NAME = "coins-secret"
-    SUBJECTS = "The model whose answers the coins are for, by content root."
-    SHOWS = "The secret from which anybody makes the key and works the test out again."
+    SUBJECTS = "The model whose outputs are watermarked, by content root."
+    SHOWS = "The secret from which anybody can derive the key and recompute the test."
     DOES_NOT_SHOW = "That nobody else knew it."
 
     secret: Random = member("32 random bytes.")
-    group: Name | None = member("The group of accounts that it is for.", default=None)
+    group: Name | None = member("The group of user accounts that the key is for.", default=None)

@@ -1,7 +1,7 @@
-"""What a data set is, where it comes from, and under which terms.
+"""The dataset predicate: a dataset's records, provenance and terms of use.
 
-Its members cover the 22 of the Data Provenance Standards 1.0.0 (D&TA, now OASIS), Croissant's, and the source
-categories of the European template for training content (Regulation (EU) 2024/1689, Article 53(1)(d)).
+Its fields cover the 22 of the Data Provenance Standards 1.0.0 (D&TA, now OASIS), Croissant's, and the source categories
+of the European template for training content (Regulation (EU) 2024/1689, Article 53(1)(d)).
 """
 
 from __future__ import annotations
@@ -36,121 +36,128 @@ Modality: TypeAlias = Literal["text", "image", "audio", "video", "tabular", "oth
 
 @record
 class SizeBand:
-    """How much of one modality, as exactly as its owner wants to say."""
+    """The amount of data of one modality, as a range or exactly."""
 
-    modality: Modality = member("What kind of data.")
-    band: Name = member("The template's band, such as `1 billion to 10 trillion tokens`.")
-    exact: Quantity | None = member("The number, where it is not a secret.", default=None)
+    modality: Modality = member("The kind of data.")
+    band: Name = member("The size range in the EU template, such as `1 billion to 10 trillion tokens`.")
+    exact: Quantity | None = member("The exact amount, if it may be published.", default=None)
 
 
 @record
 class NormalForms:
-    """The same records once more, each in its normal form: another program's copy of the data has the same root."""
+    """A commitment to the normalised records, which is the same after another program re-saves the data."""
 
     root: Commitment = member("glasslogRecordsV1, over the normal forms.")
     version: Count = member("Version of the normal form.")
-    fields: tuple[Name, ...] = member("The fields that it was made from; left out where from all.", default=())
+    fields: tuple[Name, ...] = member("The fields that were included; omitted if all were.", default=())
 
 
 @record
 class OverlapIndex:
-    """Some of the word sequences of its texts, by which another data set is compared with it (specs/overlap.md)."""
+    """A commitment to a sample of the texts' n-grams, for measuring overlap with another dataset (specs/overlap.md)."""
 
-    root: Commitment = member("glasslogRecordsV1, over the sequences.")
-    kept: Count = member("How many there are.")
-    one_in: Count = member("One in so many of all sequences is kept.")
-    epoch: Commitment = member("sha256: what decides which.")
+    root: Commitment = member("glasslogRecordsV1, over the sampled n-grams.")
+    kept: Count = member("Number of sampled n-grams.")
+    one_in: Count = member("Sampling rate: one in this many n-grams is kept.")
+    epoch: Commitment = member("sha256 of the seed that selects the sample.")
 
 
 @record
 class Reservation:
-    """Whether rightsholders reserved text and data mining (Directive (EU) 2019/790, Article 4(3)), and who looked."""
+    """The result of checking for text-and-data-mining reservations (Directive (EU) 2019/790, Article 4(3))."""
 
     reserved: Literal["none-found", "honoured", "licensed", "not-checked"] = member(
-        "What was found, and what was done about it."
+        "Whether reservations were found, and how they were handled."
     )
-    protocols: tuple[Name, ...] = member("Where it was looked for: robots.txt, TDMRep, C2PA, ai.txt.", default=())
-    checked: Date | None = member("When.", default=None)
+    protocols: tuple[Name, ...] = member(
+        "The opt-out protocols that were checked: robots.txt, TDMRep, C2PA, ai.txt.", default=()
+    )
+    checked: Date | None = member("Date of the check.", default=None)
 
 
 @record
 class Consent:
-    """On what ground data of people or owners is in it."""
+    """The legal basis for including personal or proprietary data."""
 
     basis: Literal[
         "consent", "contract", "legal-obligation", "legitimate-interest", "public-domain", "not-applicable"
-    ] = member("The ground.")
-    documentation: Resource | None = member("Where that is written down.", default=None)
+    ] = member("The legal basis.")
+    documentation: Resource | None = member("The document that records it.", default=None)
 
 
 @record
 class Dataset(Predicate):
-    """Records are known by a root by which each can be shown to be in it, or not to be."""
+    """Attest a dataset by a Merkle root over its records, which allows inclusion and exclusion proofs."""
 
     NAME = "dataset"
-    SUBJECTS = "First the data set, by its records root (glasslogRecordsV1); then its files by sha256, as many as fit."
+    SUBJECTS = "First the dataset, by its records root (glasslogRecordsV1); then its files by sha256, as many as fit."
     SHOWS = (
-        "That the author had fixed exactly these records no later than the checkpoint, so that any one can later be "
-        "shown to be among them or not to be; and what was declared about them by then."
+        "That the author had committed to exactly these records and declarations no later than the checkpoint. Any "
+        "record can later be proved to be included or excluded."
     )
     DOES_NOT_SHOW = (
-        "That a licence, a consent or a source is what it is said to be, that a record was not put in a slightly other "
-        "form, or that nothing else was trained on."
+        "That the declared licence, consent or source is true, that no slightly altered copy of a record is "
+        "included, or that a model was trained on nothing else."
     )
 
     name: Name = member("Title.")
     version: Name | None = member("Version.", default=None)
-    identifier: Uri | None = member("DOI or other lasting address.", default=None)
-    issuer: Organisation | None = member("Who publishes it.", default=None)
-    description: Text | None = member("One paragraph.", default=None)
-    metadata: Resource | None = member("Its Croissant file or card, by digest.", default=None)
+    identifier: Uri | None = member("DOI or other persistent identifier.", default=None)
+    issuer: Organisation | None = member("The publishing organisation.", default=None)
+    description: Text | None = member("A one-paragraph description.", default=None)
+    metadata: Resource | None = member("The Croissant file or dataset card, by digest.", default=None)
     records_root: Commitment | None = member(
-        "glasslogRecordsV1: left out where no records could be told apart.", default=None
+        "Merkle root of the records (glasslogRecordsV1); omitted if the files were not split into records.",
+        default=None,
     )
     order_root: Commitment | None = member("glasslogOrderV1: the same records, in their order.", default=None)
     normal_forms: NormalForms | None = member(
-        "Their normal forms, by which a record is found that was saved again.", default=None
+        "A commitment to the normalised records, to find a record that was re-saved in another format.", default=None
     )
-    overlap: OverlapIndex | None = member("An index of the word sequences of its texts.", default=None)
+    overlap: OverlapIndex | None = member("A commitment to sampled n-grams, for overlap tests.", default=None)
     blinded: Flag | None = member(
-        "True where the roots are keyed, so that a stranger cannot try out guesses.", default=None
+        "True if the roots are keyed, so that third parties cannot test guessed records.", default=None
     )
-    record_form: Name | None = member("What a record is and how it becomes bytes.", default=None)
+    record_form: Name | None = member("How records are delimited and serialised.", default=None)
     record_contents: tuple[Name, ...] = member(
         "What the records were measured to contain, such as text or tokens.", default=()
     )
-    reading: Count | None = member("Version of the rules by which files were read; 1 where left out.", default=None)
-    records: Count | None = member("How many records.", default=None)
-    bytes: Count | None = member("Size of the files.", default=None)
+    reading: Count | None = member("Version of the file parsing rules. Default: 1.", default=None)
+    records: Count | None = member("Number of records.", default=None)
+    bytes: Count | None = member("Total size of the files in bytes.", default=None)
     files: tuple[File, ...] = member("Every file, in the bytewise order of names.", default=())
-    manifest: Resource | None = member("The list of files by digest, where it is too long.", default=None)
-    size: tuple[SizeBand, ...] = member("How much of which modality.", default=())
-    source_category: tuple[SourceCategory, ...] = member("Where it comes from, in the template's categories.")
-    sources: tuple[Resource, ...] = member("Domains, archives or data sets it was taken from.", default=())
-    collected: Period | None = member("When it was collected.", default=None)
-    issued: Date | None = member("When this version was made.", default=None)
-    previously_issued: Date | None = member("When the version before was.", default=None)
-    generation_method: Text | None = member("How it was made: crawled, mined, generated, measured.", default=None)
+    manifest: Resource | None = member("The digest of the file list, if the list is too long to include.", default=None)
+    size: tuple[SizeBand, ...] = member("Amount of data by modality.", default=())
+    source_category: tuple[SourceCategory, ...] = member("Source categories, as in the EU training content template.")
+    sources: tuple[Resource, ...] = member("Domains, archives or datasets that the data was taken from.", default=())
+    collected: Period | None = member("Collection period.", default=None)
+    issued: Date | None = member("Date of this version.", default=None)
+    previously_issued: Date | None = member("Date of the previous version.", default=None)
+    generation_method: Text | None = member(
+        "How the data was produced: crawled, mined, generated, measured.", default=None
+    )
     generated_by: tuple[Resource, ...] = member("Models that generated synthetic records.", default=())
-    derived_from: tuple[Resource, ...] = member("Data sets it was made from, by records root.", default=())
-    languages: tuple[Language, ...] = member("Languages in it.", default=())
-    origin_geography: tuple[Jurisdiction, ...] = member("Where its data comes from.", default=())
-    storage_geography: tuple[Jurisdiction, ...] = member("Where it may be kept.", default=())
-    processing_allowed: tuple[Jurisdiction, ...] = member("Where it may be processed.", default=())
-    processing_excluded: tuple[Jurisdiction, ...] = member("Where it may not be.", default=())
+    derived_from: tuple[Resource, ...] = member("Datasets that this one was derived from, by records root.", default=())
+    languages: tuple[Language, ...] = member("Languages of the data.", default=())
+    origin_geography: tuple[Jurisdiction, ...] = member("Jurisdictions that the data comes from.", default=())
+    storage_geography: tuple[Jurisdiction, ...] = member("Jurisdictions where the data may be stored.", default=())
+    processing_allowed: tuple[Jurisdiction, ...] = member("Jurisdictions where the data may be processed.", default=())
+    processing_excluded: tuple[Jurisdiction, ...] = member(
+        "Jurisdictions where the data must not be processed.", default=()
+    )
     license: SpdxExpression | None = member("Licence, as an SPDX expression.", default=None)
-    rights: tuple[Resource, ...] = member("Statements of rights (predicate rights) that cover it.", default=())
-    reservation: Reservation | None = member("Reservations of rights.", default=None)
-    consent: Consent | None = member("Consent, or another ground.", default=None)
+    rights: tuple[Resource, ...] = member("Rights attestations that cover the dataset.", default=())
+    reservation: Reservation | None = member("The result of checking for rights reservations.", default=None)
+    consent: Consent | None = member("Consent, or another legal basis.", default=None)
     personal_data: Literal["none", "pseudonymised", "present", "unknown"] | None = member(
-        "Whether it holds data about people.", default=None
+        "Whether the dataset contains personal data.", default=None
     )
     privacy_measures: tuple[Name, ...] = member("Privacy-enhancing techniques that were applied.", default=())
-    confidentiality: Name | None = member("Classification.", default=None)
+    confidentiality: Name | None = member("Confidentiality classification.", default=None)
     proprietary: tuple[Literal["copyright", "patent", "trademark"], ...] = member(
-        "Rights that stand on it.", default=()
+        "Intellectual property rights that apply to the data.", default=()
     )
-    intended_use: Text | None = member("What it is meant for, and what not.", default=None)
+    intended_use: Text | None = member("Intended and excluded uses.", default=None)
     declared_unverified: tuple[Name, ...] = member(
-        "Members that were imported as declared elsewhere and not checked against bytes.", default=()
+        "Fields that were imported from other metadata and not verified against the files.", default=()
     )

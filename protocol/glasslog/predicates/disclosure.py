@@ -9,22 +9,25 @@ from glasslog.predicates.values import Commitment, DigestSet, Name, Text, Time
 
 @record
 class DisclosedTo:
-    """The reader, by the key that alone opens the file."""
+    """The recipient of a disclosure, identified by the key that decrypts it."""
 
-    name: Name = member("What the reader's key calls it: an organisation.")
+    name: Name = member("The organisation named in the recipient's key.")
     digest: DigestSet = member("sha256: the fingerprint of its key.")
 
 
 @record
 class Disclosure(Predicate):
-    """By the entry's author. It is itself submitted sealed (specs/secrecy.md, X9)."""
+    """Record that a sealed entry was disclosed to a recipient.
+
+    The entry's author submits it, also sealed (specs/secrecy.md, X9).
+    """
 
     NAME = "disclosure"
     SUBJECTS = "The sealed entry, as author/number, by the sha256 of its leaf."
-    SHOWS = "That the author had made this file for this reader no later than the checkpoint."
-    DOES_NOT_SHOW = "That the reader got it, or that nobody else was shown the same by another way."
+    SHOWS = "That the author had made this file for this recipient no later than the checkpoint."
+    DOES_NOT_SHOW = "That the recipient received it, or that nobody else was shown the same content."
 
-    to: DisclosedTo = member("To whom.")
-    at: Time = member("When, by the author's clock.")
-    fields: tuple[Text, ...] = member("The fields that were opened; all of them where empty.", default=())
+    to: DisclosedTo = member("The recipient.")
+    at: Time = member("Time of the disclosure, by the author's clock.")
+    fields: tuple[Text, ...] = member("The fields that were revealed; empty if all were.", default=())
     file: Commitment = member("sha256 of the file that was handed over.")

@@ -1,6 +1,6 @@
-"""What is measured of a model: the bar, set before the result is known, and the result.
+"""Predicates for model evaluations: a pre-registered pass threshold, and a result.
 
-The members of a result follow in-toto's draft predicate eval-result (in-toto/attestation, PR 575).
+A result's fields follow in-toto's draft predicate eval-result (in-toto/attestation, PR 575).
 """
 
 from __future__ import annotations
@@ -27,77 +27,76 @@ Comparator: TypeAlias = Literal["lt", "lte", "gt", "gte", "eq"]
 
 @record
 class SealedBar:
-    """A bar whose content is a secret for now. That it is a bar is not, and it has to be opened."""
+    """A public commitment to a hidden threshold, with a deadline for revealing it."""
 
-    commitment: Commitment = member("The sealed entry that holds the bar (glasslogSealedV1).")
-    open_by: Date = member("From this day on an unopened bar counts against its author.")
+    commitment: Commitment = member("The sealed entry that contains the threshold (glasslogSealedV1).")
+    open_by: Date = member("The deadline after which an unrevealed threshold counts against its author.")
 
 
 @record
 class EvaluationBar(Predicate):
-    """Either all of the bar, or its seal."""
+    """Pre-register a pass threshold, publicly or as a hidden commitment."""
 
     NAME = "evaluation-bar"
-    SUBJECTS = (
-        "The model or the run that will be evaluated; where there is neither yet, the bar by its own name and digest."
-    )
-    SHOWS = (
-        "That the bar stood no later than the checkpoint: a result that is logged after it was not known to decide it."
-    )
+    SUBJECTS = "The model or run to be evaluated; if neither exists yet, the threshold's own name and digest."
+    SHOWS = "That the threshold was fixed no later than the checkpoint, and so before any result logged after it."
     DOES_NOT_SHOW = (
-        "That nobody had measured before, or that no other bar was set and kept back: unopened seals are counted."
+        "That nobody had measured earlier, or that no other threshold was kept back. Audits count unrevealed "
+        "commitments."
     )
 
-    metric: Name | None = member("What is measured.", default=None)
+    metric: Name | None = member("The metric to measure.", default=None)
     comparator: Comparator | None = member("How the result is compared with the threshold.", default=None)
-    threshold: Decimal | None = member("With what.", default=None)
-    dataset: Resource | None = member("On which data, by records root.", default=None)
-    seed: Natural | None = member("With which seed.", default=None)
-    harness: Resource | None = member("By which program, by digest.", default=None)
-    sample_size: Natural | None = member("On how many records.", default=None)
-    due: Date | None = member("By which day a result has to be there.", default=None)
-    note: Text | None = member("What else was decided beforehand.", default=None)
-    sealed: SealedBar | None = member("Instead of all others: the seal.", default=None)
+    threshold: Decimal | None = member("The pass threshold.", default=None)
+    dataset: Resource | None = member("The evaluation dataset, by records root.", default=None)
+    seed: Natural | None = member("The random seed.", default=None)
+    harness: Resource | None = member("The evaluation harness, by digest.", default=None)
+    sample_size: Natural | None = member("Number of records to evaluate on.", default=None)
+    due: Date | None = member("The deadline for logging a result.", default=None)
+    note: Text | None = member("Other decisions made in advance.", default=None)
+    sealed: SealedBar | None = member("A commitment to a hidden threshold, instead of the other fields.", default=None)
 
     def __post_init__(self) -> None:
-        """Require the bar or its seal, and not both.
+        """Require either a complete threshold or a commitment.
 
         Raises:
-            ValueError: something is missing, or is there beside the seal.
+            ValueError: a field is missing, or is given together with the commitment.
         """
         needed = (self.metric, self.comparator, self.threshold, self.dataset, self.harness, self.due)
         if self.sealed is None and None in needed:
-            raise ValueError("a bar needs metric, comparator, threshold, dataset, harness and due, or a seal instead")
+            raise ValueError(
+                "a threshold needs metric, comparator, threshold, dataset, harness and due, or else sealed"
+            )
         if self.sealed is not None and any(item is not None for item in (*needed, self.seed, self.sample_size)):
-            raise ValueError("a sealed bar says nothing beside its seal")
+            raise ValueError("a sealed threshold must not have any of the fields that it hides")
 
 
 @record
 class Evaluation(Predicate):
-    """One metric on one data set, and whether the bar was met."""
+    """Attest an evaluation result: one metric on one dataset, and whether it met its threshold."""
 
     NAME = "evaluation"
     SUBJECTS = "The model, by content root."
-    SHOWS = "That the author claims this result no later than the checkpoint, and which bar it is held against."
+    SHOWS = "That the author claimed this result, against this threshold, no later than the checkpoint."
     DOES_NOT_SHOW = (
-        "That it was measured so: who has model, data and harness can measure again. Other results may have been "
-        "kept back."
+        "That the result is correct: anybody with the model, data and harness can check it. Other results may have "
+        "been withheld."
     )
 
-    metric: Name = member("What was measured.")
-    value: Decimal = member("The result.")
-    comparator: Comparator | None = member("How it is compared with the threshold.", default=None)
-    threshold: Decimal | None = member("With what.", default=None)
+    metric: Name = member("The metric that was measured.")
+    value: Decimal = member("The measured value.")
+    comparator: Comparator | None = member("How the value is compared with the threshold.", default=None)
+    threshold: Decimal | None = member("The pass threshold.", default=None)
     passed: Flag | None = member("Whether the threshold was met.", default=None)
-    sample_size: Natural | None = member("On how many records.", default=None)
+    sample_size: Natural | None = member("Number of records evaluated.", default=None)
     uncertainty: Decimal | None = member("Standard error of the result.", default=None)
-    dataset: Resource = member("On which data, by records root.")
-    harness: Resource = member("By which program, by digest.")
-    seed: Natural | None = member("With which seed.", default=None)
-    bar: Resource | None = member("The bar it answers, by the id of its statement.", default=None)
-    evaluator: Organisation | None = member("Who measured, where that is not the author.", default=None)
+    dataset: Resource = member("The evaluation dataset, by records root.")
+    harness: Resource = member("The evaluation harness, by digest.")
+    seed: Natural | None = member("The random seed.", default=None)
+    bar: Resource | None = member("The pre-registered threshold, by its attestation's id.", default=None)
+    evaluator: Organisation | None = member("The evaluating organisation, if not the author.", default=None)
     assurance_level: Literal["self-reported", "reproduced", "independent", "witnessed"] = member(
-        "By whom, and how it was made sure."
+        "How independently the result was obtained."
     )
     anchors: tuple[Resource, ...] = member("Outputs and logs of the run, by digest.", default=())
-    measured: Time | None = member("When, by the evaluator's clock.", default=None)
+    measured: Time | None = member("Time of the measurement, by the evaluator's clock.", default=None)

@@ -1,7 +1,7 @@
-"""The evidence predicate: how evidence of a fault is entered into the ledger (specs/agreement.md, A14).
+"""Wrap proof of a member's misbehaviour, such as equivocation, in an attestation (specs/agreement.md, A14).
 
-The statement carries the canonical evidence bytes whole, so that anybody can repeat the judgement from the ledger
-alone. Its other members repeat what those bytes say, for readers who search; only the bytes count.
+The attestation carries the complete canonical evidence, so that anybody can verify it from the log alone. Its other
+fields only repeat that content for searching.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ EVIDENCE_TYPE = "urn:glasslog:predicate:evidence:v1"
 
 
 def evidence_statement(evidence: bytes, *, fault: str, accused: str) -> Statement:
-    """Return the statement that enters ``evidence``, canonical bytes of ``agreement.evidence``.
+    """Return the statement that logs canonically encoded consensus ``evidence``.
 
     Raises:
         DecodeError: STMT-nn.
@@ -33,10 +33,10 @@ def evidence_statement(evidence: bytes, *, fault: str, accused: str) -> Statemen
 
 
 def read_evidence(statement: Statement) -> bytes:
-    """Return the evidence bytes of an evidence statement. Whether they convict is not looked at.
+    """Extract the evidence bytes from an evidence statement, without verifying that they prove misbehaviour.
 
     Raises:
-        DecodeError: STMT-nn no statement; EVIDENCE-10 not of this predicate, or its parts disagree.
+        DecodeError: STMT-nn, malformed statement; EVIDENCE-10, another predicate type or inconsistent fields.
     """
     check_statement(statement)
     predicate = statement.get("predicate")
@@ -50,5 +50,5 @@ def read_evidence(statement: Statement) -> bytes:
     except (binascii.Error, ValueError):
         raise DecodeError("EVIDENCE-10", "the evidence is not base64") from None
     if statement != evidence_statement(evidence, fault=fault, accused=accused):
-        raise DecodeError("EVIDENCE-10", "the statement is not what its evidence makes")
+        raise DecodeError("EVIDENCE-10", "the statement's fields do not match its evidence")
     return evidence

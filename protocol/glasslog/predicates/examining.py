@@ -1,4 +1,4 @@
-"""What examiners came to: of whether one artifact comes from another, of a run done again, and of the log itself."""
+"""Predicates for examiners' results: findings that link two artifacts, training replays, and audit reports."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from glasslog.predicates.values import Commitment, Count, Decimal, Name, Natural
 
 @record
 class Method:
-    """How it was examined, so that another can repeat it."""
+    """The method of an examination, in enough detail to repeat it."""
 
     name: Text = member("Name and version, with the paper or specification.")
     program: Resource | None = member("The program, by digest.", default=None)
@@ -20,192 +20,218 @@ class Method:
 
 @record
 class NullCalibration:
-    """How the statistic comes out where nothing is linked: without it a statistic says nothing."""
+    """The test statistic's behaviour on unrelated pairs (its null distribution), which is needed to interpret it."""
 
-    pairs: Natural = member("How many unlinked pairs it was measured on.")
-    described: Text = member("Which ones.")
-    false_positive_rate: Decimal = member("Share of them beyond the threshold, or its upper bound where none was.")
+    pairs: Natural = member("Number of unrelated pairs measured.")
+    described: Text = member("Description of those pairs.")
+    false_positive_rate: Decimal = member(
+        "Fraction of those pairs beyond the threshold, or its upper bound if none was."
+    )
     evidence: Resource | None = member("The measurements, by digest.", default=None)
 
 
 @record
 class Finding(Predicate):
-    """Linked, not linked or inconclusive: an outcome of a test, never a verdict on anybody."""
+    """Attest the outcome of a test for a link between two artifacts. It is not a verdict on anybody."""
 
     NAME = "finding"
-    SUBJECTS = "The suspect, by content root or whatever the examiner had of it."
-    SHOWS = (
-        "That this examiner claims this outcome of this test, and how often the test is wrong where nothing is linked."
+    SUBJECTS = "The suspect, by content root or another digest available to the examiner."
+    SHOWS = "That the examiner claims this test outcome, with this false positive rate."
+    DOES_NOT_SHOW = (
+        "Which artifact came first (see the log's dates), whether the use was licensed, or who is responsible."
     )
-    DOES_NOT_SHOW = "Which of the two was first (that is for the log's times), by what right, or who did it."
 
-    suspect: Resource = member("What was examined.")
-    reference: Resource = member("What it may come from.")
-    access: Literal["weights", "logits", "text", "metadata"] = member("What the examiner had of the suspect.")
-    method: Method = member("How.")
-    statistic: Decimal = member("What came out.")
-    threshold: Decimal = member("From where on it counts as linked, fixed beforehand.")
-    null_calibration: NullCalibration = member("How it comes out where nothing is linked.")
+    suspect: Resource = member("The examined artifact.")
+    reference: Resource = member("The artifact that it may derive from.")
+    access: Literal["weights", "logits", "text", "metadata"] = member("The examiner's level of access to the suspect.")
+    method: Method = member("The test method.")
+    statistic: Decimal = member("The value of the test statistic.")
+    threshold: Decimal = member("The value from which the pair counts as linked, fixed in advance.")
+    null_calibration: NullCalibration = member("The statistic's behaviour on unrelated pairs.")
     outcome: Literal["linked", "not-linked", "inconclusive"] = member("The outcome.")
-    examiner: Organisation = member("Who examined.")
-    limitations: Text = member("What the outcome cannot say.")
+    examiner: Organisation = member("The examining organisation.")
+    limitations: Text = member("Limitations of the outcome.")
 
 
 @record
 class TestedRule:
-    """One rule of the procedure. Each stands for somebody innocent whom the test would have accused without it."""
+    """The result of one rule of the test procedure. Each rule prevents a specific kind of false accusation."""
 
     rule: Name = member("The rule: a code, or its name in the specification.")
-    state: Literal["held", "broken", "unknown"] = member("What came out.")
-    note: Text | None = member("Why, in words.", default=None)
+    state: Literal["held", "broken", "unknown"] = member("Whether the rule was met.")
+    note: Text | None = member("An explanation.", default=None)
 
 
 @record
 class Tries:
-    """How often whoever accuses could have tried, in one respect. The product of all goes into the bound."""
+    """One multiple-testing factor: a number of attempts that the accuser had.
 
-    what: Name = member("Of what: statements, looks, suspects, keys.")
-    count: Natural = member("How many.")
-    note: Text | None = member("Counted where, or allowed for why.", default=None)
+    The p-value bound includes their product.
+    """
+
+    what: Name = member("The kind of attempt: statements, looks, suspects, keys.")
+    count: Natural = member("Number of attempts.")
+    note: Text | None = member("Where the number comes from.", default=None)
 
 
 @record
 class Share:
-    """An estimated share, and between which bounds it lies."""
+    """An estimated fraction with its confidence interval."""
 
-    estimate: Decimal = member("The share that was found.")
+    estimate: Decimal = member("The observed fraction.")
     low: Decimal = member("Lower bound.")
     high: Decimal = member("Upper bound.")
-    confidence: Decimal = member("How often such bounds hold: 0.95.")
-    asked: Count | None = member("How many were looked for, so that anybody can work the bounds out.", default=None)
-    found: Count | None = member("How many of them were there.", default=None)
+    confidence: Decimal = member("Confidence level of the interval, such as 0.95.")
+    asked: Count | None = member("Sample size, so that anybody can recompute the interval.", default=None)
+    found: Count | None = member("Number of matches in the sample.", default=None)
 
 
 @record
 class GradedFinding(Predicate):
-    """What a test came to, graded by the program that made it: *evidence*, *lead* or *nothing*, never a verdict."""
+    """Attest a test outcome that the testing program graded as *evidence*, *lead* or *nothing*. It is not a verdict."""
 
     NAME = "finding"
     VERSION = 2
-    SUBJECTS = "The suspect, by content root or whatever the examiner had of it."
+    SUBJECTS = "The suspect, by content root or another digest available to the examiner."
     SHOWS = (
-        "That this examiner claims this outcome, how often chance gives the same, and under which rules. With the "
-        "files named in it anybody repeats the test."
+        "That the examiner claims this outcome and p-value bound under these rules. Anybody with the named files can "
+        "repeat the test."
     )
     DOES_NOT_SHOW = (
-        "Which of the two was first (that is for the log's times), by what right, or who did it. That nothing was "
-        "found is never innocence."
+        "Which artifact came first (see the log's dates), whether the use was licensed, or who is responsible. A "
+        "negative result does not prove innocence."
     )
 
-    test: Literal["coins", "imprint", "overlap", "draws"] = member("Which test.")
-    suspect: Resource = member("What was examined.")
+    test: Literal["coins", "imprint", "overlap", "draws"] = member(
+        "The kind of test: keyed watermark, weight fingerprint, dataset overlap or keyless sampling."
+    )
+    suspect: Resource = member("The examined artifact.")
     reference: Resource = member(
-        "What was looked for in it: a model by content root, a data set by records root, or the `coins` statement of a "
-        "secret by its id."
+        "The artifact that was looked for: a model by content root, a dataset by records root, or a watermark key "
+        "commitment by id."
     )
-    access: Literal["weights", "logits", "text", "records"] = member("What the examiner had of the suspect.")
-    method: Method = member("How.")
+    access: Literal["weights", "logits", "text", "records"] = member("The examiner's level of access to the suspect.")
+    method: Method = member("The test method.")
     outcome: Literal["linked", "not-linked", "inconclusive", "unable", "pending"] = member(
-        "The outcome; pending where it was measured and not yet tested."
+        "The outcome; pending if the suspect was measured but not yet tested."
     )
-    grade: Literal["evidence", "lead", "nothing"] = member("What it is worth, by the rules alone.")
-    statistic: Decimal | None = member("What came out, in standard deviations where not said otherwise.", default=None)
-    threshold: Decimal | None = member("From where on it counts, fixed beforehand.", default=None)
+    grade: Literal["evidence", "lead", "nothing"] = member("The strength of the outcome, as determined by the rules.")
+    statistic: Decimal | None = member(
+        "The value of the test statistic, in standard deviations unless stated otherwise.", default=None
+    )
+    threshold: Decimal | None = member(
+        "The value from which the pair counts as linked, fixed in advance.", default=None
+    )
     log10_bound: Decimal | None = member(
-        "Decimal logarithm of the greatest chance of a false accusation, tries included.", default=None
+        "Base-10 logarithm of the p-value bound, corrected for multiple testing.", default=None
     )
-    tries: tuple[Tries, ...] = member("The tries that the bound allows for.", default=())
-    share: Share | None = member("Where a share was estimated.", default=None)
+    tries: tuple[Tries, ...] = member("The multiple-testing factors in the bound.", default=())
+    share: Share | None = member("The estimated fraction, for tests that give one.", default=None)
     null_calibration: NullCalibration | None = member(
-        "How the statistic comes out where nothing is linked, where no theorem says it.", default=None
+        "The measured null distribution, for tests without a proven bound.", default=None
     )
-    plan: Resource | None = member("The plan that it followed, by its id.", default=None)
+    plan: Resource | None = member("The pre-registered test plan, by id.", default=None)
     measurement: Commitment | None = member(
-        "What was measured, by the digest of its file: the same in a `pending` finding and in the one that tests it.",
+        "The digest of the measurement file, which is the same in a `pending` finding and in its later test.",
         default=None,
     )
     rules: tuple[TestedRule, ...] = member("Each rule of the procedure, and whether it was kept.", default=())
-    examiner: Organisation = member("Who examined.")
-    says: Text = member("The outcome in words; where it is `unable` or `inconclusive`, why.")
-    does_not_show: Text = member("What it does not show, in words.")
+    examiner: Organisation = member("The examining organisation.")
+    says: Text = member("The outcome in words, with the reason if it is `unable` or `inconclusive`.")
+    does_not_show: Text = member("Limitations of the outcome.")
 
 
 @record
 class ReplayedSegment:
-    """One segment that was carried out again."""
+    """The result of replaying one training segment."""
 
     segment: Commitment = member("The segment, by its head (glasslogHeadV1).")
-    outcome: Literal["exact", "within-tolerance", "diverged", "unable"] = member("What came out.")
-    largest_difference: Decimal | None = member("Of any parameter, in its own units.", default=None)
-    diverged_at: Count | None = member("First step that came out otherwise.", default=None)
-    reason: Text | None = member("Why it could not be done.", default=None)
+    outcome: Literal["exact", "within-tolerance", "diverged", "unable"] = member("The outcome of the replay.")
+    largest_difference: Decimal | None = member("The largest absolute difference in any parameter.", default=None)
+    diverged_at: Count | None = member("The first step that differed.", default=None)
+    reason: Text | None = member("The reason why the segment could not be replayed.", default=None)
 
 
 @record
 class Replay(Predicate):
-    """A sample of segments, chosen by what nobody knew when the run was committed to."""
+    """Attest a replay of training segments, sampled with randomness that was unknown when the run was logged."""
 
     NAME = "replay"
-    SUBJECTS = "The run, as its statement's subject names it."
+    SUBJECTS = "The run, by the subject of its attestation."
     SHOWS = (
-        "That the examiner claims the sampled segments came out so. `detectionProbability` is how likely a run with "
-        "one segment that was not computed as committed would have been noticed."
+        "That the examiner claims these outcomes for the sampled segments. `detectionProbability` is the chance of "
+        "catching a run with one falsified segment."
     )
-    DOES_NOT_SHOW = (
-        "Anything of segments that were not sampled beyond that probability, or that there was no unlogged training."
-    )
+    DOES_NOT_SHOW = "Anything about unsampled segments beyond that probability, or that there was no unlogged training."
 
-    run: Commitment = member("The run.")
-    examiner: Organisation | None = member("Who did it, where that is not the author.", default=None)
-    beacon: Resource = member("What chose the sample: a checkpoint of the log, later than the run's last segment.")
-    segments: Count = member("How many segments the run has.")
-    sampled: tuple[ReplayedSegment, ...] = member("What came out, segment by segment.")
+    run: Commitment = member("The replayed run.")
+    examiner: Organisation | None = member("The organisation that ran the replay, if not the author.", default=None)
+    beacon: Resource = member("The checkpoint that seeded the sample; it must be later than the run's last segment.")
+    segments: Count = member("Number of segments in the run.")
+    sampled: tuple[ReplayedSegment, ...] = member("The outcome for each sampled segment.")
     detection_probability: Decimal = member(
-        "1 - C(S-1, s) / C(S, s) for s of S segments: of noticing one bad one, if it was not exact."
+        "The chance of catching one falsified segment when s of S are sampled: 1 - C(S-1, s) / C(S, s)."
     )
-    tolerance: Decimal | None = member("Bound for within-tolerance, and how it was measured in `note`.", default=None)
-    outcome: Literal["exact", "within-tolerance", "diverged", "unable"] = member("The worst of the sample's.")
-    environment: Commitment | None = member("Digest of the environment it was done in.", default=None)
-    same_environment: Literal["same", "different", "unknown"] = member("Whether that is the run's.")
-    note: Text | None = member("How it was done.", default=None)
+    tolerance: Decimal | None = member(
+        "The largest difference that counts as within-tolerance; `note` says how it was measured.", default=None
+    )
+    outcome: Literal["exact", "within-tolerance", "diverged", "unable"] = member(
+        "The worst outcome among the sampled segments."
+    )
+    environment: Commitment | None = member("Digest of the replay's environment.", default=None)
+    same_environment: Literal["same", "different", "unknown"] = member(
+        "Whether the replay's environment matches the run's."
+    )
+    note: Text | None = member("Notes on the procedure.", default=None)
 
 
 @record
 class RuleResult:
-    """One rule, and what it gave."""
+    """The result of one custody rule."""
 
     rule: Name = member("Name of the rule.")
-    severity: Literal["critical", "major", "minor", "note"] = member("How much it weighs.")
-    result: Literal["pass", "fail", "not-applicable", "unable"] = member("What it gave.")
-    indices: tuple[Count, ...] = member("Log indices of what it rests on.", default=())
-    note: Text | None = member("In words.", default=None)
+    severity: Literal["critical", "major", "minor", "note"] = member("The rule's severity.")
+    result: Literal["pass", "fail", "not-applicable", "unable"] = member("The rule's result.")
+    indices: tuple[Count, ...] = member("Log indices of the attestations involved.", default=())
+    note: Text | None = member("An explanation.", default=None)
 
 
 @record
 class AuditReport(Predicate):
-    """The report itself is kept by digest; here stands what others need to find and repeat it."""
+    """Attest an audit report by its digest, with its verdicts and the inputs needed to reproduce it."""
 
     NAME = "audit-report"
-    SUBJECTS = "The report, by sha256, and what was audited."
-    SHOWS = "That the examiner came to this, with this software, over this log at this size. Anybody can repeat it."
-    DOES_NOT_SHOW = "Whether any statement in the log is true of the world: that is not assessed."
+    SUBJECTS = "The report, by sha256, and the audited model, if any."
+    SHOWS = (
+        "That the examiner reached these verdicts with this software on this log at this size. Anybody can "
+        "repeat the audit."
+    )
+    DOES_NOT_SHOW = "That any attestation in the log is true: that is not assessed."
 
-    question: Text = member("What was asked.")
-    scope: Text = member("What was looked at, and what was not.")
+    question: Text = member("The question that the audit answers.")
+    scope: Text = member("The scope of the audit.")
     origin: Name = member("The log's origin.")
     genesis: Commitment = member("sha256 of the genesis leaf.")
     size: Count = member("Size of the log.")
     root: Commitment = member("sha256: its root at that size.")
     policy: Commitment = member("sha256 of the policy file.")
     policy_source: Text = member("How the policy was obtained.")
-    ledger: Literal["intact", "broken", "unable"] = member("First verdict: leaves, tree, signatures, chains.")
-    signer: Literal["known", "unknown", "unable"] = member("Second: whether the keys are those of who they should be.")
-    claims: Literal["consistent", "inconsistent", "unable"] = member("Third: whether statements fit one another.")
-    world: Literal["not assessed"] = member("Fourth, always the same.")
-    rules: tuple[RuleResult, ...] = member("Rule by rule, as far as it fits; all of it is in the report.", default=())
+    ledger: Literal["intact", "broken", "unable"] = member(
+        "Verdict on the log's integrity: leaves, Merkle tree, signatures and hash chains."
+    )
+    signer: Literal["known", "unknown", "unable"] = member(
+        "Verdict on whether the trust policy confirms the signers' keys."
+    )
+    claims: Literal["consistent", "inconsistent", "unable"] = member(
+        "Verdict on whether the attestations are consistent."
+    )
+    world: Literal["not assessed"] = member("Verdict on whether the attestations are true; never assessed.")
+    rules: tuple[RuleResult, ...] = member(
+        "Results by rule, as far as they fit; the report has all of them.", default=()
+    )
     rule_set: Name = member("Version of the rules.")
-    software: Resource = member("What it was done with, by digest.")
+    software: Resource = member("The auditing software, by digest.")
     report: Resource = member("The report, by digest.")
-    examiner: Organisation = member("Who.")
-    finished: Time = member("When, by the examiner's clock.")
-    reply: Resource | None = member("What the other side says to it, by digest.", default=None)
+    examiner: Organisation = member("The examining organisation.")
+    finished: Time = member("Time when the audit finished, by the examiner's clock.")
+    reply: Resource | None = member("The audited party's reply, by digest.", default=None)

@@ -1,4 +1,4 @@
-"""What others had published, as it was read and as far as it was checked, and the statements made from it."""
+"""The predicate that records an import of third-party metadata, and how far that metadata was verified."""
 
 from __future__ import annotations
 
@@ -11,38 +11,40 @@ from glasslog.predicates.values import Commitment, Count, Name, Object, Resource
 
 @record
 class ImportedRun:
-    """What an original declares of a run; of its names and values those that whoever imported it chose to publish."""
+    """A run that an imported document describes, with only the values that the importer chose to publish."""
 
-    name: Name = member("What the original calls it.")
-    build_type: Uri = member("What kind of run it was, as SLSA provenance says it.")
-    builder: Uri | None = member("Who ran it, where the original says so by a URI.", default=None)
-    invocation: Name | None = member("The number by which its store knows it.", default=None)
-    started: Time | None = member("When it began.", default=None)
-    finished: Time | None = member("When it ended.", default=None)
-    parameters: Object | None = member("Hyperparameters that were chosen.", default=None)
-    metrics: Object | None = member("Metrics that were chosen: the last value of each.", default=None)
-    environment: Object | None = member("What was chosen of tags, arguments and places.", default=None)
-    withheld: Count = member("How many names and values the original has besides.")
+    name: Name = member("The run's name in the original.")
+    build_type: Uri = member("The run's SLSA build type.")
+    builder: Uri | None = member("The builder's URI, if the original has one.", default=None)
+    invocation: Name | None = member("The run's id in its tracking system.", default=None)
+    started: Time | None = member("Start time.", default=None)
+    finished: Time | None = member("End time.", default=None)
+    parameters: Object | None = member("The published hyperparameters.", default=None)
+    metrics: Object | None = member("The last value of each published metric.", default=None)
+    environment: Object | None = member("The published tags, arguments and locations.", default=None)
+    withheld: Count = member("Number of values in the original that were not published.")
 
 
 @record
 class ImportRecord(Predicate):
-    """The originals are its `evidence`. What was made from them is stated apart, and named here."""
+    """Record an import. The originals are listed in `evidence`, and the attestations made from them in `statements`."""
 
     NAME = "import-record"
-    SUBJECTS = "What the originals are about, by the digests that they give; the originals where none."
-    SHOWS = "That the author had these originals no later than the checkpoint, and claims to have checked them so far."
+    SUBJECTS = "The artifacts that the originals describe, by digest; else the originals themselves."
+    SHOWS = "That the author had these originals no later than the checkpoint, and claims this level of verification."
     DOES_NOT_SHOW = (
-        "That what they say is so, or who wrote them: only who has an original and the signers' keys can verify again."
+        "That the originals are true, or who wrote them. Verifying that needs the originals and the signers' keys."
     )
 
     format: Name = member("The format that the originals were read as.")
     verdict: Literal["declared", "enclosed-key", "signed", "rehashed"] = member(
-        "How far they were checked as a whole (specs/formats.md, M3)."
+        "The level to which the originals were verified (specs/formats.md, M3)."
     )
     signers: tuple[Commitment, ...] = member(
         "Keys whose signature verified, by sha256 of the SubjectPublicKeyInfo in DER.", default=()
     )
-    unchecked: tuple[Text, ...] = member("What nobody checked, in words.", default=())
-    statements: tuple[Resource, ...] = member("The statements made from them, by id (glasslogStatementV1).", default=())
-    runs: tuple[ImportedRun, ...] = member("Runs that they describe.", default=())
+    unchecked: tuple[Text, ...] = member("Descriptions of the parts that were not verified.", default=())
+    statements: tuple[Resource, ...] = member(
+        "The attestations made from the originals, by id (glasslogStatementV1).", default=()
+    )
+    runs: tuple[ImportedRun, ...] = member("Runs that the originals describe.", default=())

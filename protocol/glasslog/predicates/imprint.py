@@ -1,4 +1,4 @@
-"""Imprints of weights: a few signs by which a changed copy of a model is found again (specs/imprints.md)."""
+"""The weight fingerprint predicate: SimHash sign bits that identify modified copies of a model (specs/imprints.md)."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from glasslog.predicates.values import Base64, Count, Name
 
 @record
 class MatrixSize:
-    """One matrix of the model, by its size alone: names change from format to format."""
+    """The shape of one weight matrix. Its name is omitted, because names differ between file formats."""
 
     rows: Count = member("Rows.")
     columns: Count = member("Columns, all further dimensions flattened.")
@@ -19,29 +19,30 @@ class MatrixSize:
 
 @record
 class MatricesLeftOut:
-    """Matrices of one size that the imprint has no room for."""
+    """A group of equally shaped matrices that did not fit into the fingerprint."""
 
     rows: Count = member("Rows.")
     columns: Count = member("Columns.")
-    count: Count = member("How many there are.")
+    count: Count = member("Number of such matrices.")
 
 
 @record
 class Imprint(Predicate):
-    """Signs of random projections of the largest matrices, which noise, pruning and other formats hardly change.
+    """Attest a weight fingerprint that survives noise, pruning and format conversion.
 
-    An owner who does not want to show them seals this statement whole.
+    It consists of the signs of random projections (SimHash) of the largest matrices. To keep it private, seal the
+    attestation.
     """
 
     NAME = "imprint"
-    SUBJECTS = "The model, by content root; with the first weights, theirs as well."
-    SHOWS = "That the author had weights with this imprint no later than the checkpoint."
-    DOES_NOT_SHOW = "That a model which matches it is a copy: both may come from a third."
+    SUBJECTS = "The model, by content root; for a fingerprint of initial weights, their root too."
+    SHOWS = "That the author had weights with this fingerprint no later than the checkpoint."
+    DOES_NOT_SHOW = "That a matching model is a copy: both may derive from a third model."
 
-    method: Name = member("How it was made: matrices-v1.")
-    epoch: Name = member("What the rows and directions were drawn from.")
-    of: Literal["trained", "initial"] = member("The trained weights, or those before the first step.")
-    dimensions: Count = member("So many numbers a row has for each of its signs, at least.")
-    matrices: tuple[MatrixSize, ...] = member("The matrices that it is of, in its order.")
+    method: Name = member("The fingerprint method: matrices-v1.")
+    epoch: Name = member("The seed from which rows and projection directions were sampled.")
+    of: Literal["trained", "initial"] = member("Whether the fingerprint is of the trained or the initial weights.")
+    dimensions: Count = member("The minimum number of values in a row per sign bit.")
+    matrices: tuple[MatrixSize, ...] = member("The fingerprinted matrices, in order.")
     left_out: tuple[MatricesLeftOut, ...] = member("The model's other matrices, the largest first.", default=())
-    signs: Base64 = member("One bit for each sign: of each matrix those of its rows, then those of its columns.")
+    signs: Base64 = member("The sign bits of each matrix: first for its rows, then for its columns.")

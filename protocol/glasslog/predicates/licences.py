@@ -1,7 +1,7 @@
-"""Licences as SPDX expressions (SPDX specification 3.0.1, annex B), and what somebody meant who wrote another text.
+"""Validate SPDX licence expressions (SPDX 3.0.1, annex B), and suggest corrections for misspelt ones.
 
-Readers take any text that could be one, since the log holds old ones; the gate takes an expression of the grammar whose
-identifiers are on SPDX's list (specs/statements.md, V13).
+Readers accept any plausible text, because the log contains old entries. The pre-submission check requires a well-formed
+expression with identifiers from the SPDX list (specs/statements.md, V13).
 """
 
 from __future__ import annotations
@@ -16,8 +16,8 @@ from glasslog.predicates.spdx import EXCEPTIONS, LICENCES
 _WORD = re.compile(r"[()]|[^\s()]+")
 _REFERENCE = re.compile(r"(DocumentRef-[A-Za-z0-9.-]+:)?LicenseRef-[A-Za-z0-9.-]+")
 _ADDITION = re.compile(r"(DocumentRef-[A-Za-z0-9.-]+:)?AdditionRef-[A-Za-z0-9.-]+")
-_OPENS, _JOINS, _EXCEPTS, _LICENCE, _EXCEPTION, _CLOSES = range(6)  # what a word of an expression does
-_ENDS = (_LICENCE, _EXCEPTION, _CLOSES)  # after these it may end
+_OPENS, _JOINS, _EXCEPTS, _LICENCE, _EXCEPTION, _CLOSES = range(6)  # token kinds
+_ENDS = (_LICENCE, _EXCEPTION, _CLOSES)  # an expression may end after these
 _OPERATORS = frozenset(("AND", "OR", "WITH"))
 _FILLING = re.compile(r"\b(?:the|gnu|licen[cs]es?|version)\b|v(?=\s*\d)")
 _UNKNOWN = frozenset(("NOASSERTION", "NONE", "UNKNOWN", "OTHER"))
@@ -27,21 +27,21 @@ _NOT_PLAIN = re.compile(r"[^a-z0-9+]")
 
 
 def judge_licence(text: str) -> str | None:
-    """Return what is wrong with a licence expression, as a clause; None where nothing is."""
+    """Return a hint on how to fix an invalid licence expression; None if it is valid."""
     if is_expression(text):
         return None
     meant = correct_licence(text) or find_near(text[:_NAME_CHARACTERS_MAX], LICENCES)
     if meant is not None:
         return f"did you mean {meant}?"
     if text.upper() in _UNKNOWN:
-        return "leave the member out where the licence is not known"
-    if all(_is_word(one) for one in _WORD.findall(text)):
-        return "its licences, AND, OR, WITH and brackets do not go together"
-    return "SPDX lists no such licence: write LicenseRef- and a name for one that it does not list"
+        return "omit the field if the licence is unknown"
+    if all(_is_word(word) for word in _WORD.findall(text)):
+        return "its licences, AND, OR, WITH and brackets are in an invalid order"
+    return "SPDX lists no such licence: write LicenseRef-NAME for a custom licence"
 
 
 def is_expression(text: str) -> bool:
-    """Whether text is a well-formed expression whose identifiers SPDX lists, written as it writes them."""
+    """Return whether text is a well-formed expression with correctly spelt identifiers from the SPDX list."""
     depth, before = 0, _OPENS
     for word in _WORD.findall(text):
         if word == "(":
@@ -63,13 +63,10 @@ def is_expression(text: str) -> bool:
 
 
 def correct_licence(text: str) -> str | None:
-    """Return the expression that a text is in other words, None where that cannot be said.
-
-    ``Apache 2.0``, ``gplv3`` and ``mit or apache-2.0`` are known.
-    """
+    """Return the SPDX expression for an informal name such as ``gplv3`` or ``mit or apache 2.0``; None if unknown."""
     if is_expression(text):
         return text
-    words = [_find_word(one) for one in _split(text)]
+    words = [_find_word(part) for part in _split(text)]
     meant = _join([word for word in words if word is not None])
     return meant if None not in words and is_expression(meant) else None
 
@@ -83,7 +80,7 @@ def _is_word(word: str) -> bool:
 
 
 def _split(text: str) -> list[str]:
-    """Cut a text at brackets and at what reads like an operator; between them spaces stay: ``Apache 2.0 or MIT``."""
+    """Split text at brackets and operators, keeping the spaces inside a name: ``Apache 2.0 or MIT``."""
     parts = re.split(r"([()]|\s(?:and|or|with)\s)", text, flags=re.IGNORECASE)
     return [part.strip() for part in parts if part.strip()]
 
@@ -93,11 +90,13 @@ def _find_word(word: str) -> str | None:
         return word.upper()
     if _is_licence(word):
         return word
-    return next((one for one in EXCEPTIONS if one.lower() == word.lower()), None) or _find_licence(word)
+    return next((exception for exception in EXCEPTIONS if exception.lower() == word.lower()), None) or _find_licence(
+        word
+    )
 
 
 def _join(words: list[str]) -> str:
-    spaced = [one if one == "(" or after == ")" else f"{one} " for one, after in pairwise([*words, ""])]
+    spaced = [word if word == "(" or after == ")" else f"{word} " for word, after in pairwise([*words, ""])]
     return "".join(spaced).strip()
 
 
@@ -111,9 +110,9 @@ def _find_licence(text: str) -> str | None:
 
 @cache
 def _by_plain_name() -> dict[str, str]:
-    """Return the licences by their names without case, joints and filling words; GPL-3.0 is GPL-3.0-only today."""
-    listed = [one for one in sorted(LICENCES) if not one.endswith("+")]
-    return {_plain(one): f"{one}-only" if f"{one}-only" in LICENCES else one for one in listed}
+    """Map normalised names (no case, punctuation or filler words) to SPDX identifiers; GPL-3.0 becomes GPL-3.0-only."""
+    listed = [name for name in sorted(LICENCES) if not name.endswith("+")]
+    return {_plain(name): f"{name}-only" if f"{name}-only" in LICENCES else name for name in listed}
 
 
 def _plain(text: str) -> str:

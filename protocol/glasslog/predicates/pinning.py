@@ -12,7 +12,7 @@ _PURL = re.compile(r"pkg:huggingface/((?:[\w.-]{1,96}/)?[\w.-]{1,96})@([0-9a-f]{
 
 
 class PinnedBase(NamedTuple):
-    """What an author cites: ``commit`` (hexadecimal) of the Hugging Face ``repository`` has the content ``root``."""
+    """A base model cited by Hugging Face ``repository``, hexadecimal ``commit`` and content ``root``."""
 
     repository: str
     commit: str
@@ -20,7 +20,7 @@ class PinnedBase(NamedTuple):
 
     @property
     def purl(self) -> str:
-        """Its package URL."""
+        """The base model's package URL."""
         return f"pkg:huggingface/{self.repository}@{self.commit}"
 
     def __str__(self) -> str:
@@ -41,7 +41,7 @@ def pin_base(repository: str, commit: str, root: bytes) -> Resource:
 
 
 def read_pin(resource: Resource | None) -> PinnedBase | None:
-    """Return what a reference pins. None unless it has a content root, and the same commit in its URI and digests."""
+    """Return the base model that a reference pins; None unless it has a content root and consistent commit hashes."""
     if resource is None or resource.uri is None or resource.digest is None:
         return None
     found, root = _PURL.fullmatch(resource.uri), resource.digest.get(TENSORS)

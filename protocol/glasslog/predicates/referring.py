@@ -1,4 +1,4 @@
-"""What one statement refers to another by: the kinds that a member takes, and the digest that each is known by (V5)."""
+"""Declare which attestation types each reference field accepts, and build such references (V5)."""
 
 from __future__ import annotations
 
@@ -19,16 +19,16 @@ from glasslog.predicates.vocabulary import PredicateType, read_statement
 from glasslog.predicates.withdrawal import Withdrawal
 from glasslog.statement import Statement
 
-# What is known by its content, whoever states it; every other statement is known by its id (V6).
+# These types are referenced by content digest, whoever attests them; all others by statement id (V6).
 CONTENT: Mapping[PredicateType, str] = {Model: TENSORS, Dataset: RECORDS, TrainingRun: HEAD, TrainingSegment: HEAD}
 
 
 @dataclass(frozen=True, slots=True)
 class Wanted:
-    """What a member refers to: a statement of one of these kinds, of any where none is named.
+    """The attestation types (``kinds``; empty for any) that a reference field accepts.
 
-    With ``by_id`` it is this statement that is meant, and not whatever has the same content. With ``cites`` the
-    reference has the id beside the content, to say whose attestation of it is meant (Q6).
+    With ``by_id`` the reference is to one specific attestation, not to its content. With ``cites`` it has the id beside
+    the content digest, to select the author (Q6).
     """
 
     kinds: tuple[PredicateType, ...] = ()
@@ -37,14 +37,14 @@ class Wanted:
 
     @property
     def algorithms(self) -> tuple[str, ...]:
-        """The digests of ours that what is meant may be known by, each once."""
-        return (STATEMENT,) if self.by_id else tuple(dict.fromkeys(CONTENT.get(one, STATEMENT) for one in self.kinds))
+        """The distinct digest algorithms that such a reference may use."""
+        return (STATEMENT,) if self.by_id else tuple(dict.fromkeys(CONTENT.get(kind, STATEMENT) for kind in self.kinds))
 
 
 _MODEL, _DATASET, _RUN = Wanted((Model,)), Wanted((Dataset,)), Wanted((TrainingRun,))
 _CITED_MODEL, _CITED_DATASET = Wanted((Model,), cites=True), Wanted((Dataset,), cites=True)
 
-# By record and field. Members that are not here name files, programs and documents, by their own digests.
+# Keyed by record and field. Other fields refer to files, programs and documents by their own digests.
 REFERENCES: Mapping[tuple[type[object], str], Wanted] = {
     (ApiUsage, "agreement"): Wanted((Rights,)),
     (BuildDefinition, "resolved_dependencies"): Wanted((Dataset, Model)),
@@ -78,30 +78,32 @@ REFERENCES: Mapping[tuple[type[object], str], Wanted] = {
     (Withdrawal, "superseded_by"): Wanted(by_id=True),
 }
 
-# What a statement of a kind is about, of all that a file may state beside it.
+# The types that can be the subject of each attestation type.
 ABOUT: Mapping[PredicateType, tuple[PredicateType, ...]] = {
     ApiUsage: (Model,), ContentSummary: (Model,), Evaluation: (Model,), EvaluationBar: (Model, TrainingRun),
     Finding: (Model, Dataset), Release: (Model,), Replay: (TrainingRun,), Rights: (Dataset, Model),
     TrainingSegment: (TrainingRun,),
 }  # fmt: skip
 
-# The member that says again what the whole statement is about.
+# The field that repeats the attestation's subject.
 REPEATED: Mapping[PredicateType, str] = {
     Finding: "suspect", Release: "model", Replay: "run", Rights: "target", TrainingSegment: "run", Withdrawal: "target",
 }  # fmt: skip
 
 
-def refer_to(statement: Statement, wanted: Wanted) -> Resource:
-    """Return what the log knows a statement by: its content where that is known, its id otherwise.
+def refer_to(statement: Statement, accepted: Wanted) -> Resource:
+    """Return a reference to a statement: by its content digest if it has one, else by its id.
 
     Raises:
-        DecodeError: STMT-nn no statement; PRED-nn not as its type declares.
+        DecodeError: STMT-nn or PRED-nn, the statement is malformed.
     """
-    said = read_statement(statement)
-    name = getattr(said, "name", None)
-    algorithm = STATEMENT if said is None or wanted.by_id else CONTENT.get(type(said), STATEMENT)
-    digest = next((one.digest[algorithm] for one in read_subjects(statement) if algorithm in one.digest), None)
+    predicate = read_statement(statement)
+    name = getattr(predicate, "name", None)
+    algorithm = STATEMENT if predicate is None or accepted.by_id else CONTENT.get(type(predicate), STATEMENT)
+    digest = next(
+        (subject.digest[algorithm] for subject in read_subjects(statement) if algorithm in subject.digest), None
+    )
     if algorithm == STATEMENT or not isinstance(digest, bytes):
         algorithm, digest = STATEMENT, statement_id(statement)
-    cited = {STATEMENT: statement_id(statement)} if wanted.cites else {}
+    cited = {STATEMENT: statement_id(statement)} if accepted.cites else {}
     return Resource(name=name if isinstance(name, str) else None, digest={algorithm: digest, **cited})

@@ -1,4 +1,4 @@
-"""A model is placed somewhere for others to use, with the summary of what it was trained on.
+"""Predicates for a model release and its EU AI Act summary of training content.
 
 The summary follows the Commission's template C(2025) 8311 for Article 53(1)(d) of Regulation (EU) 2024/1689.
 """
@@ -29,60 +29,64 @@ from glasslog.predicates.values import (
 
 @record
 class Release(Predicate):
-    """From which day, where, under which licence, and on the strength of which evaluations."""
+    """Attest a model release: its date, territories, licence and supporting evaluations."""
 
     NAME = "release"
     SUBJECTS = "The model, by content root, and its files by sha256, as many as fit."
-    SHOWS = "That the author releases these exact weights, and what it says they come from."
-    DOES_NOT_SHOW = "That the same weights are what is served behind an interface of that name."
+    SHOWS = "That the author releases these exact weights, and which origin it claims for them."
+    DOES_NOT_SHOW = "That an API of the same name serves these weights."
 
     purl: Purl = member("Package URL, such as pkg:huggingface/org/name@commit.")
     version: Name = member("Version.")
     provider: Organisation | None = member("Provider in the sense of Regulation (EU) 2024/1689.", default=None)
-    model: Resource = member("The model's statement, by its id.")
-    runs: tuple[Resource, ...] = member("The runs it comes from, by their heads.", default=())
-    evaluations: tuple[Resource, ...] = member("Evaluations it stands on, by their statements' ids.", default=())
-    content_summary: Resource | None = member("The summary of training content, by its statement's id.", default=None)
+    model: Resource = member("The model's attestation, by id.")
+    runs: tuple[Resource, ...] = member("The training runs that produced the model, by their heads.", default=())
+    evaluations: tuple[Resource, ...] = member("The supporting evaluations, by attestation id.", default=())
+    content_summary: Resource | None = member("The summary of training content, by attestation id.", default=None)
     license: SpdxExpression = member("Licence.")
     placed: Date = member("Day of placing on the market.")
-    territories: tuple[Jurisdiction, ...] = member("Where; left out where everywhere.", default=())
-    access: Literal["weights", "interface", "product"] = member("What others get.")
+    territories: tuple[Jurisdiction, ...] = member("Territories of the release; omitted if worldwide.", default=())
+    access: Literal["weights", "interface", "product"] = member("The form of access that users get.")
 
 
 @record
 class Source:
-    """One entry of the template's second section: a list of data sources of one category."""
+    """The data sources of one category, as in section 2 of the EU template."""
 
-    category: SourceCategory = member("Which of the template's categories.")
-    datasets: tuple[Resource, ...] = member("Data sets that are named, by records root.", default=())
-    size: tuple[SizeBand, ...] = member("How much of which modality.", default=())
-    description: Text | None = member("In words: content, origin, how it was obtained.", default=None)
+    category: SourceCategory = member("The source category in the EU template.")
+    datasets: tuple[Resource, ...] = member("The listed datasets, by records root.", default=())
+    size: tuple[SizeBand, ...] = member("Amount of data by modality.", default=())
+    description: Text | None = member("A description of the content, its origin and how it was obtained.", default=None)
     crawlers: tuple[Name, ...] = member("Crawlers, as they identify themselves.", default=())
-    collected: Period | None = member("When.", default=None)
+    collected: Period | None = member("Collection period.", default=None)
     domains: tuple[Domain, ...] = member("The most used domains, as many as the template asks for.", default=())
-    domains_listed: Resource | None = member("The list of domains by digest, where it is too long.", default=None)
-    services: tuple[Name, ...] = member("Of user data: the provider's services it comes from.", default=())
-    models: tuple[Resource, ...] = member("Of synthetic data: the models that generated it.", default=())
+    domains_listed: Resource | None = member(
+        "The digest of the domain list, if the list is too long to include.", default=None
+    )
+    services: tuple[Name, ...] = member("For user data: the provider's services that it comes from.", default=())
+    models: tuple[Resource, ...] = member("For synthetic data: the models that generated it.", default=())
 
 
 @record
 class ContentSummary(Predicate):
-    """General information, data sources, and what was done about rights and illegal content."""
+    """Attest the EU AI Act summary of training content: data sources, and measures on rights and illegal content."""
 
     NAME = "content-summary"
     SUBJECTS = "The model or models, by content root."
-    SHOWS = "What the provider declared, no later than the checkpoint, and whether it fits its own data-set statements."
+    SHOWS = (
+        "What the provider declared no later than the checkpoint, and whether that matches its dataset attestations."
+    )
     DOES_NOT_SHOW = "That the declaration is complete."
 
     version: Name = member("Version of the summary.")
     provider: Organisation = member("Provider.")
     representative: Organisation | None = member("Authorised representative in the Union.", default=None)
-    models: tuple[Name, ...] = member("Versioned names of the models it is about.")
+    models: tuple[Name, ...] = member("Names and versions of the models covered.")
     base_models: tuple[Resource, ...] = member("General-purpose models they were made from.", default=())
     placed: Date | None = member("Day of placing on the Union market.", default=None)
-    size: tuple[SizeBand, ...] = member("Training data in all, by modality.")
+    size: tuple[SizeBand, ...] = member("Total amount of training data, by modality.")
     latest_data: Date | None = member("Latest day of acquisition of training data.", default=None)
-    continuous: Flag | None = member("Whether training goes on with new data.", default=None)
+    continuous: Flag | None = member("Whether training continues with new data.", default=None)
     languages: tuple[Language, ...] = member("Languages in the training data.", default=())
     characteristics: Text | None = member("Other characteristics of the training data.", default=None)
     sources: tuple[Source, ...] = member("Data sources.")

@@ -1,4 +1,4 @@
-"""Who allows whom to do what with what, and what was used: ODRL 2.2 in the few members that are needed."""
+"""Predicates for usage terms (a subset of ODRL 2.2) and for API usage reports."""
 
 from __future__ import annotations
 
@@ -37,81 +37,84 @@ Action: TypeAlias = Literal[
 
 @record
 class Constraint:
-    """A bound on an action (ODRL Constraint)."""
+    """A limit on an action (ODRL Constraint)."""
 
-    left: Name = member("What is bounded: volume in tokens a month, number of users, compute in FLOP.")
-    operator: Literal["eq", "neq", "lt", "lteq", "gt", "gteq"] = member("How.")
-    right: Decimal = member("By what.")
+    left: Name = member("The limited quantity: tokens per month, number of users, compute in FLOP.")
+    operator: Literal["eq", "neq", "lt", "lteq", "gt", "gteq"] = member("The comparison operator.")
+    right: Decimal = member("The limit.")
 
 
 @record
 class Duty:
-    """What has to be done for a permission to hold (ODRL Duty)."""
+    """An obligation attached to a permission (ODRL Duty)."""
 
     action: Literal["attribute", "compensate", "inform", "delete", "share-alike", "report-usage", "watermark"] = member(
-        "What has to be done."
+        "The required action."
     )
-    description: Text | None = member("How, in words.", default=None)
+    description: Text | None = member("Details of the obligation.", default=None)
 
 
 @record
 class Rule:
     """One permission or prohibition (ODRL Rule)."""
 
-    action: Action = member("What is allowed, or is not.")
-    constraints: tuple[Constraint, ...] = member("Under which bounds; all hold together.", default=())
-    duties: tuple[Duty, ...] = member("What has to be done for it.", default=())
+    action: Action = member("The permitted or prohibited action.")
+    constraints: tuple[Constraint, ...] = member("Limits on the action, all of which apply.", default=())
+    duties: tuple[Duty, ...] = member("Obligations attached to the action.", default=())
 
 
 @record
 class Rights(Predicate):
-    """What is not permitted is not allowed by this; what is prohibited is not, whatever else permits it."""
+    """Attest usage terms. Only the listed permissions are granted, and a prohibition overrides a permission."""
 
     NAME = "rights"
-    SUBJECTS = "What the rights are in: a data set by records root, a model by content root, or an interface by name."
+    SUBJECTS = "The licensed asset: a dataset by records root, a model by content root, or an API by name."
     SHOWS = "That the author stated these terms no later than the checkpoint."
     DOES_NOT_SHOW = (
-        "That the assigner holds the rights or that the assignee agreed: an agreement is shown by a statement of each "
-        "of them, of the same agreement."
+        "That the assigner holds the rights or that the assignee agreed. To prove a contract, both parties attest it."
     )
 
-    kind: Literal["offer", "agreement", "policy"] = member("ODRL's three kinds; a usage agreement is one.")
-    assigner: Organisation = member("Who grants.")
-    assignee: Organisation | None = member("To whom; left out where to everybody.", default=None)
-    target: tuple[Resource, ...] = member("In what.")
-    permissions: tuple[Rule, ...] = member("What is allowed.", default=())
-    prohibitions: tuple[Rule, ...] = member("What is not.", default=())
-    duties: tuple[Duty, ...] = member("What has to be done in any case.", default=())
-    territory: tuple[Jurisdiction, ...] = member("Where; left out where everywhere.", default=())
-    valid: Period | None = member("When.", default=None)
-    license: SpdxExpression | None = member("The same as an SPDX expression, where there is one.", default=None)
-    exclusive: Flag | None = member("Whether nobody else gets the same.", default=None)
+    kind: Literal["offer", "agreement", "policy"] = member("The ODRL policy type.")
+    assigner: Organisation = member("The granting organisation.")
+    assignee: Organisation | None = member(
+        "The receiving organisation; omitted if the terms apply to everybody.", default=None
+    )
+    target: tuple[Resource, ...] = member("The assets that the terms cover.")
+    permissions: tuple[Rule, ...] = member("Permitted actions.", default=())
+    prohibitions: tuple[Rule, ...] = member("Prohibited actions.", default=())
+    duties: tuple[Duty, ...] = member("Unconditional obligations.", default=())
+    territory: tuple[Jurisdiction, ...] = member("Territories where the terms apply; omitted if worldwide.", default=())
+    valid: Period | None = member("Validity period.", default=None)
+    license: SpdxExpression | None = member("The equivalent SPDX expression, if there is one.", default=None)
+    exclusive: Flag | None = member("Whether the grant is exclusive.", default=None)
     agreement: Resource | None = member("The contract itself, by digest.", default=None)
 
 
 @record
 class Sketch:
-    """A commitment to a summary of requests or answers, from which overlap can be estimated when it is opened."""
+    """A commitment to a sketch of requests or outputs. Once revealed, the sketch can be used to estimate overlap."""
 
     method: Name = member("Algorithm and its parameters: minhash-128, hyperloglog-14, simhash-64.")
-    of: Name = member("What was summarised: prompts, completions, records.")
+    of: Name = member("The sketched data: prompts, completions, records.")
     commitment: Commitment = member("Salted digest of the sketch.")
 
 
 @record
 class ApiUsage(Predicate):
-    """One side's account of a period. Both sides can give theirs; where they differ, one of them is wrong."""
+    """Report one party's API usage for a period. If both parties report, audits compare their volumes."""
 
     NAME = "api-usage"
-    SUBJECTS = "The model behind the interface, by content root or, while that is a secret, by commitment."
+    SUBJECTS = "The model behind the API, by content root or, if that is secret, by commitment."
     SHOWS = (
         "That the author fixed these volumes and sketches no later than the checkpoint, before any dispute about them."
     )
-    DOES_NOT_SHOW = "That volumes are complete, that a sketch is of what it says, or what answers were used for."
+    DOES_NOT_SHOW = (
+        "That the volumes are complete, that a sketch covers the stated data, or what the outputs were used for."
+    )
 
-    agreement: Resource = member("The rights statement it was used under, by its id.")
-    side: Name = member("Whose account it is: `provider` or `user`.")
-    counterpart: Organisation | None = member("The other side, where it may be named.", default=None)
-    period: Period = member("Which days.")
-    volumes: tuple[Quantity, ...] = member("How much: requests, input tokens, output tokens.")
-    sketches: tuple[Sketch, ...] = member("Commitments to summaries.", default=())
+    agreement: Resource = member("The rights attestation that governs the usage, by id.")
+    side: Name = member("The reporting party: `provider` or `user`.")
+    counterpart: Organisation | None = member("The other party, if it may be named.", default=None)
+    period: Period = member("The reporting period.")
+    volumes: tuple[Quantity, ...] = member("Usage volumes: requests, input tokens, output tokens.")
+    sketches: tuple[Sketch, ...] = member("Commitments to sketches of the traffic.", default=())

@@ -1,9 +1,9 @@
-"""What a predicate's members are, declared once: from it statements are made and read, and the grammars written.
+"""Declare predicate fields once, and derive their validation and serialisation from the declarations.
 
-A predicate is a frozen dataclass whose annotations say what each member is (``glasslog.predicates.values`` has the
-kinds). Members are ``snake_case`` in Python and ``lowerCamelCase`` in a statement; one that is None is left out. A
-member that is not declared is carried and ignored (in-toto attestation parsing rules), a declared one of the wrong
-form is refused. The CDDL (RFC 8610) and JSON Schema of ``specs/statements/`` are written from the same declarations.
+A predicate is a frozen dataclass whose annotations give each field's kind (see ``glasslog.predicates.values``). Names
+are ``snake_case`` in Python and ``lowerCamelCase`` in a statement, where None is omitted. Undeclared fields are ignored
+(in-toto parsing rules) and invalid ones are refused. The CDDL (RFC 8610) and JSON Schema in ``specs/statements/`` are
+generated from the same declarations.
 """
 
 from __future__ import annotations
@@ -31,17 +31,17 @@ from glasslog.codec import INT_MAX, Map, Value
 from glasslog.errors import DecodeError
 
 T = TypeVar("T")
-LIST_ITEMS_MAX = 4096  # of any list in a predicate; a statement's 60,000 bytes end most of them earlier
+LIST_ITEMS_MAX = 4096  # for any list in a predicate; most reach the 60,000-byte statement limit first
 
 
 def member(doc: str, *, default: object = MISSING) -> Any:  # noqa: ANN401 - a field stands for a value of any type
-    """Return the field of a record's member; ``doc`` says in one sentence what the member says."""
+    """Declare a record field; ``doc`` becomes its option help and JSON Schema description."""
     return field(default=default, metadata={"doc": doc})
 
 
 @dataclass_transform(frozen_default=True, kw_only_default=True, field_specifiers=(member,))
 def record(declared: type[T]) -> type[T]:
-    """Make a class whose fields are ``member`` the record that they declare."""
+    """Turn a class with ``member`` fields into a frozen, keyword-only dataclass."""
     return dataclass(frozen=True, slots=True, kw_only=True)(declared)
 
 
@@ -52,10 +52,10 @@ _compile = cache(re.compile)  # when first needed, and faster than re's own cach
 
 @dataclass(frozen=True, slots=True)
 class TextKind:
-    """Text of 1 to ``most`` characters, matching ``pattern`` as a whole where one is given.
+    """A text field of 1 to ``most`` characters that fully matches ``pattern``, if given.
 
-    ``accepts`` judges what a pattern cannot, such as check digits; the grammars leave that to the reader. ``objection``
-    says what is wrong with a text that readers take, since the log holds such ones, and that no new statement may have.
+    ``accepts`` checks what a pattern cannot, such as check digits. ``objection`` returns the error for a text that
+    readers accept, because old entries have it, but that the pre-submission check refuses.
     """
 
     what: str = "text"
@@ -65,7 +65,7 @@ class TextKind:
     objection: Callable[[str], str | None] | None = None
 
     def load(self, value: Value, path: str) -> str:
-        """Return the text; errors as ``load_record``."""
+        """Validate and return the text; errors as ``load_record``."""
         if not isinstance(value, str):
             raise DecodeError("PRED-03", f"{path} is not {self.what}")
         if not 1 <= len(value) <= self.most:
@@ -78,13 +78,13 @@ class TextKind:
 
 @dataclass(frozen=True, slots=True)
 class UintKind:
-    """An integer from ``least`` to ``most``; of a number that may be greater, a decimal as text is used instead."""
+    """An integer field from ``least`` to ``most``. Larger numbers use decimal text instead."""
 
     least: int = 0
     most: int = INT_MAX
 
     def load(self, value: Value, path: str) -> int:
-        """Return the integer; errors as ``load_record``."""
+        """Validate and return the integer; errors as ``load_record``."""
         if type(value) is not int:
             raise DecodeError("PRED-03", f"{path} is not an integer")
         if not self.least <= value <= self.most:
@@ -94,10 +94,10 @@ class UintKind:
 
 @dataclass(frozen=True, slots=True)
 class BoolKind:
-    """True or false."""
+    """A boolean field."""
 
     def load(self, value: Value, path: str) -> bool:
-        """Return the truth; errors as ``load_record``."""
+        """Validate and return the boolean; errors as ``load_record``."""
         if not isinstance(value, bool):
             raise DecodeError("PRED-03", f"{path} is neither true nor false")
         return value
@@ -105,12 +105,12 @@ class BoolKind:
 
 @dataclass(frozen=True, slots=True)
 class ChoiceKind:
-    """One of a few words."""
+    """An enumerated field."""
 
     words: tuple[str, ...]
 
     def load(self, value: Value, path: str) -> str:
-        """Return the word; errors as ``load_record``."""
+        """Validate and return the choice; errors as ``load_record``."""
         if not isinstance(value, str):
             raise DecodeError("PRED-03", f"{path} is not text")
         if value not in self.words:
@@ -138,7 +138,7 @@ class DigestSetKind:
 
 @dataclass(frozen=True, slots=True)
 class ObjectKind:
-    """A JSON object whose members are somebody else's to define."""
+    """A field that contains a free-form JSON object."""
 
     def load(self, value: Value, path: str) -> Map:
         """Return the object; errors as ``load_record``."""
@@ -175,7 +175,7 @@ class RecordKind:
 
 
 ValueKind: TypeAlias = TextKind | UintKind | BoolKind | ChoiceKind | DigestSetKind | ObjectKind | ListKind | RecordKind
-"""What a value may be. ``load(value, path)`` returns what a statement's value says; ``path`` is where it stands."""
+"""A field's type. ``load(value, path)`` validates and converts a value; ``path`` locates it in error messages."""
 
 
 # --- records --------------------------------------------------------------------------------------
@@ -183,9 +183,9 @@ ValueKind: TypeAlias = TextKind | UintKind | BoolKind | ChoiceKind | DigestSetKi
 
 @dataclass(frozen=True, slots=True)
 class RecordMember:
-    """One member of a record: its Python ``field``, its ``name`` in the statement, and what it may be.
+    """A record field: its Python name (``field``), its ``name`` in a statement, and its type (``kind``).
 
-    ``rebuild`` makes the value from what stands in a statement that was read before; None where that is the value.
+    ``rebuild`` converts an already validated value; None if no conversion is needed.
     """
 
     field: str
@@ -193,18 +193,18 @@ class RecordMember:
     kind: ValueKind
     required: bool
     doc: str
-    step: str  # in the path of an error: made once, for statements are read by the million
+    step: str  # ".name" for error paths; precomputed, because millions of statements are read
     rebuild: Callable[[Any], object] | None
 
 
-_MEMBERS: dict[type[Any], tuple[RecordMember, ...]] = {}  # mypy holds that no dataclass can be a key of lru_cache
+_MEMBERS: dict[type[Any], tuple[RecordMember, ...]] = {}  # mypy rejects a dataclass type as an lru_cache key
 
 
 def list_members(record: type[Any]) -> tuple[RecordMember, ...]:
-    """Return a dataclass's members in the order of its fields, what every predicate has at the end.
+    """Return a record's fields in declaration order, with inherited fields last.
 
     Raises:
-        TypeError: a field's annotation is of no kind, or it has no ``doc``: our own mistake.
+        TypeError: a field has an unsupported annotation or no ``doc``, which is a programming error.
     """
     found = _MEMBERS.get(record)
     if found is None:
@@ -216,10 +216,10 @@ def list_members(record: type[Any]) -> tuple[RecordMember, ...]:
 
 
 def list_records(record: type[Any]) -> list[type[Any]]:
-    """Return the record itself and every record below it, each once, in the order they are met."""
+    """Return a record type and all record types nested in it, breadth first."""
     found = [record]
-    for one in found:  # grows while it is walked
-        for member in list_members(one):
+    for current in found:  # grows while it is walked
+        for member in list_members(current):
             kind = member.kind.item if isinstance(member.kind, ListKind) else member.kind
             if isinstance(kind, RecordKind) and kind.record not in found:
                 found.append(kind.record)
@@ -227,11 +227,10 @@ def list_records(record: type[Any]) -> list[type[Any]]:
 
 
 def load_record(record: type[T], value: Value, path: str) -> T:
-    """Return an instance of ``record`` from an object; members that are not declared are passed over.
+    """Validate a JSON object and return it as an instance of ``record``, ignoring undeclared fields.
 
     Raises:
-        DecodeError: PRED-02 a member is missing; PRED-03 one is of another type, PRED-04 outside what it may say;
-            PRED-05 members that do not go together.
+        DecodeError: PRED-02 missing field; PRED-03 wrong type; PRED-04 invalid value; PRED-05 conflicting fields.
     """
     if not isinstance(value, dict):
         raise DecodeError("PRED-03", f"{path} is not an object")
@@ -244,15 +243,14 @@ def load_record(record: type[T], value: Value, path: str) -> T:
             raise DecodeError("PRED-02", f"{path}.{member.name} is missing")
     try:
         return record(**arguments)
-    except ValueError as error:  # what a record's __post_init__ says about its members together
+    except ValueError as error:  # from the record's cross-field checks in __post_init__
         raise DecodeError("PRED-05", f"{path}: {error}") from None
 
 
 def rebuild_record(record: type[T], value: Map) -> T:
-    """Return what ``load_record`` returned for this object, in a third of the time: nothing is judged twice.
+    """Convert an object that ``load_record`` has accepted before, skipping validation: three times faster.
 
-    Custody rules read the statements of a log by the million, several times each. Nothing is copied: the object is
-    given away.
+    Custody rules read millions of statements several times each. The result shares data with ``value``.
     """
     arguments: dict[str, Any] = {}
     for member in _MEMBERS.get(record) or list_members(record):
@@ -263,10 +261,10 @@ def rebuild_record(record: type[T], value: Map) -> T:
 
 
 def dump_record(value: object) -> Map:
-    """Return a record as an object; None and empty lists are left out.
+    """Serialise a record to a JSON object, omitting None and empty lists.
 
     Raises:
-        DecodeError: as ``load_record``: what was put together here must be readable there.
+        DecodeError: as ``load_record``, which validates the result.
     """
     record = type(value)
     members: Map = {}
@@ -292,7 +290,7 @@ def _dump(kind: ValueKind, value: Any) -> Value:  # noqa: ANN401 - each kind has
 
 
 def list_unknown(record: type[Any], value: Map) -> list[str]:
-    """Return the names of members that a record does not declare, at any depth of records, sorted."""
+    """Return the sorted paths of the undeclared fields in a record and its nested records."""
     known = {member.name: member.kind for member in list_members(record)}
     found = [str(name) for name in value if name not in known]
     for name, kind in known.items():
@@ -345,4 +343,4 @@ def _read_kind(hint: Any) -> tuple[ValueKind, bool]:  # noqa: ANN401 - an annota
         return UintKind(), False
     elif is_dataclass(hint):
         return RecordKind(cast("type[Any]", hint)), False
-    raise TypeError(f"no kind of member is annotated as {hint!r}")
+    raise TypeError(f"unsupported field annotation: {hint!r}")

@@ -9,11 +9,15 @@ from glasslog.predicates.values import Count
 
 @record
 class SearchIndex(Predicate):
-    """By a validator that has made the index from the leaves. Readers pass over anybody else's."""
+    """Vouch for the search index served with the log (specs/search.md, J8).
+
+    A validator attests this after building the index from the leaves. Readers ignore such attestations by other
+    authors.
+    """
 
     NAME = "search-index"
     SUBJECTS = "First the index's list of ranges, by sha256; then, if the author serves one, the explorer's page."
-    SHOWS = "That the author says the leaves below this size make an index with this list."
-    DOES_NOT_SHOW = "That they do. Anybody can make the index again from the leaves, and compare."
+    SHOWS = "That the author claims the leaves below this size produce an index with this list of ranges."
+    DOES_NOT_SHOW = "That they do. Anybody can rebuild the index from the leaves and compare."
 
-    size: Count = member("How many leaves the list covers: a multiple of 4,096.")
+    size: Count = member("Number of leaves that the list covers: a multiple of 4,096.")

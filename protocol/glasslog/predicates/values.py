@@ -1,8 +1,7 @@
-"""The kinds of value that several predicates share.
+"""Field types and small records that several predicates share.
 
-Numbers that may not be whole or may pass 64 bits are decimals as text, so that no reader rounds them (V3). Parties are
-organisations, never persons (V4). What a statement refers to is named by digest, as in-toto's ResourceDescriptor does
-it (V5).
+Fractions and numbers that may exceed 64 bits are decimal text, so that no reader rounds them (V3). Parties are
+organisations, never persons (V4). References use digests, as in in-toto's ResourceDescriptor (V5).
 """
 
 from __future__ import annotations
@@ -16,11 +15,11 @@ from glasslog.predicates.schema import BoolKind, DigestSetKind, ObjectKind, Text
 
 
 def is_lei(text: str) -> bool:
-    """Whether 18 characters and two check digits make a legal entity identifier (ISO 17442, ISO 7064 mod 97-10)."""
+    """Return whether a legal entity identifier has valid check digits (ISO 17442, ISO 7064 mod 97-10)."""
     return int("".join(str(int(character, 36)) for character in text)) % 97 == 1
 
 
-@lru_cache(4096)  # a training run's statements are of few days
+@lru_cache(4096)  # a run's attestations repeat a few dates
 def is_date(text: str) -> bool:
     """Whether ``YYYY-MM-DD`` is a day of the Gregorian calendar."""
     year, month, day = (int(part) for part in text.split("-"))
@@ -73,16 +72,16 @@ Flag: TypeAlias = Annotated[bool, BoolKind()]
 DigestSet: TypeAlias = Annotated[Mapping[str, bytes | str], DigestSetKind()]
 Object: TypeAlias = Annotated[dict[str, Any], ObjectKind()]
 
-# The digests of glasslog's own that stand in a DigestSet, beside sha256 and the like.
+# glasslog's own digest algorithm names in a DigestSet.
 TENSORS = "glasslogTensorsV1"  # content root of tensors
-RECORDS = "glasslogRecordsV1"  # root over a data set's records, by which one is shown to be in or out
-ORDER = "glasslogOrderV1"  # root over a data set's records in the order they were given
+RECORDS = "glasslogRecordsV1"  # Merkle root of a dataset's records, for inclusion and exclusion proofs
+ORDER = "glasslogOrderV1"  # Merkle root of a dataset's records in their original order
 STEPS = "glasslogStepsV1"  # root over a segment's step records
 HEAD = "glasslogHeadV1"  # head of a run's step chain
 STATEMENT = "glasslogStatementV1"  # SHA-256 of a statement's canonical CBOR: the statement's id
 SEALED = "glasslogSealedV1"  # the commitment of a sealed entry (specs/log.md, L5)
 
-# How many bytes a digest has, by its name: in-toto's (DigestSet v1.1) but for those of any length, others' and ours.
+# Allowed digest lengths in bytes: in-toto's fixed-length algorithms (DigestSet v1.1), some others, and glasslog's.
 DIGEST_BYTES: Mapping[str, tuple[int, ...]] = {
     **dict.fromkeys(("sha256", "sha512_256", "sha3_256", "blake2s", "blake3", "sm3", "gost", "dirHash1"), (32,)),
     **dict.fromkeys(("sha224", "sha512_224", "sha3_224"), (28,)),
@@ -97,20 +96,20 @@ DIGEST_BYTES: Mapping[str, tuple[int, ...]] = {
 
 @record
 class Resource:
-    """in-toto's ResourceDescriptor: what is meant, by digest, name or address. A digest says most."""
+    """An in-toto ResourceDescriptor: a reference by digest (preferred), name or URI."""
 
-    name: Name | None = member("What it is called where it comes from.", default=None)
-    uri: Uri | None = member("Its identity as a URI, such as a package URL.", default=None)
-    digest: DigestSet | None = member("Its digests, each by its algorithm.", default=None)
-    media_type: Name | None = member("Its media type.", default=None)
-    download_location: Uri | None = member("Where it was to be had.", default=None)
-    annotations: Object | None = member("More, for who knows what it means.", default=None)
+    name: Name | None = member("The resource's name at its source.", default=None)
+    uri: Uri | None = member("The resource's URI, such as a package URL.", default=None)
+    digest: DigestSet | None = member("The resource's digests, by algorithm.", default=None)
+    media_type: Name | None = member("The resource's media type.", default=None)
+    download_location: Uri | None = member("The resource's download URL.", default=None)
+    annotations: Object | None = member("Free-form additional information.", default=None)
 
     def __post_init__(self) -> None:
-        """Require what identifies it.
+        """Require an identifier.
 
         Raises:
-            ValueError: neither digest, URI nor name.
+            ValueError: the resource has no digest, URI or name.
         """
         if self.digest is None and self.uri is None and self.name is None:
             raise ValueError("a resource has neither digest, uri nor name")
@@ -118,7 +117,7 @@ class Resource:
 
 @record
 class Commitment:
-    """Digests alone: something is fixed by them, and need not be shown."""
+    """A commitment to a value by its digests, without revealing the value."""
 
     digest: DigestSet = member("The digests.")
 
@@ -129,16 +128,16 @@ class Organisation:
 
     name: Name = member("Legal name.")
     lei: Lei | None = member("Legal entity identifier, ISO 17442, with its check digits.", default=None)
-    jurisdiction: Jurisdiction | None = member("Where it is established.", default=None)
+    jurisdiction: Jurisdiction | None = member("The jurisdiction where the organisation is established.", default=None)
     domain: Domain | None = member("A domain name it controls.", default=None)
 
 
 @record
 class Period:
-    """From a date on, and to another where it has an end, both included."""
+    """An inclusive range of dates, which may be open-ended."""
 
     start: Date = member("First day.")
-    end: Date | None = member("Last day; left out where it goes on.", default=None)
+    end: Date | None = member("Last day; omitted if open-ended.", default=None)
 
     def __post_init__(self) -> None:
         """Require the days in order.
@@ -152,16 +151,16 @@ class Period:
 
 @record
 class Quantity:
-    """How much of something."""
+    """An amount with its unit."""
 
-    unit: Name = member("What is counted: requests, tokens, images, hours, bytes.")
-    amount: Decimal = member("How many.")
+    unit: Name = member("The unit: requests, tokens, images, hours, bytes.")
+    amount: Decimal = member("The amount.")
 
 
 @record
 class File:
-    """One file by content."""
+    """A file's path, size and digests."""
 
-    name: Annotated[str, TextKind("a path", 1000)] = member("POSIX path below what is described.")
+    name: Annotated[str, TextKind("a path", 1000)] = member("POSIX path relative to the model's or dataset's folder.")
     bytes: Count = member("Size in bytes.")
     digest: DigestSet = member("sha256, blake3.")

@@ -1,6 +1,6 @@
-"""Every predicate of ours by its type, and what a statement of unknown type is: carried, and not judged.
+"""Look up glasslog's predicate classes by type URI. Attestations of other types are logged but not interpreted.
 
-A predicate's module is imported when it is first asked for: declaring all of them takes longer than most commands do.
+Predicate modules are imported on first use, because importing all of them takes longer than most commands do.
 """
 
 from __future__ import annotations
@@ -73,17 +73,17 @@ if TYPE_CHECKING:
 else:
 
     def __getattr__(name: str) -> tuple[PredicateType, ...]:
-        """Return ``PREDICATES``, all of them, to whoever imports that."""
+        """Provide ``PREDICATES`` lazily, importing every predicate module."""
         if name != "PREDICATES":
             raise AttributeError(name)
         return tuple(BY_TYPE.values())
 
 
 def read_statement(statement: Statement) -> Predicate | None:
-    """Return what a statement says, or None where its predicate is none of ours.
+    """Return a statement's typed predicate; None if its type is not one of glasslog's.
 
     Raises:
-        DecodeError: STMT-nn no statement; PRED-nn its predicate is ours and not as declared.
+        DecodeError: STMT-nn, malformed statement; PRED-nn, the predicate does not match its schema.
     """
     check_statement(statement)
     predicate = BY_TYPE.get(str(statement["predicateType"]))
@@ -91,10 +91,10 @@ def read_statement(statement: Statement) -> Predicate | None:
 
 
 def list_misspelt(statement: Statement) -> list[str]:
-    """Return the members of a predicate of ours that it does not declare, which readers pass over.
+    """Return the undeclared fields of a glasslog predicate, which readers ignore.
 
     Raises:
-        DecodeError: STMT-nn, it is not a statement.
+        DecodeError: STMT-nn, the statement is malformed.
     """
     check_statement(statement)
     predicate, value = BY_TYPE.get(str(statement["predicateType"])), statement.get("predicate")

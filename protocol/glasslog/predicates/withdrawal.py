@@ -1,4 +1,7 @@
-"""Something stated before is taken back or replaced. The statement itself stays: a log forgets nothing (V8)."""
+"""The withdrawal predicate, and the rules for which attestations it applies to (specs/claims.md, Q14).
+
+A withdrawn attestation stays in the log, which is append-only (V8).
+"""
 
 from __future__ import annotations
 
@@ -11,17 +14,17 @@ from glasslog.predicates.values import Date, Resource, Text
 
 @record
 class Withdrawal(Predicate):
-    """Of a statement of the same author, or of an artifact it answers for."""
+    """Withdraw or replace one of your own attestations, models or datasets."""
 
     NAME = "withdrawal"
-    SUBJECTS = "What is withdrawn: a statement by its id, a model by content root, a data set by records root."
-    SHOWS = "That the author no longer stands by it from the given day on, at the latest from the checkpoint on."
-    DOES_NOT_SHOW = "That copies are gone, or that anybody who uses it knows."
+    SUBJECTS = "The withdrawn item: an attestation by id, a model by content root, or a dataset by records root."
+    SHOWS = "That the author no longer vouches for the item from the given day, and at the latest from the checkpoint."
+    DOES_NOT_SHOW = "That copies were deleted, or that the item's users know of the withdrawal."
 
-    target: Resource = member("What is withdrawn.")
+    target: Resource = member("The withdrawn item.")
     reason: Literal["error", "superseded", "rights", "consent-revoked", "safety", "order", "contamination", "other"] = (
-        member("Why.")
+        member("The reason for the withdrawal.")
     )
-    since: Date = member("From which day on.")
-    superseded_by: Resource | None = member("What takes its place, by its statement's id.", default=None)
-    description: Text | None = member("In words.", default=None)
+    since: Date = member("The day on which the withdrawal takes effect.")
+    superseded_by: Resource | None = member("The replacement, by attestation id.", default=None)
+    description: Text | None = member("An explanation.", default=None)

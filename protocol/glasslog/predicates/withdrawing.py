@@ -16,21 +16,21 @@ _CONTENT = {"model": TENSORS, "release": TENSORS, "dataset": RECORDS, "training-
 
 
 class LogEntry(Protocol):
-    """An attestation with its place in the log."""
+    """An attestation with its author and log index."""
 
     @property
     def index(self) -> int:
-        """Its log index."""
+        """The entry's log index."""
         ...
 
     @property
     def author(self) -> str:
-        """Who signed it."""
+        """The entry's author."""
         ...
 
     @property
     def statement(self) -> Statement:
-        """Its in-toto statement."""
+        """The entry's in-toto statement."""
         ...
 
 
@@ -42,15 +42,15 @@ def withdrawal_applies(withdrawal: LogEntry, attestation: LogEntry) -> bool:
     """
     if withdrawal.author != attestation.author:
         return False
-    said, statement = read_statement(withdrawal.statement), attestation.statement
-    if not isinstance(said, Withdrawal) or not reaches(said, withdrawal.index, attestation.index):
+    predicate, statement = read_statement(withdrawal.statement), attestation.statement
+    if not isinstance(predicate, Withdrawal) or not reaches(predicate, withdrawal.index, attestation.index):
         return False
     keys = list_keys(read_statement(statement), statement_id(statement), read_subjects(statement))
-    return not list_targets(said, read_subjects(withdrawal.statement)).isdisjoint(keys)
+    return not list_targets(predicate, read_subjects(withdrawal.statement)).isdisjoint(keys)
 
 
 def reaches(withdrawal: Withdrawal, withdrawn_at: int, attested_at: int) -> bool:
-    """Return whether the log order lets it apply: an attestation logged after an *error* is its correction."""
+    """Return whether log order lets a withdrawal apply: an attestation logged after an *error* is its correction."""
     return withdrawal.reason != "error" or attested_at < withdrawn_at
 
 
@@ -62,7 +62,7 @@ def list_targets(withdrawal: Withdrawal, subjects: Iterable[Subject]) -> set[Key
 
 
 def list_keys(predicate: Predicate | None, identifier: bytes, subjects: Iterable[Subject]) -> list[Key]:
-    """Return what an attestation can be withdrawn by: its id, and its content root, records root or head."""
+    """Return the keys that can withdraw an attestation: its id, and its content root, records root or head."""
     algorithm = "" if predicate is None else _CONTENT.get(predicate.NAME, "")
     content = [subject.digest.get(algorithm) for subject in subjects]
     return [(STATEMENT, identifier), *((algorithm, digest) for digest in content if isinstance(digest, bytes))]

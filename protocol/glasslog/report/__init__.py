@@ -1,4 +1,4 @@
-"""Reports that others can read, check and make again: a pure document out of an audit (specs/report.md)."""
+"""Build a reproducible audit report as a pure data structure (specs/report.md)."""
 
 from glasslog.report.building import Order, build_report
 from glasslog.report.document import FORMAT, ReportDocument, SigningKey, Software

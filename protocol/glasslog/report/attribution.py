@@ -13,12 +13,12 @@ from glasslog.detection.telling import cut
 from glasslog.report.document import ShownClaim, ShownClaims
 from glasslog.sentences import say, show_places
 
-CLAIMS_MAX = 10  # besides the one that is followed
+CLAIMS_MAX = 10  # shown besides the publisher's claim
 _LISTED = 3  # items in a cell
 
 
 def show_claims(lineage: Lineage, report: Report) -> ShownClaims | None:
-    """Return the claims in log order; None if no other author entered the weights, or the log supports no answer."""
+    """Return competing claims on the weights in log order (Q6, G1); None if there are none or the log is unusable."""
     claimants, publisher, conflicts = lineage.claimants, lineage.publisher, lineage.conflicts
     if report.verdict is Verdict.BROKEN or report.is_partial or all(c.author == publisher for c in claimants):
         return None

@@ -1,4 +1,7 @@
-"""Making the document out of what an audit and the custody rules gave (specs/report.md)."""
+"""Build the report document from an audit and the custody rules' results (specs/report.md).
+
+Long lists are truncated (G3).
+"""
 
 from __future__ import annotations
 
@@ -54,30 +57,30 @@ _ARCHIVE_RULES = {"AUDIT-17", "AUDIT-18", "AUDIT-19", "AUDIT-20", "AUDIT-21"}
 _CHECKPOINT_RULES = {"AUDIT-13", "AUDIT-14", "AUDIT-15", "AUDIT-16"}
 
 KEY_VALIDITY = (
-    "Validators' keys are known from the policy alone: they are who the examiner's policy says they are.",
-    "Authors' keys are known from the log's first entries, which the validators' signatures cover.",
-    "What speaks against a key stands in the log itself, as a notice.",
-    "No authority beyond the log was asked whether a key was revoked, and none is known that could answer.",
-    "A signature shows that a key was used, not in whose hands it was.",
+    "Validators' keys are known only from the examiner's trust policy.",
+    "Authors' keys are known from the log's first entries, which the validators signed.",
+    "Key compromises are reported in the log itself, as compromise notices.",
+    "No revocation service outside the log was consulted, and none is known to exist.",
+    "A signature proves that a key was used, not who controlled it.",
 )
 _CLOCKS = (
-    Clock("date of a statement", "the time of the height that it stands in, proposed by one validator, the leader."
-          f" Within {DATE_WITHIN_SECONDS} s: a quorum of validators had said in the log that they vote for no height"
-          " whose time is far from their clocks, and any quorum that voted for this one shares an honest validator with"
-          " them (specs/times.md, O4 and O5). Claimed by the leader: it may have dated the height back"),
-    Clock("no later than", "the validators' own clocks: by then an honest one had signed the log with the statement in"
-          f" it; or the date and {DATE_WITHIN_SECONDS} s, where it has that bound and this is earlier"),
+    Clock("date of an attestation", f"the time of its height, proposed by one validator, the leader. Within {DATE_WITHIN_SECONDS} s: a quorum "
+"of validators had attested that they reject heights whose time is far from their clocks, and any quorum "
+"that voted for this height shares an honest validator with them (specs/times.md, O4 and O5). Claimed by "
+"the leader: the leader may have backdated the height"),
+    Clock("no later than", "the validators' own clocks: by then an honest validator had signed a checkpoint that includes the "
+f"attestation; or the date plus {DATE_WITHIN_SECONDS} s, if that bound applies and is earlier"),
     Clock("finalized", "each validator's own clock, under its own signature"),
-    Clock("dates inside statements", "the author's word alone"),
-    Clock("examination finished", "the examiner's own clock, which nobody else vouches for"),
+    Clock("dates inside attestations", "self-reported by the author"),
+    Clock("examination finished", "the examiner's own clock, unverified"),
 )  # fmt: skip
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Order:
-    """All of a report that is not in the log. ``policy`` and ``reply`` are the files' bytes, ``model`` a content root.
+    """The inputs of a report other than the log. The same inputs and log give the same document (G2).
 
-    ``finished`` is RFC 3339 in UTC. The same order over the same log gives the same document (G2).
+    ``policy`` and ``reply`` are file contents, ``model`` is a content root, and ``finished`` is RFC 3339 in UTC.
     """
 
     question: str
@@ -94,12 +97,12 @@ class Order:
 
 
 def build_report(claims: Claims, report: Report, order: Order) -> ReportDocument:
-    """Return the document. The log has to have been audited under ``order.policy``, and without a node's archive.
+    """Build the report. The log must have been audited under ``order.policy``, without a node's archive.
 
-    Where a model is asked about, rules are judged as far as it is concerned, as ``assess`` does.
+    If the report is about one model, the rules run only on its lineage, as in ``assess``.
 
     Raises:
-        ProofError: POLICY-nn, the policy is none.
+        ProofError: POLICY-nn, the trust policy is malformed.
         ProtocolError: as ``assess``.
         UnicodeDecodeError: the reply is not UTF-8.
     """
@@ -112,7 +115,7 @@ def build_report(claims: Claims, report: Report, order: Order) -> ReportDocument
     lineage = None if assessment is None else cut_lineage(assessment.lineage, report.date, examinations)
     reply = None if order.reply is None else Reply(sha256(order.reply).hexdigest(), order.reply.decode())
     verdicts = Verdicts(judgement.ledger.value, judgement.signer.value, judgement.consistency.value, WORLD)
-    is_linked = any(one.links for one in examinations)
+    is_linked = any(test.links for test in examinations)
     summary = summarize(judgement, assessment, is_linked=is_linked)
     return ReportDocument(
         format=FORMAT,
@@ -126,8 +129,8 @@ def build_report(claims: Claims, report: Report, order: Order) -> ReportDocument
         policy=Trusted(
             sha256(order.policy).hexdigest(), order.policy_source, len(bft.members), bft.quorum, report.policy_confirms
         ),
-        comparisons=tuple([_compared(one) for one in report.comparisons]),
-        signed_both=tuple([_signed_both(one) for one in report.culprits]),
+        comparisons=tuple([_compared(comparison) for comparison in report.comparisons]),
+        signed_both=tuple([_signed_both(culprit) for culprit in report.culprits]),
         keys=_list_keys(claims, bft),
         key_validity=KEY_VALIDITY,
         ledger_rules=_ledger_rules(report),
@@ -150,14 +153,16 @@ def build_report(claims: Claims, report: Report, order: Order) -> ReportDocument
 
 def _log(judgement: Judgement) -> ExaminedLog:
     report = judgement.report
-    signed = [(one.name, one.jurisdiction, show_time(1000 * one.time)) for one in report.finalized_by]
+    signed = [
+        (validator.name, validator.jurisdiction, show_time(1000 * validator.time)) for validator in report.finalized_by
+    ]
     genesis = None if report.genesis_hash is None else report.genesis_hash.hex()
     newest = report.newest
     moment, basis = (None, None) if newest is None else (newest.moment, newest.basis)
     return ExaminedLog(
         report.origin, report.network, genesis, report.size, report.root.hex(), report.height, moment, basis,
         report.entries, report.blocks, len(judgement.claims), judgement.claims.sealed_entries, report.published,
-        tuple([Finalizer(*one) for one in signed]),
+        tuple([Finalizer(*row) for row in signed]),
     )  # fmt: skip
 
 
@@ -192,15 +197,15 @@ def _custody_rule(result: Result) -> JudgedRule:
 
 
 def _ledger_rules(report: Report) -> tuple[LedgerRule, ...]:
-    """Return every rule of the audit: those that were not looked at, or may have unlisted findings, as *unable*."""
+    """Return the result of every audit rule; *unable* if it was skipped or may have unlisted findings."""
     found: dict[str, list[RuleFinding]] = {}
-    broken = {one.rule for one in report.findings.kept if one.shows is Shows.BROKEN}
-    for one in report.findings.kept:
-        found.setdefault(one.rule, []).append(RuleFinding(one.where, one.leaf, one.fact))
+    broken = {finding.rule for finding in report.findings.kept if finding.shows is Shows.BROKEN}
+    for finding in report.findings.kept:
+        found.setdefault(finding.rule, []).append(RuleFinding(finding.where, finding.leaf, finding.fact))
     all_listed = report.findings.count == len(report.findings.kept)
-    # A reading that went astray was not looked at to its end.
+    # An audit of a broken or incomplete log may have stopped before checking everything.
     sound = report.shows is not Shows.MISSING and (report.verdict is not Verdict.BROKEN or report.is_split)
-    passed_over = _ARCHIVE_RULES | {"AUDIT-23"}  # votes are in archives alone
+    passed_over = _ARCHIVE_RULES | {"AUDIT-23"}  # only a node's archive has the votes
     if report.undecided or not report.comparisons:
         passed_over |= {"AUDIT-22"}
     if report.published_root is None:
@@ -228,16 +233,16 @@ def _seals(judgement: Judgement) -> tuple[Seals, ...]:
 def _not_checked(judgement: Judgement) -> tuple[NotChecked, ...]:
     report = judgement.report
     others = count_others(report)
-    compared = "it was compared with no other copy" if not others else f"it was compared with {others} alone"
+    compared = "no second copy of the log was given" if not others else f"the log was compared only with {others}"
     out = [
-        NotChecked("whether any statement is true of the world", "nothing in a log can show it"),
-        NotChecked("whether anybody was shown another history of this log", compared),
+        NotChecked("whether the attestations are true", "a log cannot prove that"),
+        NotChecked("whether anybody was shown a different history of this log", compared),
         NotChecked(
-            "votes, certificates and proposals by which validators agreed",
-            "a report is made from the published log alone, so that anybody can make it again from it",
+            "consensus votes, certificates and proposals",
+            "a report uses only the published log, so that anybody can reproduce it",
         ),
-        NotChecked("signatures inside third parties' own statements", "whose keys these are is not this log's to say"),
-        NotChecked("what originals say that statements name by digest", "they are kept outside the log"),
+        NotChecked("signatures inside third parties' signed statements", "the log does not know who owns those keys"),
+        NotChecked("the content of documents that attestations cite by digest", "they are kept outside the log"),
     ]
     unseen = [(result.rule.name, note) for result in judgement.results for note in result.notes]
     out += [
@@ -246,17 +251,19 @@ def _not_checked(judgement: Judgement) -> tuple[NotChecked, ...]:
         if note.outcome is Outcome.NOT_APPLICABLE
     ]
     if judgement.claims.sealed_entries:
-        out.append(NotChecked("what sealed entries say that nobody opened", "their authors keep that to themselves"))
+        out.append(NotChecked("the content of unrevealed sealed entries", "their authors have not revealed them"))
     if judgement.claims.others:
-        fact = f"{judgement.claims.others} statements of types that these rules do not know"
-        out.append(NotChecked(fact, "they are in the log, and no custody rule is about them"))
+        fact = f"{judgement.claims.others} attestations of unknown types"
+        out.append(NotChecked(fact, "no custody rule covers these types"))
     covered = ("certificates and proposals", "signatures inside third parties")
-    out += [NotChecked(one, "the audit could not") for one in report.unchecked if not one.startswith(covered)]
+    out += [
+        NotChecked(item, "the audit could not check this") for item in report.unchecked if not item.startswith(covered)
+    ]
     return tuple(out)
 
 
 def _list_keys(claims: Claims, bft: Bft) -> tuple[ReliedKey, ...]:
-    """Return the keys that were relied on: the policy's, and then the authors' in the ledger (G5)."""
+    """Return the keys that the audit relied on: the trust policy's, then the authors' from the log (G5)."""
     notices: dict[bytes, list[Notice]] = {}
     for claim in claims.every(CompromiseNotice):
         about = digest_of(claim.said.key, "sha256")
@@ -269,7 +276,7 @@ def _list_keys(claims: Claims, bft: Bft) -> tuple[ReliedKey, ...]:
             ("finalizes (Ed25519)", member.ed25519),
             ("finalizes (ML-DSA-44)", member.mldsa44),
         ):
-            rows.append((member.name, member.jurisdiction, use, key, "the policy"))
+            rows.append((member.name, member.jurisdiction, use, key, "the trust policy"))
     rows += _author_keys(claims.tenures)
     return tuple(
         [
@@ -280,14 +287,18 @@ def _list_keys(claims: Claims, bft: Bft) -> tuple[ReliedKey, ...]:
 
 
 def _author_keys(tenures: Tenures) -> list[tuple[str, str, str, bytes, str]]:
-    """Return every key by which authors signed, each once: whoever got a new one has two."""
+    """Return each distinct author key of any epoch; an author that rotated its key has several."""
     rows: dict[bytes, tuple[str, str, str, bytes, str]] = {}
     for tenure in tenures:
-        known = "the log's first entries" if tenure.change is None else f"the change that began epoch {tenure.epoch}"
-        for one in tenure.members.members:
-            if one.author_key is not None:
-                row = (one.name, one.jurisdiction, "signs statements (Ed25519)", one.author_key, known)
-                rows.setdefault(one.author_key, row)
+        known = (
+            "the log's first entries"
+            if tenure.change is None
+            else f"the reconfiguration that began epoch {tenure.epoch}"
+        )
+        for member in tenure.members.members:
+            if member.author_key is not None:
+                row = (member.name, member.jurisdiction, "signs attestations (Ed25519)", member.author_key, known)
+                rows.setdefault(member.author_key, row)
     return list(rows.values())
 
 

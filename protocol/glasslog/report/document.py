@@ -1,7 +1,7 @@
-"""The report as data: one tree, from which JSON, pages and print are made and to which none adds (G1).
+"""Define the report's data model, from which the JSON, HTML and PDF are rendered without additions (G1).
 
-Digests are lower-case hexadecimal and times RFC 3339 in UTC, as in every face of it. Lists that a ledger's authors can
-make long are cut (G3); the count beside each says how many there were.
+Digests are lower-case hexadecimal and times are RFC 3339 in UTC. Lists whose length a log's authors control are
+truncated (G3), and have a count field with their full length.
 """
 
 from __future__ import annotations
@@ -14,12 +14,12 @@ from typing import cast
 from glasslog.audit.report import ClockFinding
 from glasslog.claims.answers import Answer
 
-FORMAT = "glasslog-report/2"  # 1 had no dates, and took the time of a height for one that validators vouch for
+FORMAT = "glasslog-report/2"  # version 1 had no dates, and treated a height's time as confirmed by the validators
 
 
 @dataclass(frozen=True, slots=True)
 class Software:
-    """What the report was made with: ``digest`` is SHA-256 over the installed files (G6)."""
+    """The software that made the report; ``digest`` is SHA-256 over its installed files (G6)."""
 
     name: str
     version: str
@@ -37,7 +37,7 @@ class SigningKey:
 
 @dataclass(frozen=True, slots=True)
 class Examiner:
-    """Who examined, and when they were done by their own clock."""
+    """The examiners' names and keys, and when they finished by their own clock."""
 
     names: tuple[str, ...]
     finished: str
@@ -59,7 +59,7 @@ class Asked:
 
 @dataclass(frozen=True, slots=True)
 class VerdictAnswer:
-    """One of the four verdicts: in a word, in a sentence, and by the points that it rests on.
+    """One of the four verdicts: a word, a sentence, and supporting points.
 
     For the verdict on claims, readers are shown ``result`` in place of ``word``.
     """
@@ -87,7 +87,7 @@ class ShownClaim:
 
 @dataclass(frozen=True, slots=True)
 class ShownClaims:
-    """Several authors' claims on the same weights, in log order. ``shown`` says which one the rest is about."""
+    """Several authors' claims on the same weights, in log order. ``shown`` says which claim the report follows."""
 
     heading: str
     notes: tuple[str, ...]
@@ -98,10 +98,10 @@ class ShownClaims:
 
 @dataclass(frozen=True, slots=True)
 class Summary:
-    """The report in plain sentences, for who reads one page of it; ``model`` answers questions about the asked one.
+    """The report's first page in plain sentences; ``model`` has the answers about the requested model.
 
-    ``warning`` comes before all else: that two histories were signed, and by whom. Empty where none is known of.
-    ``claims`` is set where several authors entered the weights, and comes before the answers.
+    ``warning`` reports a fork and its signers, and is shown first. ``claims`` is set if several authors attested the
+    weights, and is shown before the answers.
     """
 
     warning: tuple[str, ...]
@@ -113,7 +113,7 @@ class Summary:
 
 @dataclass(frozen=True, slots=True)
 class Finalizer:
-    """A validator whose signature stands under the log at this size, and when by its own clock."""
+    """A validator that signed the examined checkpoint, with the time by its own clock."""
 
     name: str
     jurisdiction: str
@@ -122,7 +122,7 @@ class Finalizer:
 
 @dataclass(frozen=True, slots=True)
 class ExaminedLog:
-    """Which log, and how much of it. The date is that of the last height, None before the first."""
+    """The identity and size of the examined log. The date is that of its last height, None before the first."""
 
     origin: str | None
     network: str | None
@@ -142,7 +142,7 @@ class ExaminedLog:
 
 @dataclass(frozen=True, slots=True)
 class Trusted:
-    """The policy: ``digest`` is SHA-256 of its file, ``source`` how the examiner says it was obtained."""
+    """The trust policy: ``digest`` is SHA-256 of its file, ``source`` how the examiner says it was obtained."""
 
     digest: str
     source: str
@@ -153,9 +153,9 @@ class Trusted:
 
 @dataclass(frozen=True, slots=True)
 class SignedBoth:
-    """A validator whose key stands under two checkpoints that no one log has both, with the two signed lines.
+    """Proof of equivocation: a validator's signatures on two conflicting checkpoints.
 
-    Or an author whose key stands under two blocks with one number, with their header leaves in hexadecimal.
+    For an author, ``first`` and ``second`` are the hexadecimal headers of two blocks with the same number.
     """
 
     name: str
@@ -168,7 +168,7 @@ class SignedBoth:
 
 @dataclass(frozen=True, slots=True)
 class Compared:
-    """Two copies of the log beside one another: *same*, *prefix* (one goes on from the other), *fork*, *undecided*.
+    """A comparison of two copies of the log: *same*, *prefix* (one extends the other), *fork* or *undecided*.
 
     The digests are SHA-256 of their signed checkpoints, None for a copy without one.
     """
@@ -183,7 +183,7 @@ class Compared:
 
 @dataclass(frozen=True, slots=True)
 class Notice:
-    """A statement in the ledger that a key is, or may be, in other hands."""
+    """A logged notice that a key is, or may be, compromised."""
 
     index: int
     by: str
@@ -193,7 +193,7 @@ class Notice:
 
 @dataclass(frozen=True, slots=True)
 class ReliedKey:
-    """A key whose signatures were relied on, and what the ledger says against it."""
+    """A key whose signatures the audit relied on, with any compromise notices."""
 
     owner: str
     jurisdiction: str
@@ -205,7 +205,7 @@ class ReliedKey:
 
 @dataclass(frozen=True, slots=True)
 class Verdicts:
-    """Four answers to four questions, never merged (Q2)."""
+    """The four separate verdicts (Q2)."""
 
     ledger: str
     signer: str
@@ -215,10 +215,10 @@ class Verdicts:
 
 @dataclass(frozen=True, slots=True)
 class Stated:
-    """One statement about the asked model, with the standing sentence (Q4); None where the ledger does not bear it.
+    """An attestation about the requested model; ``sentence`` says what the log proves of it (Q4), if anything.
 
-    ``said`` is what it states, in words; empty where there is no such sentence, or no more to say. ``date`` is the time
-    of its height, ``date_basis`` what that rests on (O4); by ``no_later_than`` it was there in any case.
+    ``said`` summarises its content, and may be empty. ``date`` is its height's time and ``date_basis`` how reliable
+    that is (O4). ``no_later_than`` is a proven upper bound on the date.
     """
 
     index: int
@@ -233,7 +233,7 @@ class Stated:
 
 @dataclass(frozen=True, slots=True)
 class Standing:
-    """What the log shows at best. ``general`` speaks of all authors, ``stated`` of the asked model."""
+    """The facts that the log proves: ``general`` for all attestations, ``stated`` for those about the requested model."""
 
     general: str
     stated: tuple[Stated, ...]
@@ -242,7 +242,7 @@ class Standing:
 
 @dataclass(frozen=True, slots=True)
 class RuleFinding:
-    """A place at which a rule of the ledger does not hold."""
+    """A violation of an audit rule, with its location in the log."""
 
     where: str
     leaf: int | None
@@ -251,7 +251,7 @@ class RuleFinding:
 
 @dataclass(frozen=True, slots=True)
 class LedgerRule:
-    """One rule of the ledger's audit: *pass*, *fail*, or *unable* where it was not looked at or cannot be said."""
+    """The result of one audit rule: *pass*, *fail*, or *unable* if it was skipped or is undetermined."""
 
     rule: str
     result: str
@@ -262,9 +262,9 @@ class LedgerRule:
 
 @dataclass(frozen=True, slots=True)
 class Instance:
-    """One place that did not pass a custody rule, with the log indices that it rests on.
+    """A failed or undetermined instance of a custody rule, with the log indices involved.
 
-    ``line`` is the fact after the ``model`` and the ``author`` that it concerns.
+    ``line`` is ``fact`` prefixed with the model and the author.
     """
 
     result: str
@@ -277,7 +277,7 @@ class Instance:
 
 @dataclass(frozen=True, slots=True)
 class JudgedRule:
-    """One custody rule, what it gave, and what a failure shows and does not show."""
+    """The result of one custody rule, with what a failure does and does not prove."""
 
     rule: str
     severity: str
@@ -295,7 +295,7 @@ class JudgedRule:
 
 @dataclass(frozen=True, slots=True)
 class NotChecked:
-    """What was not looked at, and why."""
+    """Something that the audit did not check, with the reason."""
 
     what: str
     why: str
@@ -303,7 +303,7 @@ class NotChecked:
 
 @dataclass(frozen=True, slots=True)
 class Seals:
-    """An author's sealed entries that nothing in the log opens; ``first`` is the log index of the first."""
+    """The count of an author's unrevealed sealed entries; ``first`` is the log index of the earliest."""
 
     author: str
     jurisdiction: str
@@ -313,7 +313,7 @@ class Seals:
 
 @dataclass(frozen=True, slots=True)
 class Clock:
-    """A kind of time in this report, and whose clock it is by."""
+    """A kind of timestamp in the report, and the clock that it comes from."""
 
     time: str
     by: str
@@ -321,7 +321,7 @@ class Clock:
 
 @dataclass(frozen=True, slots=True)
 class Reply:
-    """What the other side says to it: its own words, whole."""
+    """The audited party's reply to the report, verbatim."""
 
     digest: str
     text: str
@@ -329,9 +329,9 @@ class Reply:
 
 @dataclass(frozen=True, slots=True)
 class ShownPart:
-    """A model, training run or dataset in a lineage; ``author`` is empty where no attestation was resolved for it.
+    """A model, training run or dataset in a lineage; ``author`` is empty if no attestation was resolved for it.
 
-    The date is that of the statement. ``pin`` says who cites a pinned base, by which repository and commit (Q13).
+    The date is the attestation's. ``pin`` says who cites a pinned base, by which repository and commit (Q13).
     """
 
     kind: str
@@ -346,10 +346,10 @@ class ShownPart:
 
 @dataclass(frozen=True, slots=True)
 class ShownLink:
-    """``source`` went into ``target``, as the statement at ``index`` says.
+    """A lineage edge: ``source`` is an input of ``target``, according to the attestation at ``index``.
 
-    ``is_matched`` if that statement cites no attestation, and the source's name and author come from a digest match.
-    ``resolved_to`` is the source's name and author if the reference leads to another author than the part shows.
+    ``is_matched`` is true if the source was matched by digest and not cited. ``resolved_to`` is the source's name and
+    author, if the reference leads to another author than the node shows.
     """
 
     source: str
@@ -362,7 +362,7 @@ class ShownLink:
 
 @dataclass(frozen=True, slots=True)
 class NamedLink:
-    """Something went into ``target`` for which the statement at ``index`` gives only a name or URL."""
+    """An input of ``target`` that the attestation at ``index`` identifies only by name or URL."""
 
     kind: str
     name: str
@@ -373,7 +373,7 @@ class NamedLink:
 
 @dataclass(frozen=True, slots=True)
 class Missing:
-    """What a lineage names and the log has no statement of; ``index`` is of who names it, None for what was asked."""
+    """A lineage input without an attestation; ``index`` is the attestation that names it, None for the model itself."""
 
     fact: str
     index: int | None
@@ -381,7 +381,7 @@ class Missing:
 
 @dataclass(frozen=True, slots=True)
 class TestedLink:
-    """A test links a part with something that nobody need have declared; which came from which is not said."""
+    """An undirected link that a test found between a lineage node and another artifact, declared or not."""
 
     part: str
     other: ShownPart
@@ -392,7 +392,7 @@ class TestedLink:
 
 @dataclass(frozen=True, slots=True)
 class ShownLineage:
-    """What went into the asked model, as far as authors stated it; ``tested`` is apart from that (G12)."""
+    """The requested model's lineage as attested; links found by tests are kept apart in ``tested`` (G12)."""
 
     model: str
     parts: tuple[ShownPart, ...]
@@ -407,9 +407,9 @@ class ShownLineage:
 
 @dataclass(frozen=True, slots=True)
 class ShownTest:
-    """A graded finding: ``sentence`` and ``facts`` are worked out from its numbers, the last two are the examiner's.
+    """A graded finding: ``sentence``, ``facts`` and ``grade`` are recomputed from its numbers.
 
-    ``grade`` is what those numbers bear, ``stated_grade`` what the statement says.
+    ``stated_grade``, ``says`` and ``does_not_show`` are the examiner's own.
     """
 
     index: int
@@ -427,7 +427,7 @@ class ShownTest:
 
 @dataclass(frozen=True, slots=True)
 class Examined:
-    """What one examiner tested one suspect for, in the order of the log; ``author`` entered it."""
+    """One examiner's tests of one suspect, in log order; ``author`` logged them."""
 
     suspect: str
     kind: str
@@ -439,7 +439,7 @@ class Examined:
 
 @dataclass(frozen=True, slots=True)
 class ReportDocument:
-    """A whole report."""
+    """A complete audit report."""
 
     format: str
     asked: Asked
@@ -471,31 +471,31 @@ class ReportDocument:
     reply: Reply | None
 
     def to_value(self) -> dict[str, object]:
-        """Return the JSON object, members in the order in which they are declared."""
+        """Return the JSON object, with fields in declaration order."""
         return {each.name: _plain(getattr(self, each.name)) for each in fields(self)}
 
     def to_json(self) -> bytes:
-        """Return the report's one spelling as JSON: indented, ASCII alone, so that no letter hides another (G1)."""
+        """Return the report's canonical JSON: indented, and ASCII only so that no character can hide another (G1)."""
         return (json.dumps(self.to_value(), indent=2, ensure_ascii=True, allow_nan=False) + "\n").encode("ascii")
 
     def differing(self, other: bytes) -> tuple[str, ...]:
-        """Return the members in which another report's JSON says otherwise; ``form`` where only the spelling is."""
+        """Return the top-level fields in which another report's JSON differs; ``form`` if only the formatting does."""
         own = self.to_json()
         if own == other:
             return ()
         try:
-            said = json.loads(other)
+            parsed = json.loads(other)
         except (ValueError, RecursionError):
             return ("form",)
         value = json.loads(own)
-        if not isinstance(said, dict):
+        if not isinstance(parsed, dict):
             return ("form",)
-        told = cast("dict[str, object]", said)
-        return tuple([name for name in value if told.get(name) != value[name]]) or ("form",)
+        theirs = cast("dict[str, object]", parsed)
+        return tuple([name for name in value if theirs.get(name) != value[name]]) or ("form",)
 
     @property
     def digest(self) -> bytes:
-        """SHA-256 of the JSON: what is signed, and by what a statement names the report."""
+        """The SHA-256 of the JSON, which the examiner signs and an attestation cites."""
         return sha256(self.to_json()).digest()
 
 
@@ -503,5 +503,5 @@ def _plain(value: object) -> object:
     if is_dataclass(value):
         return {each.name: _plain(getattr(value, each.name)) for each in fields(value)}
     if isinstance(value, tuple):
-        return [_plain(one) for one in cast("tuple[object, ...]", value)]
+        return [_plain(item) for item in cast("tuple[object, ...]", value)]
     return value

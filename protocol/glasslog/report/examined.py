@@ -15,19 +15,22 @@ TESTS_MAX = 100
 
 
 def group_tests(examinations: Sequence[Examination], date: DateOf) -> tuple[Examined, ...]:
-    """Return the first findings as they stand in reports; one examiner's on one suspect follow one another."""
+    """Group the first graded findings by suspect and examiner (G12).
+
+    That the measurements really are the suspect's is self-reported, and the report says so (specs/findings.md, Z6).
+    """
     return tuple([_show_group(found, date) for found in group_examinations(examinations[:TESTS_MAX])])
 
 
 def _show_group(found: Sequence[Examination], date: DateOf) -> Examined:
-    suspect, tests = found[0].suspect, tuple([_show(one, date) for one in found])
+    suspect, tests = found[0].suspect, tuple([_show_test(test, date) for test in found])
     digest = suspect.digest.hex() or None
     return Examined(found[0].suspect_called, suspect.kind.value, digest, found[0].examiner, found[0].author, tests)
 
 
-def _show(one: Examination, date: DateOf) -> ShownTest:
-    dated = date(one.index, one.time)
+def _show_test(test: Examination, date: DateOf) -> ShownTest:
+    dated = date(test.index, test.time)
     return ShownTest(
-        one.index, dated.moment, dated.basis, one.test, one.outcome, one.grade, one.stated_grade, one.brief, one.facts,
-        one.says, one.does_not_show,
+        test.index, dated.moment, dated.basis, test.test, test.outcome, test.grade, test.stated_grade, test.brief, test.facts,
+        test.says, test.does_not_show,
     )  # fmt: skip

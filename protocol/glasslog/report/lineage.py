@@ -21,7 +21,7 @@ NAMED_MAX = 20
 
 
 def cut_lineage(traced: Lineage, date: DateOf, examinations: Sequence[Examination] = ()) -> ShownLineage:
-    """Return a traced lineage as it stands in reports and drawings, with the links that tests found to its parts."""
+    """Truncate a lineage for reports and drawings, adding node depths and the links that tests found."""
     depths = _depths(traced)
     ordered = sorted(traced.nodes.values(), key=lambda node: (depths[node.digest], node.digest))
     parts = [_part(node, depths[node.digest], date) for node in ordered[:PARTS_MAX]]
@@ -34,13 +34,13 @@ def cut_lineage(traced: Lineage, date: DateOf, examinations: Sequence[Examinatio
         for edge in traced.edges
     ]  # fmt: skip
     links = list(dict.fromkeys(links))
-    kept = [one for one in links if one.source in shown and one.target in shown][:LINKS_MAX]
+    kept = [link for link in links if link.source in shown and link.target in shown][:LINKS_MAX]
     missing = [Missing(fact, None if index < 0 else index) for fact, index in traced.missing]
     root, named = traced.root.hex(), tuple(missing[:MISSING_MAX])
     tested = [
-        TestedLink(one.suspect.digest.hex(), _part(one.reference, 0, date), one.test, one.grade, one.index)
-        for one in list_links(traced, examinations)
-        if one.suspect.digest.hex() in shown
+        TestedLink(test.suspect.digest.hex(), _part(test.reference, 0, date), test.test, test.grade, test.index)
+        for test in list_links(traced, examinations)
+        if test.suspect.digest.hex() in shown
     ]
     by_name = [
         NamedLink(link.kind.value, link.name, link.target.hex(), say(f"lineage.relation.{link.key}"), link.index)
@@ -63,7 +63,7 @@ def _part(node: Node, depth: int, date: DateOf) -> ShownPart:
 
 
 def _depths(traced: Lineage) -> dict[bytes, int]:
-    """Return how far each thing is from the model, by the shortest way."""
+    """Return each node's shortest distance from the model."""
     above: dict[bytes, list[bytes]] = {}
     for edge in traced.edges:
         above.setdefault(edge.target, []).append(edge.source)

@@ -20,54 +20,61 @@ SAID_MAX = 1_000  # characters; the log has all
 
 
 def say_claim(said: Predicate) -> str:
-    """Return it in words, cut where it is long; empty for a predicate whose name says as much."""
+    """Summarise a predicate in a sentence or two; empty if its type name says enough."""
     text = " ".join(part for part in _parts(said) if part)
     return text if len(text) <= SAID_MAX else text[: SAID_MAX - 1] + "…"
 
 
-def _parts(said: Predicate) -> tuple[str, ...]:  # noqa: PLR0911 - one for each predicate
-    match said:
+def _parts(predicate: Predicate) -> tuple[str, ...]:  # noqa: PLR0911 - one for each predicate
+    match predicate:
         case Model():
-            relation = f" ({said.base_model_relation})" if said.base_model_relation else ""
-            origin = say("said.made-from", names=_names(said.base_model) + relation) if said.base_model else ""
-            return say("said.called", name=said.name), origin, _licence(said.license)
+            relation = f" ({predicate.base_model_relation})" if predicate.base_model_relation else ""
+            origin = (
+                say("said.made-from", names=_name_resources(predicate.base_model) + relation)
+                if predicate.base_model
+                else ""
+            )
+            return say("said.called", name=predicate.name), origin, _licence(predicate.license)
         case Release():
-            values = {"placed": said.placed, "purl": said.purl, "version": said.version}
-            return say("said.released", **values), _licence(said.license)
+            values = {"placed": predicate.placed, "purl": predicate.purl, "version": predicate.version}
+            return say("said.released", **values), _licence(predicate.license)
         case Rights():
-            whom = say("said.everybody") if said.assignee is None else said.assignee.name
-            allowed, forbidden = _actions(said.permissions), _actions(said.prohibitions)
+            whom = say("said.everybody") if predicate.assignee is None else predicate.assignee.name
+            allowed, forbidden = _actions(predicate.permissions), _actions(predicate.prohibitions)
             return (
-                say("said.allows", by=said.assigner.name, whom=whom, what=allowed or say("said.nothing")),
+                say("said.allows", by=predicate.assigner.name, whom=whom, what=allowed or say("said.nothing")),
                 say("said.forbids", what=forbidden) if forbidden else "",
-                _licence(said.license),
-                "" if said.valid is None else say("said.valid", days=_days(said.valid)),
+                _licence(predicate.license),
+                "" if predicate.valid is None else say("said.valid", days=_days(predicate.valid)),
             )
         case ApiUsage():
-            volumes = ", ".join(f"{one.amount} {one.unit}" for one in said.volumes)
-            return (say("said.usage", days=_days(said.period), side=said.side, volumes=volumes),)
+            volumes = ", ".join(f"{volume.amount} {volume.unit}" for volume in predicate.volumes)
+            return (say("said.usage", days=_days(predicate.period), side=predicate.side, volumes=volumes),)
         case Finding():
-            pair = {"suspect": _names([said.suspect]), "reference": _names([said.reference])}
-            return (say("said.examined", examiner=said.examiner.name, outcome=said.outcome, **pair),)
+            pair = {
+                "suspect": _name_resources([predicate.suspect]),
+                "reference": _name_resources([predicate.reference]),
+            }
+            return (say("said.examined", examiner=predicate.examiner.name, outcome=predicate.outcome, **pair),)
         case Evaluation():
-            bar = "" if said.passed is None else say("said.bar-met" if said.passed else "said.bar-missed")
-            return say("said.measured", metric=said.metric, value=said.value), bar
+            bar = "" if predicate.passed is None else say("said.bar-met" if predicate.passed else "said.bar-missed")
+            return say("said.measured", metric=predicate.metric, value=predicate.value), bar
         case ContentSummary():
-            sources = ", ".join(dict.fromkeys(source.category for source in said.sources))
-            return (say("said.summary", provider=said.provider.name, sources=sources),)
+            sources = ", ".join(dict.fromkeys(source.category for source in predicate.sources))
+            return (say("said.summary", provider=predicate.provider.name, sources=sources),)
         case TrainingSegment():
-            return (say("said.weights-after", step=said.last_step),)
+            return (say("said.weights-after", step=predicate.last_step),)
         case ValidatorRules():
-            return (say("said.votes", rule=said.times),)
+            return (say("said.votes", rule=predicate.times),)
         case Withdrawal():
-            return (say("said.withdrawn", since=said.since, reason=said.reason),)
+            return (say("said.withdrawn", since=predicate.since, reason=predicate.reason),)
         case _:
             return ()
 
 
 def _actions(rules: Iterable[Rule]) -> str:
     conditional = say("said.on-conditions")
-    return ", ".join(f"{one.action}{f' ({conditional})' if one.constraints or one.duties else ''}" for one in rules)
+    return ", ".join(f"{rule.action}{f' ({conditional})' if rule.constraints or rule.duties else ''}" for rule in rules)
 
 
 def _licence(expression: str | None) -> str:
@@ -80,8 +87,8 @@ def _days(period: Period) -> str:
     return say("said.days", start=period.start, end=period.end)
 
 
-def _names(resources: Iterable[Resource]) -> str:
-    return ", ".join(one.name or one.uri or _digest(one) for one in resources)
+def _name_resources(resources: Iterable[Resource]) -> str:
+    return ", ".join(resource.name or resource.uri or _digest(resource) for resource in resources)
 
 
 def _digest(resource: Resource) -> str:

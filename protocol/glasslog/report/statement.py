@@ -1,4 +1,4 @@
-"""The statement by which an examiner enters a report into the log: the report by digest, and what it came to (G8)."""
+"""Build the attestation that logs an audit report's digest and verdicts (G8)."""
 
 from __future__ import annotations
 
@@ -15,20 +15,20 @@ _Signer: TypeAlias = Literal["known", "unknown", "unable"]
 _Claims: TypeAlias = Literal["consistent", "inconsistent", "unable"]
 _Severity: TypeAlias = Literal["critical", "major", "minor", "note"]
 _Result: TypeAlias = Literal["pass", "fail", "not-applicable", "unable"]
-_TEXT_MAX, _NAME_MAX = 2_000, 255  # of the predicates' texts and names
+_TEXT_MAX, _NAME_MAX = 2_000, 255  # limits of the predicate's text and name fields
 _INDICES_MAX, _NOTE_MAX = 20, 300
 
 
 def make_statement(document: ReportDocument) -> Statement:
-    """Return the statement, ready to be submitted by the examiner.
+    """Return the ``audit-report`` statement for the examiner to submit.
 
     Raises:
-        ValueError: the log has no genesis, or nobody is named as examiner: there is nothing to state.
-        DecodeError: PRED-nn or STMT-nn, the report has what no statement may.
+        ValueError: the log has no genesis, or the report names no examiner.
+        DecodeError: PRED-nn or STMT-nn, a value of the report is not allowed in a statement.
     """
     log = document.log
     if log.origin is None or log.genesis is None or not document.examiner.names:
-        raise ValueError("a statement needs a log with a genesis, and a named examiner")
+        raise ValueError("an audit report can be attested only with a genesis and a named examiner")
     subjects = [Subject("audit report", {"sha256": document.digest})]
     if document.asked.model is not None:
         subjects.append(Subject("model", {TENSORS: bytes.fromhex(document.asked.model)}))
@@ -59,8 +59,8 @@ def make_statement(document: ReportDocument) -> Statement:
 
 
 def _rule(rule: JudgedRule) -> RuleResult:
-    indices = dict.fromkeys(index for one in rule.instances for index in one.indices)
-    notes = "; ".join(one.line for one in rule.instances)
+    indices = dict.fromkeys(index for instance in rule.instances for index in instance.indices)
+    notes = "; ".join(instance.line for instance in rule.instances)
     severity, result = cast("_Severity", rule.severity), cast("_Result", rule.result)
     note, kept = _cut(notes, _NOTE_MAX) if notes else None, tuple(indices)[:_INDICES_MAX]
     return RuleResult(rule=rule.rule, severity=severity, result=result, indices=kept, note=note)

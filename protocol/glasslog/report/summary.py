@@ -1,4 +1,4 @@
-"""The first page: what is answered, how far the record bears it, and what that does not show, in plain sentences."""
+"""Write the report's summary in plain sentences: verdicts, competing claims, attestations and limitations."""
 
 from __future__ import annotations
 
@@ -23,11 +23,11 @@ from glasslog.sentences import say, show_places
 STATED_MAX = 100
 FAILED_MAX = 6  # on the first page; the table has all
 _GAPS_MAX = 2
-_SIGNATURE_RULES = {"AUDIT-13", "AUDIT-16"}  # broken where the checkpoint is not signed as the policy asks for
+_SIGNATURE_RULES = {"AUDIT-13", "AUDIT-16"}  # these fail if the checkpoint's signatures do not satisfy the trust policy
 
 
 def count_others(report: Report) -> str:
-    """Return with how many other copies the log was compared, in words; empty where with none."""
+    """Return the number of other copies that the log was compared with, as a phrase; empty if none."""
     count = len({comparison.second.label for comparison in report.comparisons})
     return say("copies.others", count=count) if count else ""
 
@@ -35,12 +35,12 @@ def count_others(report: Report) -> str:
 def list_stated(
     judgement: Judgement, model: bytes | None, examinations: Iterable[Examination]
 ) -> tuple[tuple[Stated, ...], int]:
-    """Return what is stated about the model, each with its sentence, and how many statements there are."""
+    """Return the first attestations about a model, prepared for display, and their total number."""
     if model is None:
         return (), 0
     found = judgement.claims.about(TENSORS, model)
-    told = {one.index: one.brief for one in examinations}
-    return tuple([_stated(judgement, claim, told.get(claim.index)) for claim in found[:STATED_MAX]]), len(found)
+    briefs = {test.index: test.brief for test in examinations}
+    return tuple([_stated(judgement, claim, briefs.get(claim.index)) for claim in found[:STATED_MAX]]), len(found)
 
 
 def _stated(judgement: Judgement, claim: Claim[Predicate], told: str | None) -> Stated:
@@ -50,18 +50,18 @@ def _stated(judgement: Judgement, claim: Claim[Predicate], told: str | None) -> 
     if judgement.ledger is Verdict.INTACT and at < report.published:
         named = say("what.predicate", predicate=what, index=at)
         sentence = standing_sentence(report, leaf=at, time=claim.time, author=claim.author, said=named)
-    said = say_claim(claim.said) if told is None else told
+    content = say_claim(claim.said) if told is None else told
     for withdrawal in judgement.claims.withdrawing(claim)[:1] if told is None else ():
         since, reason = withdrawal.said.since, withdrawal.said.reason
-        said = say("model.withdrawn", author=claim.author, since=since, reason=reason, told=said or what)
+        content = say("model.withdrawn", author=claim.author, since=since, reason=reason, told=content or what)
     return Stated(
-        at, claim.author, what, said if sentence else "", date.moment, date.basis,
+        at, claim.author, what, content if sentence else "", date.moment, date.basis,
         None if by is None else show_time(by), sentence,
     )  # fmt: skip
 
 
 def tell_standing(judgement: Judgement) -> str:
-    """Return what the log shows at best of everything in it (Q4)."""
+    """Return the sentence on what the log proves about all its attestations (Q4)."""
     report = judgement.report
     if judgement.ledger is not Verdict.INTACT or report.cosigned is None:
         return say("standing.none")
@@ -70,9 +70,9 @@ def tell_standing(judgement: Judgement) -> str:
 
 
 def summarize(judgement: Judgement, assessment: Assessment | None, *, is_linked: bool) -> Summary:
-    """Return the first page; ``assessment`` is of the model that was asked about, if any.
+    """Return the report's first page; ``assessment`` is that of the requested model, if any.
 
-    ``is_linked``: the report tells of a test that links two, and the first page must not accuse by that.
+    If a test links two artifacts (``is_linked``), a caveat is added, so that the link is not read as an accusation.
     """
     answers = (
         VerdictAnswer("ledger", judgement.ledger.value, _ledger_words(judgement), ()),
@@ -82,7 +82,7 @@ def summarize(judgement: Judgement, assessment: Assessment | None, *, is_linked:
     )
     others = count_others(judgement.report)
     history = say("limits.compared", others=others) if others else say("limits.alone")
-    limits = [say(f"limits.{one}") for one in ["link"] * is_linked + ["truth", "omission", "keys", "later"]]
+    limits = [say(f"limits.{limit}") for limit in ["link"] * is_linked + ["truth", "omission", "keys", "later"]]
     summary = Summary(_warning(judgement.report), (), answers, (*limits, history))
     if assessment is None:
         return summary
@@ -90,22 +90,22 @@ def summarize(judgement: Judgement, assessment: Assessment | None, *, is_linked:
 
 
 def _warning(report: Report) -> tuple[str, ...]:
-    """Say that two histories were signed, by whom, and where that is to be seen."""
+    """Return the warning about a fork: who signed both histories, and which copies show it."""
     if not report.culprits:
         return ()
-    first = next(one for one in report.comparisons if one.culprits)
-    said = [say("fork.signed")]
+    first = next(comparison for comparison in report.comparisons if comparison.culprits)
+    sentences = [say("fork.signed")]
     validators, authors = _names(report, are_authors=False), _names(report, are_authors=True)
     if validators:
-        said.append(say("fork.validators", names=validators))
+        sentences.append(say("fork.validators", names=validators))
     if authors:
-        said.append(say("fork.authors", names=authors))
-    return (*said, say("fork.copies", first=first.first.label, second=first.second.label, fact=first.fact))
+        sentences.append(say("fork.authors", names=authors))
+    return (*sentences, say("fork.copies", first=first.first.label, second=first.second.label, fact=first.fact))
 
 
 def _names(report: Report, *, are_authors: bool) -> str:
-    found = [one for one in report.culprits if (one.offence == AUTHOR_FORK) is are_authors]
-    return ", ".join(dict.fromkeys(f"{one.name} ({one.jurisdiction})" for one in found))
+    found = [culprit for culprit in report.culprits if (culprit.offence == AUTHOR_FORK) is are_authors]
+    return ", ".join(dict.fromkeys(f"{culprit.name} ({culprit.jurisdiction})" for culprit in found))
 
 
 def _ledger_words(judgement: Judgement) -> str:
@@ -133,15 +133,15 @@ def _ledger_words(judgement: Judgement) -> str:
 
 
 def _places(finalizers: Iterable[Finalizer]) -> str:
-    return ", ".join(dict.fromkeys(one.jurisdiction for one in finalizers))
+    return ", ".join(dict.fromkeys(finalizer.jurisdiction for finalizer in finalizers))
 
 
 def _signer_words(judgement: Judgement) -> str:
     report = judgement.report
     if judgement.signer is SignerVerdict.KNOWN:
         return say("signer.two-histories" if report.culprits else "signer.known")
-    about = [one for one in judgement.results if one.rule.question is Question.SIGNER]
-    failed = [one.rule.name for one in about if one.outcome is Outcome.FAIL]
+    about = [result for result in judgement.results if result.rule.question is Question.SIGNER]
+    failed = [result.rule.name for result in about if result.outcome is Outcome.FAIL]
     if failed and report.policy_confirms:
         return say("signer.rules", rules=", ".join(failed))
     if report.finalized_by and _SIGNATURE_RULES.isdisjoint(finding.rule for finding in report.findings.kept):
@@ -156,12 +156,12 @@ def _claims_answer(judgement: Judgement, assessment: Assessment | None) -> Verdi
     if judgement.ledger is Verdict.BROKEN or judgement.report.is_partial:
         cause = "split" if judgement.report.is_split else "partial" if judgement.report.is_partial else "broken"
         return VerdictAnswer("claims", word, say(f"claims.{cause}-record"), ())
-    failed = [one for one in judgement.weighing if one.outcome is Outcome.FAIL]
-    points = [_point(one) for one in failed[:FAILED_MAX]]
+    failed = [rule for rule in judgement.weighing if rule.outcome is Outcome.FAIL]
+    points = [_point(rule) for rule in failed[:FAILED_MAX]]
     points += [say("claims.more", count=len(failed) - FAILED_MAX)] if len(failed) > FAILED_MAX else []
     missing = [] if assessment is None else assessment.lineage.missing
     gaps = [say("claims.gap", fact=fact + show_places([at] if at >= 0 else [])) for fact, at in missing[:_GAPS_MAX]]
-    gaps += _tell_undecided(judgement)
+    gaps += _describe_undecided(judgement)
     points += [" ".join(gaps)] if gaps else []
     roots = [f"{root.hex()[:16]}…" for root in judgement.contested[:FAILED_MAX]] if assessment is None else []
     points += [say("claims.contested", roots=", ".join(roots))] if roots else []
@@ -169,7 +169,7 @@ def _claims_answer(judgement: Judgement, assessment: Assessment | None) -> Verdi
     return VerdictAnswer("claims", word, sentence, tuple(points), result)
 
 
-def _tell_undecided(judgement: Judgement) -> list[str]:
+def _describe_undecided(judgement: Judgement) -> list[str]:
     """Name the undetermined rules, grouped by the first model and author that each concerns."""
     groups: dict[tuple[str | None, str | None], list[str]] = {}
     for result in judgement.weighing:
@@ -183,8 +183,8 @@ def _tell_undecided(judgement: Judgement) -> list[str]:
 
 
 def _point(result: Result) -> str:
-    """Say what a broken rule shows, and the first place where."""
-    first = next(one for one in result.kept if one.outcome is Outcome.FAIL)
+    """Explain a failed rule and its first violation."""
+    first = next(instance for instance in result.kept if instance.outcome is Outcome.FAIL)
     others = result.counts[Outcome.FAIL] - 1
     more = f" {say('claims.more-places', count=others)}" if others else ""
     return f"{result.rule.shows} {say('claims.here', fact=first.line + show_places(first.indices[:5]))}{more}"

@@ -1,4 +1,4 @@
-"""The custody rules, a module for each subject. Importing one enters its rules."""
+"""The custody rules, one module per subject. Importing a module registers its rules."""
 
 from glasslog.claims.rules import evaluating, origins, releasing, rights, signing, training
 

@@ -1,4 +1,4 @@
-"""Evaluations: whether bars stood before results, stayed as they were, were opened, answered and met."""
+"""Custody rules for evaluations: thresholds are pre-registered, unchanged, revealed, answered and met."""
 
 from __future__ import annotations
 
@@ -34,12 +34,14 @@ def _sealed_bars(case: Case, author: str | None = None) -> list[Bar]:
     claims = case.claims if author is None else case.claims.by(author)
     if claims.membership is None or (author is None and not any(case.ever(EvaluationBar))):
         return []
-    log = (Logged(one.index, one.author, one.day, claims.statement(one)) for one in claims.every(EvaluationBar))
+    log = (
+        Logged(claim.index, claim.author, claim.day, claims.statement(claim)) for claim in claims.every(EvaluationBar)
+    )
     return list_bars(log, genesis_hash=claims.membership.genesis_hash, today=day_of(claims.now))
 
 
 def is_met(evaluation: Evaluation) -> bool | None:
-    """Whether the stated value meets the stated threshold; None where it states no threshold."""
+    """Return whether the result's value meets its threshold; None if it has no threshold."""
     if evaluation.comparator is None or evaluation.threshold is None:
         return None
     return COMPARE[evaluation.comparator](Decimal(evaluation.value), Decimal(evaluation.threshold))
@@ -52,43 +54,43 @@ def _is_missed(evaluation: Evaluation) -> bool:
 @rule(
     "bar-after-result",
     Severity.CRITICAL,
-    holds="a bar is logged before the result that answers it, and before it was measured",
+    holds="a threshold is logged before its result is measured or logged",
     cites="predicate evaluation-bar, in-toto/attestation PR 575 and PR 587",
-    shows="The bar was set when the result was already stated or measured.",
-    does_not_show="That it was set to suit it.",
+    shows="The threshold was set after the result was logged or measured.",
+    does_not_show="That the threshold was chosen to fit the result.",
 )
 def bar_after_result(case: Case) -> Iterator[Judged]:
-    """Compare log indices, and the stated time of measuring with the time of the bar's height."""
+    """Compare the log indices of threshold and result, and the measurement date with the threshold's date."""
     for evaluation in _list_results(case):
         if evaluation.said.bar is None:
             continue
         bar = _bar_of(case.claims, evaluation)
         if bar is None:
-            yield unable("the bar it answers is not in the log", evaluation.index)
+            yield unable("the result's threshold is not in the log", evaluation.index)
             continue
         measured, at = evaluation.said.measured, (evaluation.index, bar.index)
         if bar.index > evaluation.index:
-            yield failed(f"the bar is at log index {bar.index}, its result at {evaluation.index}", *at)
+            yield failed(f"the threshold was logged at index {bar.index}, after its result at {evaluation.index}", *at)
         elif measured is not None and measured[:10] < bar.day and not _was_sealed(case, bar):
-            yield failed(f"measured on {measured[:10]}, the bar stood on {bar.day}", *at)
+            yield failed(f"measured on {measured[:10]}, but the threshold was logged on {bar.day}", *at)
         else:
             yield passed(*at)
 
 
 def _was_sealed(case: Case, bar: Claim[EvaluationBar]) -> bool:
-    return any(one.opened_at == bar.index for one in _sealed_bars(case, bar.author))
+    return any(sealed.opened_at == bar.index for sealed in _sealed_bars(case, bar.author))
 
 
 @rule(
     "bar-changed",
     Severity.CRITICAL,
-    holds="a result is held against the bar as it was set, and no bar is set twice in two ways",
+    holds="a result uses its threshold as pre-registered, and no threshold is registered twice differently",
     cites="predicate evaluation-bar",
-    shows="What was measured, or what counts as passed, is not what was fixed beforehand.",
+    shows="The metric or the pass criterion differs from the pre-registered one.",
     does_not_show="Why.",
 )
 def bar_changed(case: Case) -> Iterator[Judged]:
-    """Compare each result with its bar member by member, and each author's bars for one thing with one another."""
+    """Compare each result with its threshold field by field, and an author's thresholds for one test with each other."""
     claims = case.claims
     for evaluation in _list_results(case):
         bar = _bar_of(claims, evaluation)
@@ -96,7 +98,7 @@ def bar_changed(case: Case) -> Iterator[Judged]:
             continue
         other = next(_differing(evaluation.said, bar.said), None)
         at = (evaluation.index, bar.index)
-        yield passed(*at) if other is None else failed(f"its {other} is not the bar's", *at)
+        yield passed(*at) if other is None else failed(f"the result's {other} differs from the pre-registered one", *at)
     first: dict[tuple[object, ...], Claim[EvaluationBar]] = {}
     for bar in case.ever(EvaluationBar):
         if bar.said.sealed is not None or bar.digest(TENSORS) is None:
@@ -104,7 +106,11 @@ def bar_changed(case: Case) -> Iterator[Judged]:
         key = (bar.author, bar.digest(TENSORS), bar.said.metric, digest_of(bar.said.dataset, RECORDS))
         before = first.setdefault(key, bar)
         if (before.said.comparator, before.said.threshold) != (bar.said.comparator, bar.said.threshold):
-            yield failed(f"the bar for {bar.said.metric} was set again otherwise", before.index, bar.index)
+            yield failed(
+                f"the threshold for {bar.said.metric} was registered again with a different value",
+                before.index,
+                bar.index,
+            )
 
 
 def _differing(result: Evaluation, bar: EvaluationBar) -> Iterator[str]:
@@ -120,7 +126,7 @@ def _differing(result: Evaluation, bar: EvaluationBar) -> Iterator[str]:
             yield name
     fixed_data, fixed_harness = (bar.dataset and bar.dataset.digest), (bar.harness and bar.harness.digest)
     if fixed_data and result.dataset.digest and not _agree(fixed_data, result.dataset.digest):
-        yield "data set"
+        yield "dataset"
     if fixed_harness and result.harness.digest and not _agree(fixed_harness, result.harness.digest):
         yield "harness"
 
@@ -132,30 +138,30 @@ def _agree(first: Mapping[str, bytes | str], second: Mapping[str, bytes | str]) 
 @rule(
     "seal-mismatch",
     Severity.CRITICAL,
-    holds="an opened bar is what its sealed entry commits to, and an announced one is sealed",
+    holds="a revealed threshold matches its commitment, and an announced commitment has a sealed entry",
     cites="specs/secrecy.md X11",
-    shows="What is shown as the sealed bar is not what was sealed.",
-    does_not_show="What was.",
+    shows="The revealed threshold is not the committed one.",
+    does_not_show="Which threshold was committed.",
 )
 def seal_mismatch(case: Case) -> Iterator[Judged]:
-    """Recompute the commitment of every bar in the clear that says what it opens."""
+    """Recompute the commitment of every threshold that claims to reveal a sealed one."""
     claims = case.claims
     bars = _sealed_bars(case)
     for bar in bars:
-        held = claims.shelf.sealed(bar.author, bar.commitment)
-        if held is None:
-            yield unable(f"no sealed entry of {bar.author} has the commitment that is announced", bar.leaf)
+        sealed_at = claims.shelf.sealed(bar.author, bar.commitment)
+        if sealed_at is None:
+            yield unable(f"no sealed entry of {bar.author} has the announced commitment", bar.leaf)
         else:
-            yield passed(bar.leaf, held)
+            yield passed(bar.leaf, sealed_at)
     opened = {bar.opened_at for bar in bars}
     for claim in case.ever(EvaluationBar):
-        if any(digest_of(one, SEALED) for one in claim.said.evidence):
+        if any(digest_of(evidence, SEALED) for evidence in claim.said.evidence):
             first = claim.index in opened or any(
                 bar.author == claim.author and bar.opened_at is not None and bar.opened_at < claim.index
-                and any(digest_of(one, SEALED) == bar.commitment for one in claim.said.evidence)
+                and any(digest_of(evidence, SEALED) == bar.commitment for evidence in claim.said.evidence)
                 for bar in bars
             )  # fmt: skip
-            fact = "it opens no bar of its author's that was announced before it"
+            fact = "the revealed threshold matches no earlier commitment by its author"
             is_announced = any(bar.author == claim.author for bar in bars)
             yield passed(claim.index) if first else (failed if is_announced else unable)(fact, claim.index)
 
@@ -163,10 +169,10 @@ def seal_mismatch(case: Case) -> Iterator[Judged]:
 @rule(
     "contamination",
     Severity.MAJOR,
-    holds="no model is evaluated on a data set that it was trained on, or that its training data was made from",
+    holds="no model is evaluated on its training data, or on a source of that data",
     cites="predicate evaluation",
-    shows="The result is on data that the model has seen.",
-    does_not_show="That differently committed data sets share no record: record proofs show that.",
+    shows="The model was evaluated on data that it was trained on.",
+    does_not_show="That datasets with different roots share no records: use inclusion proofs for that.",
 )
 def contamination(case: Case) -> Iterator[Judged]:
     """Compare the evaluation's records root with every dataset of the model's lineage.
@@ -178,21 +184,21 @@ def contamination(case: Case) -> Iterator[Judged]:
         subject = next((subject for subject in evaluation.subjects if TENSORS in subject.digest), None)
         model = resolve(claims, evaluation, Model, subject)
         if model.candidates:
-            yield from weigh(model, partial(_judge_candidate, evaluation))
+            yield from weigh(model, partial(_check_candidate, evaluation))
         else:
-            yield from _judge_training(evaluation, evaluation, claims.by(evaluation.author))
+            yield from _check_training(evaluation, evaluation, claims.by(evaluation.author))
     for release in case.every(Release):
         for reference in release.said.evaluations:
             cited = find_cited(claims, release, Evaluation, reference)
             if cited is not None and cited.author != release.author:
-                yield from _judge_training(release, cited, claims.by(release.author))
+                yield from _check_training(release, cited, claims.by(release.author))
 
 
-def _judge_candidate(evaluation: Claim[Evaluation], model: Candidate[Model]) -> Iterator[Judged]:
-    return _judge_training(evaluation, evaluation, model.view)
+def _check_candidate(evaluation: Claim[Evaluation], model: Candidate[Model]) -> Iterator[Judged]:
+    return _check_training(evaluation, evaluation, model.view)
 
 
-def _judge_training(charged: Claim[Predicate], evaluation: Claim[Evaluation], own: Claims) -> Iterator[Judged]:
+def _check_training(charged: Claim[Predicate], evaluation: Claim[Evaluation], own: Claims) -> Iterator[Judged]:
     root, model = digest_of(evaluation.said.dataset, RECORDS), evaluation.digest(TENSORS)
     if root is None or model is None:
         return
@@ -202,7 +208,7 @@ def _judge_training(charged: Claim[Predicate], evaluation: Claim[Evaluation], ow
         return
     cited = {(node.digest, view.author) for node, view in lineage.cited}
     at += tuple(sorted(run.index for head, run in lineage.runs.items() if (head, run.author) in cited))
-    fact = f"data set {root.hex()[:16]} was trained on"
+    fact = f"the evaluation dataset {root.hex()[:16]} was used for training"
     if root not in lineage.datasets:
         yield passed(*at)
     elif any(edge.source == root and (edge.target, edge.author) in cited for edge in lineage.edges):
@@ -218,29 +224,33 @@ def _judge_training(charged: Claim[Predicate], evaluation: Claim[Evaluation], ow
 @rule(
     "file-drawer",
     Severity.MAJOR,
-    holds="a bar that is due has a result, and a sealed one that is due is opened",
+    holds="a threshold gets a result by its due date, and a committed threshold is revealed on time",
     cites="specs/secrecy.md X11, predicate evaluation-bar",
-    shows="A sealed bar was opened after its day. A promised result or opening that is missing leaves it undetermined.",
+    shows="A committed threshold was revealed late. A missing result or reveal leaves the rule undetermined.",
     does_not_show="Why.",
 )
 def file_drawer(case: Case) -> Iterator[Judged]:
-    """Judge by the day of the last height."""
+    """Check due dates against the date of the log's last height."""
     claims = case.claims
     today = day_of(claims.now)
     for bar in case.ever(EvaluationBar):
         if bar.said.due is None or bar.said.sealed is not None:
             continue
-        answers = [one.index for one in claims.by(bar.author).mentioning(Evaluation, STATEMENT, bar.id)]
+        answers = [result.index for result in claims.by(bar.author).mentioning(Evaluation, STATEMENT, bar.id)]
         if answers or bar.said.due >= today:
             yield passed(bar.index, *answers[:1])
         else:
             yield unable(f"a result for {bar.said.metric} was due on {bar.said.due}", bar.index)
     for sealed in _sealed_bars(case):
         if sealed.state is BarState.OVERDUE:
-            yield unable(f"a sealed bar to be opened by {sealed.open_by} is not opened", sealed.leaf)
+            yield unable(
+                f"a committed threshold was due to be revealed by {sealed.open_by} and is still hidden", sealed.leaf
+            )
         elif sealed.state is BarState.LATE and sealed.opened_at is not None:
             yield failed(
-                f"a sealed bar to be opened by {sealed.open_by} was opened late", sealed.leaf, sealed.opened_at
+                f"a committed threshold was due to be revealed by {sealed.open_by} and was revealed late",
+                sealed.leaf,
+                sealed.opened_at,
             )
         else:
             yield passed(sealed.leaf)
@@ -249,10 +259,10 @@ def file_drawer(case: Case) -> Iterator[Judged]:
 @rule(
     "released-below-bar",
     Severity.MAJOR,
-    holds="a release stands on results that met their bars",
+    holds="the results that a release cites meet their thresholds",
     cites="predicate release",
-    shows="The model was released although a result it names did not meet its bar, or says it did and did not.",
-    does_not_show="That the release is wrong.",
+    shows="The model was released although a cited result missed its threshold.",
+    does_not_show="That releasing it was wrong.",
 )
 def released_below_bar(case: Case) -> Iterator[Judged]:
     """Compute from value, comparator and threshold whether each named result passed.
@@ -261,21 +271,21 @@ def released_below_bar(case: Case) -> Iterator[Judged]:
     """
     claims = case.claims
     for release in case.ever(Release):
-        for one in release.said.evaluations:
-            found = find_cited(claims.logged, release, Evaluation, one)
+        for reference in release.said.evaluations:
+            found = find_cited(claims.logged, release, Evaluation, reference)
             if found is None or not (_is_missed(found.said) and _bar_of(claims, found)):
                 if not claims.counts(release):
                     continue
-                found = find_cited(claims, release, Evaluation, one)
+                found = find_cited(claims, release, Evaluation, reference)
             if found is None:
-                yield unable("a result it stands on was withdrawn or is not in the log", release.index)
+                yield unable("a result that the release cites was withdrawn or is not in the log", release.index)
                 continue
-            said, at = found.said, (release.index, found.index)
-            if _is_missed(said):
-                word = "is stated as passed and is not" if said.passed else "did not pass"
-                yield failed(f"{said.metric} of {said.value} {word}", *at)
-            elif is_met(said) is None and said.passed is None:
-                yield unable(f"{said.metric} is held against nothing", *at)
+            result, at = found.said, (release.index, found.index)
+            if _is_missed(result):
+                word = "is reported as passed but misses its threshold" if result.passed else "did not pass"
+                yield failed(f"{result.metric} of {result.value} {word}", *at)
+            elif is_met(result) is None and result.passed is None:
+                yield unable(f"the result for {result.metric} has no threshold", *at)
             else:
                 yield passed(*at)
 
@@ -283,22 +293,25 @@ def released_below_bar(case: Case) -> Iterator[Judged]:
 @rule(
     "release-unevaluated",
     Severity.MAJOR,
-    holds="a release names results that it stands on, of these tensors",
+    holds="a release cites evaluations of the released weights",
     cites="predicate release",
-    shows="The model was released on results of other tensors.",
-    does_not_show="That it was not evaluated.",
+    shows="The release cites evaluations of different weights.",
+    does_not_show="That the model was not evaluated.",
 )
 def release_unevaluated(case: Case) -> Iterator[Judged]:
-    """Look for an evaluation of the very tensors that are released."""
+    """Check that the cited evaluations are of exactly the released weights."""
     for release in case.every(Release):
-        named = [find_cited(case.claims, release, Predicate, one) for one in release.said.evaluations]
+        named = [find_cited(case.claims, release, Predicate, reference) for reference in release.said.evaluations]
         root = release.digest(TENSORS)
-        found = [one for one in named if one is not None]
+        found = [claim for claim in named if claim is not None]
         if not release.said.evaluations:
             yield unable("the release names no evaluation", release.index)
         elif len(found) < len(named) or root is None:
-            yield unable("an evaluation it names was withdrawn or is not in the log, or it has no root", release.index)
-        elif any(root not in one.digests(TENSORS) for one in found):
-            yield failed("an evaluation it names is of other tensors", release.index, *(one.index for one in found))
+            yield unable(
+                "a cited evaluation was withdrawn or is not in the log, or the release has no content root",
+                release.index,
+            )
+        elif any(root not in claim.digests(TENSORS) for claim in found):
+            yield failed("a cited evaluation is of different weights", release.index, *(claim.index for claim in found))
         else:
-            yield passed(release.index, *(one.index for one in found))
+            yield passed(release.index, *(claim.index for claim in found))

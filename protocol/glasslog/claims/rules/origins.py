@@ -1,4 +1,4 @@
-"""Origins and references: weights from nowhere, derivations nobody declared, references that lead nowhere."""
+"""Custody rules for provenance: dangling references, weights without an origin, and undeclared derivations."""
 
 from __future__ import annotations
 
@@ -27,13 +27,13 @@ from glasslog.predicates.values import HEAD, RECORDS, STATEMENT, TENSORS
 @rule(
     "dangling-reference",
     Severity.MAJOR,
-    holds="what a statement names by id, head or root is in the log",
+    holds="everything that an attestation references by id, head or root is in the log",
     cites="specs/statements.md V5 and V6",
     shows="It never fails. It is undetermined if an attestation, run, model or dataset that is named is not logged.",
-    does_not_show="That it does not exist.",
+    does_not_show="That the referenced item does not exist.",
 )
 def dangling_reference(case: Case) -> Iterator[Judged]:
-    """Look up every reference. Only its own author can supply the attestation of some content afterwards (Q6)."""
+    """Look up every reference. Only the referring author can supply a missing attestation afterwards (Q6)."""
     claims, is_sound = case.claims, False
     for claim in case.all():
         lost = [mention for mention in list_mentions(claim.said) if mention.names and _is_lost(claims, claim, mention)]
@@ -41,11 +41,11 @@ def dangling_reference(case: Case) -> Iterator[Judged]:
             if any(index > claim.index for index in claims.shelf.about((mention.algorithm, mention.digest))):
                 why = "which had no attestation when this one was logged"
             elif mention.algorithm not in (STATEMENT, HEAD):
-                why = "which has no statement here"
+                why = "which has no attestation in the log"
             elif mention.algorithm == HEAD or claims.is_absent(mention.digest):
                 why = "which is not in the log"
             else:
-                why = "which is no statement of a known type; the others were not searched"
+                why = "which is no attestation of a known type; other types were not searched"
             yield unable(f"{mention.member} names {mention.digest.hex()[:16]}, {why}", claim.index)
         is_sound = is_sound or not (lost or isinstance(claim.said, ValidatorRules | SearchIndex))
     if is_sound:
@@ -71,13 +71,13 @@ def _is_lost(claims: Claims, claim: Claim[Predicate], mention: Mention) -> bool:
 @rule(
     "orphan-weights",
     Severity.MAJOR,
-    holds="released weights come from a run or from another model, by a statement in the log",
+    holds="released weights have an attested training run or base model",
     cites="predicates model, release and training-segment",
     shows="It never fails. It is undetermined if nothing in the log says where the released tensors come from.",
-    does_not_show="That they come from nowhere declared outside it.",
+    does_not_show="That their origin is not documented outside the log.",
 )
 def orphan_weights(case: Case) -> Iterator[Judged]:
-    """Look for a run that gave the tensors, or a model they are declared to be made from."""
+    """Look for a run that produced the released weights, or a declared base model."""
     claims = case.claims
     for release in case.every(Release):
         root = release.digest(TENSORS)
@@ -85,12 +85,15 @@ def orphan_weights(case: Case) -> Iterator[Judged]:
             yield unable("the release states no content root", release.index)
             continue
         model = resolve(claims, release, Model, release.said.model)
-        views = {view.author: view for view in (claims.by(release.author), *(each.view for each in model.candidates))}
+        views = {
+            view.author: view
+            for view in (claims.by(release.author), *(candidate.view for candidate in model.candidates))
+        }
         bases = [
-            each.index for view in views.values() for each in view.of(Model, TENSORS, root) if each.said.base_model
+            claim.index for view in views.values() for claim in view.of(Model, TENSORS, root) if claim.said.base_model
         ]
-        made = [run for view in views.values() for run, _ in list_makers(view, root)]
-        runs = [run.candidates[0].attestations[0].index for run in made]
+        makers = [run for view in views.values() for run, _ in list_makers(view, root)]
+        runs = [run.candidates[0].attestations[0].index for run in makers]
         fact = f"{root.hex()[:16]} is released, and its author states no run or model that it comes from"
         yield passed(release.index, *bases, *runs) if bases or runs else unable(fact, release.index)
 
@@ -98,24 +101,24 @@ def orphan_weights(case: Case) -> Iterator[Judged]:
 @rule(
     "undeclared-derivation",
     Severity.MAJOR,
-    holds="what an examination links is declared as derived, the one from the other or both from a third",
+    holds="two artifacts that a finding links have a declared derivation or a common ancestor",
     cites="predicate finding; specs/findings.md Z8",
     shows="A finding of the grade evidence links two models or two datasets, and the suspect's author declares no"
     " relation.",
-    does_not_show="Which was first, by what right, or that the test is right: how often it errs stands in the finding.",
+    does_not_show="Which came first, whether the use was licensed, or that the test is right: the finding gives its error rate.",
 )
 def undeclared_derivation(case: Case) -> Iterator[Judged]:
-    """Follow both lineages of each linked pair until they meet.
+    """Check that the lineages of each linked pair meet.
 
-    Of graded findings only evidence counts. An ungraded finding counts only against its own author.
+    A graded finding counts only with the grade *evidence*. An ungraded finding counts only against its own author.
     """
     for finding in case.checks(Finding):
         suspect = digest_of(finding.said.suspect, TENSORS) or finding.digest(TENSORS) or b""
         reference = digest_of(finding.said.reference, TENSORS) or b""
         rate = finding.said.null_calibration.false_positive_rate
-        fact = f"{finding.author} links {suspect.hex()[:16]} with {reference.hex()[:16]} (wrong in {rate} of pairs)"
+        fact = f"{finding.author} links {suspect.hex()[:16]} with {reference.hex()[:16]} (false positive rate {rate})"
         pair = Node(PartKind.MODEL, suspect), Node(PartKind.MODEL, reference)
-        for author, judged in _judge_link(case, finding, pair, fact) if finding.said.outcome == "linked" else ():
+        for author, judged in _check_link(case, finding, pair, fact) if finding.said.outcome == "linked" else ():
             if author == finding.author or judged.outcome is Outcome.PASS:
                 yield judged
             else:
@@ -123,24 +126,25 @@ def undeclared_derivation(case: Case) -> Iterator[Judged]:
                     out_of_scope(f"{fact}, in a finding without a grade", *judged.indices), charged=judged.charged
                 )
     for graded in case.checks(GradedFinding):
-        told = examine(case.claims.everyone.logged, graded) if graded.said.outcome == "linked" else None
-        if told is not None and told.grade == "evidence":
+        examined = examine(case.claims.everyone.logged, graded) if graded.said.outcome == "linked" else None
+        if examined is not None and examined.grade == "evidence":
             yield from (
-                judged for _, judged in _judge_link(case, graded, (told.suspect, told.reference), tell_link(told))
+                judged
+                for _, judged in _check_link(case, graded, (examined.suspect, examined.reference), tell_link(examined))
             )
 
 
-def _judge_link(
+def _check_link(
     case: Case, finding: Claim[Predicate], pair: tuple[Node, Node], fact: str
 ) -> Iterator[tuple[str, Judged]]:
-    """Yield, for each author of the suspect, whether its lineage meets the reference's in another of the same kind."""
+    """Yield, for each author of the suspect, whether its lineage shares a node of the same kind with the reference's."""
     (suspect, reference), kind = pair, pair[0].kind
     predicate: type[Model | Dataset] = Model if kind is PartKind.MODEL else Dataset
     everyone = case.claims.everyone
     if not suspect.digest or not reference.digest or reference.kind is not kind:
-        gap = "it links what has no content root and no records root"
+        gap = "the finding does not identify two models or two datasets by their roots"
     elif not everyone.logged.of(predicate, kind.algorithm, suspect.digest):
-        gap = f"suspect {suspect.digest.hex()[:16]} has no statement here"
+        gap = f"suspect {suspect.digest.hex()[:16]} has no attestation in the log"
     else:
         gap = None
     if gap is not None:
@@ -166,15 +170,14 @@ def _list_above(own: Claims, node: Node) -> set[bytes]:
     Severity.MINOR,
     holds="a graded finding claims no more than follows from its own outcome, numbers and rules",
     cites="specs/findings.md Z5",
-    shows="The grade, the bound or the share in a finding is higher than the same statement bears.",
-    does_not_show="Anything of what was examined. It is the examiner's statement that does not fit, so it does not"
-    " weigh against others.",
+    shows="The finding's grade, p-value bound or share is stronger than its own numbers support.",
+    does_not_show="Anything about the examined artifact. The fault is the examiner's and counts against nobody else.",
 )
 def overstated_finding(case: Case) -> Iterator[Judged]:
-    """Work each graded finding out again from its statement."""
+    """Recompute each graded finding from its own numbers."""
     for finding in case.checks(GradedFinding):
         faults = work_out(finding.said).faults
-        fact = f"{finding.author} claims too much. {' '.join(faults)}".rstrip(".")
+        fact = f"{finding.author} overstates its finding. {' '.join(faults)}".rstrip(".")
         suspects = [*case.checked(Model, finding.digest(TENSORS)), *case.checked(Dataset, finding.digest(RECORDS))]
         at = (finding.index, *(claim.index for claim in suspects if case.scope is not None))
         yield failed(fact, *at) if faults else passed(*at)
@@ -183,9 +186,9 @@ def overstated_finding(case: Case) -> Iterator[Judged]:
 @rule(
     "same-tensors-elsewhere",
     Severity.NOTE,
-    holds="no two authors state the same tensors",
+    holds="no two authors attest the same weights",
     cites="specs/weights.md K1, predicate model",
-    shows="It never fails. It is undetermined if several authors entered exactly the same tensors.",
+    shows="It never fails. It is undetermined if several authors attested identical weights.",
     does_not_show="Who had them first outside the log, or that either had no right to.",
 )
 def same_tensors_elsewhere(case: Case) -> Iterator[Judged]:
@@ -202,7 +205,7 @@ def same_tensors_elsewhere(case: Case) -> Iterator[Judged]:
             entries = find_first_entries(everyone, root).values()
             first = next(entry for entry in entries if entry.author in (model.author, *names))
             yield unable(
-                f"the same weights were also entered by {', '.join(names)}; {first.author} entered them first",
+                f"the same weights were also attested by {', '.join(names)}; {first.author} attested them first",
                 *dict.fromkeys((model.index, others[0].index, first.index)),
             )
         else:
@@ -212,13 +215,13 @@ def same_tensors_elsewhere(case: Case) -> Iterator[Judged]:
 @rule(
     "unopened-seals",
     Severity.NOTE,
-    holds="sealed entries are opened",
+    holds="sealed entries are revealed",
     cites="specs/secrecy.md X1 and X11",
-    shows="How many sealed entries of an author nobody can read here.",
-    does_not_show="What they say; a seal is not a fault.",
+    shows="It never fails. It is undetermined if an author has sealed entries that were not revealed.",
+    does_not_show="Their content. Sealing an entry is not a fault.",
 )
 def unopened_seals(case: Case) -> Iterator[Judged]:
-    """Count each author's sealed entries, without those that a statement of the same author opens."""
+    """Count each author's sealed entries that the author has not revealed."""
     if case.scope is not None:
         return
     for _, index, is_open in case.claims.shelf.seals():
@@ -226,19 +229,19 @@ def unopened_seals(case: Case) -> Iterator[Judged]:
             yield passed(index)
     for author, count, first in count_shut(case.claims):
         entries = "1 sealed entry" if count == 1 else f"{count} sealed entries"
-        yield unable(f"not opened: {entries} of {author}", first)
+        yield unable(f"not revealed: {entries} of {author}", first)
 
 
 @rule(
     "unreadable-statement",
     Severity.MINOR,
-    holds="statements of glasslog's types are as their type declares",
+    holds="attestations of glasslog's types match their schema",
     cites="specs/statements.md V2",
-    shows="The statement cannot be judged by any rule.",
-    does_not_show="What was meant.",
+    shows="The attestation is malformed, so no rule can check it.",
+    does_not_show="What its author meant.",
 )
 def unreadable_statement(case: Case) -> Iterator[Judged]:
-    """List what could not be read as its type says."""
+    """List the attestations that do not match their type's schema."""
     for index, why in case.claims.shelf.unreadable() if case.scope is None else ():
         yield failed(why, index)
     if case.scope or len(case.claims):

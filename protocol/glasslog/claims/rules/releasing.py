@@ -1,4 +1,4 @@
-"""Releases and what is declared of them: the run's output, the lineage's compute, the summary of training content."""
+"""Custody rules for releases: the weights, compute and training content summary match the lineage."""
 
 from __future__ import annotations
 
@@ -23,16 +23,16 @@ THRESHOLDS = {
 }
 """FLOP: Commission guidelines C(2025) 5045, paragraph 17, and Regulation (EU) 2024/1689 Article 51(2)."""
 
-_TOLERANCE = 20  # a declared sum may be off by one part in so many: estimates of FLOP are
+_TOLERANCE = 20  # FLOP counts are estimates, so a declared sum may be off by 1/20
 
 
 @rule(
     "output-mismatch",
     Severity.CRITICAL,
-    holds="what is released is what a run it names gave, or was made from that",
+    holds="released weights are the output of each run that the release names, or derived from it",
     cites="specs/custody.md C5, predicates release and training-segment",
-    shows="No segment of the run states these tensors, and its author or the release's attests no derivation of them.",
-    does_not_show="Where they come from. Another number format is another content root: a statement has to say it.",
+    shows="The run did not produce these weights, and neither its author nor the release's attests a derivation.",
+    does_not_show="Where they come from. Converting the dtype changes the content root, so a conversion must be attested.",
 )
 def output_mismatch(case: Case) -> Iterator[Judged]:
     """Look for a derivation of the released tensors from a recorded state of each run (Q15)."""
@@ -42,19 +42,19 @@ def output_mismatch(case: Case) -> Iterator[Judged]:
         for named in release.said.runs:
             run = resolve(claims, release, TrainingRun, named)
             if not run.candidates or root is None:
-                missing = "its content root is" if root is None else "the run it names was withdrawn or is"
+                missing = "the release's content root is" if root is None else "the release's run was withdrawn or is"
                 yield unable(f"{missing} not in the log", release.index)
             else:
-                yield from weigh(run, partial(_judge_output, claims, release, root))
+                yield from weigh(run, partial(_check_output, claims, release, root))
 
 
-def _judge_output(claims: Claims, release: Claim[Release], root: bytes, named: Candidate[TrainingRun]) -> list[Judged]:
-    return [_judge_run(claims, release, root, named.view, run) for run in named.attestations]
+def _check_output(claims: Claims, release: Claim[Release], root: bytes, named: Candidate[TrainingRun]) -> list[Judged]:
+    return [_check_run(claims, release, root, named.view, run) for run in named.attestations]
 
 
-def _judge_run(claims: Claims, release: Claim[Release], root: bytes, view: Claims, run: Claim[TrainingRun]) -> Judged:
+def _check_run(claims: Claims, release: Claim[Release], root: bytes, view: Claims, run: Claim[TrainingRun]) -> Judged:
     segments, outputs = list_segments(view, run), list_outputs(view, run)
-    at = (release.index, run.index, *(one.index for one in segments[-1:]))
+    at = (release.index, run.index, *(segment.index for segment in segments[-1:]))
     path = derives(claims, outputs, root, authors={release.author})
     path = path or derives(view, outputs, root, authors={run.author, release.author})
     if path is not None and not path.doubts and not path.new_parameters:
@@ -63,7 +63,7 @@ def _judge_run(claims: Claims, release: Claim[Release], root: bytes, view: Claim
         why = path.doubts[0] if path.doubts else f"{path.describe_new()} and come from no state of the run"
         return unable(why, *at, *path.indices)
     if not is_closed(segments):
-        return unable("the run is not closed: what it came to is not in the log", *at)
+        return unable("the run is not closed, so its final weights are not in the log", *at)
     if lacks_segments(segments):
         return unable("a segment of the run is not in the log, and may state these tensors", *at)
     if not outputs:
@@ -72,7 +72,7 @@ def _judge_run(claims: Claims, release: Claim[Release], root: bytes, view: Claim
 
 
 def count_flop(claims: Claims, lineage: Lineage) -> tuple[int, list[str]]:
-    """Return the sum of the operations that the cited runs' segments state, and what keeps it from being all."""
+    """Return the total FLOP in the cited runs' segments, and the reasons why that total may be incomplete."""
     total, gaps = 0, [fact for fact, _ in lineage.missing]
     gaps += [f"the compute of the pinned base {pin.base} is not in the log" for pin in lineage.pins]
     limits = {node.digest: view.before for node, view in reversed(lineage.cited) if node.kind is PartKind.RUN}
@@ -80,9 +80,9 @@ def count_flop(claims: Claims, lineage: Lineage) -> tuple[int, list[str]]:
         if head not in limits:
             continue
         segments = list_segments(claims.by(None, limits[head]), run)
-        total += sum(int(one.said.flop) for one in segments if one.said.flop is not None)
-        if not segments or lacks_segments(segments) or any(one.said.flop is None for one in segments):
-            gaps.append(f"run {run.said.name} does not state the operations of every segment")
+        total += sum(int(segment.said.flop) for segment in segments if segment.said.flop is not None)
+        if not segments or lacks_segments(segments) or any(segment.said.flop is None for segment in segments):
+            gaps.append(f"run {run.said.name} does not state the FLOP of every segment")
         elif not is_closed(segments):
             gaps.append(f"run {run.said.name} is not closed")
     return total, gaps
@@ -93,17 +93,17 @@ def count_flop(claims: Claims, lineage: Lineage) -> tuple[int, list[str]]:
     Severity.MAJOR,
     holds="declared training compute is the sum over the lineage, and no threshold is crossed undeclared",
     cites="Regulation (EU) 2024/1689 Articles 51(2) and 53, Annex XI; Commission guidelines C(2025) 5045",
-    shows="The lineage's segments sum up to another number than is declared, or to one past a threshold.",
-    does_not_show="How many operations were carried out: they are stated, as counted or estimated.",
+    shows="The segments in the lineage add up to a different total than declared, or exceed a legal threshold.",
+    does_not_show="How much compute was really used: the numbers are self-reported counts or estimates.",
 )
 def compute_mismatch(case: Case) -> Iterator[Judged]:
-    """Sum up every run of the lineage and compare; a part that already is too much needs no rest."""
+    """Compare the declared compute with the lineage's total. A partial total that is already too high fails."""
     for summary in case.every(ContentSummary):
         for root in summary.digests(TENSORS):
-            yield _judge_compute(case.claims, summary, follow(case.claims.by(summary.author), root))
+            yield _check_compute(case.claims, summary, follow(case.claims.by(summary.author), root))
 
 
-def _judge_compute(claims: Claims, summary: Claim[ContentSummary], lineage: Lineage) -> Judged:
+def _check_compute(claims: Claims, summary: Claim[ContentSummary], lineage: Lineage) -> Judged:
     stated, (total, gaps) = summary.said.compute, count_flop(claims, lineage)
     at = (summary.index, *sorted(run.index for head, run in lineage.runs.items() if lineage.nodes[head].cited))
     declared = 0 if stated is None else int(stated)
@@ -127,13 +127,13 @@ def _judge_compute(claims: Claims, summary: Claim[ContentSummary], lineage: Line
 @rule(
     "summary-mismatch",
     Severity.MAJOR,
-    holds="the summary of training content fits the statements of the data sets that the model was trained on",
+    holds="the training content summary matches the attestations of the training datasets",
     cites="Regulation (EU) 2024/1689 Article 53(1)(d); Commission template C(2025) 8311 of 5 December 2025",
-    shows="Summary and data-set statements cannot both be right.",
-    does_not_show="Which is; or that data which nobody stated was not used.",
+    shows="The summary and the dataset attestations contradict each other.",
+    does_not_show="Which of them is right, or that no undeclared data was used.",
 )
 def summary_mismatch(case: Case) -> Iterator[Judged]:
-    """Compare categories, languages and days with the data sets that are named or in the lineage."""
+    """Compare the summary's categories, languages and dates with the datasets that it lists or the lineage has."""
     for summary in case.every(ContentSummary):
         own, found = case.claims.by(summary.author), list[Judged]()
         for root in summary.digests(TENSORS):
@@ -151,7 +151,7 @@ def summary_mismatch(case: Case) -> Iterator[Judged]:
                 named = resolve(own, summary, Dataset, reference)
                 found += weigh(named, partial(_compare_listed, summary, source))
                 if named.digest is not None and not named.candidates:
-                    fact = f"data set {named.digest.hex()[:16]}, which it names, is not in the log"
+                    fact = f"dataset {named.digest.hex()[:16]}, which the summary lists, is not in the log"
                     found.append(unable(fact, summary.index))
         yield from dict.fromkeys(found)
         if all(judged.outcome is Outcome.NOT_APPLICABLE for judged in found):
@@ -165,18 +165,20 @@ def _compare_listed(summary: Claim[ContentSummary], source: Source, listed: Cand
 def _compare(
     summary: Claim[ContentSummary], source: Source | None, datasets: Iterable[Claim[Dataset]]
 ) -> Iterator[Judged]:
-    """Yield what contradicts the summary in datasets that it lists under ``source``, or that the lineage has."""
-    said = summary.said
+    """Yield the contradictions between a summary and datasets: those listed under ``source``, or else the lineage's."""
+    declared = summary.said
     for dataset in datasets:
         name, at = dataset.said.name, (summary.index, dataset.index)
-        left_out = set(dataset.said.source_category) - {listed.category for listed in said.sources}
+        left_out = set(dataset.said.source_category) - {listed.category for listed in declared.sources}
         if source is None and left_out:
-            yield failed(f"{name} is {', '.join(sorted(left_out))}, which the summary lists nowhere", *at)
+            yield failed(f"{name} is {', '.join(sorted(left_out))}, a category that the summary omits", *at)
         if source is not None and source.category not in dataset.said.source_category:
-            yield failed(f"{name} is listed as {source.category} and is not", *at)
-        unsaid = set(dataset.said.languages) - set(said.languages)
-        if said.languages and unsaid:
-            yield failed(f"{name} is in {', '.join(sorted(unsaid))}, which the summary leaves out", *at)
+            yield failed(f"the summary lists {name} as {source.category}, but the dataset's attestation does not", *at)
+        omitted = set(dataset.said.languages) - set(declared.languages)
+        if declared.languages and omitted:
+            yield failed(f"{name} is in {', '.join(sorted(omitted))}, which the summary omits", *at)
         last = None if dataset.said.collected is None else dataset.said.collected.end
-        if last is not None and said.latest_data is not None and last > said.latest_data:
-            yield failed(f"{name} was collected up to {last}, latest data is {said.latest_data}", *at)
+        if last is not None and declared.latest_data is not None and last > declared.latest_data:
+            yield failed(
+                f"{name} was collected until {last}, but the summary's latest data is {declared.latest_data}", *at
+            )

@@ -1,4 +1,4 @@
-"""Licences, terms and reservations: whether what was done is what somebody had prohibited (Q7)."""
+"""Custody rules for licences, usage terms and text-and-data-mining reservations (Q7)."""
 
 from __future__ import annotations
 
@@ -30,13 +30,11 @@ _MODEL_ACTIONS = {
     "quantized": {"derive"},
     "distilled": {"distil", "derive"},
 }
-_ACCOUNTS_AGREE = Decimal(
-    "0.01"
-)  # how far two sides' counts of one period may lie apart: their clocks cut it otherwise
+_USAGE_TOLERANCE = Decimal("0.01")  # the two parties' clocks cut a period differently
 
 
 def _uses(case: Case) -> Iterator[tuple[Claim[Predicate], type[Model | Dataset], Resource, set[str]]]:
-    """Yield what one statement says was done with what: the statement, what it used, the actions it takes."""
+    """Yield each attested use of a model or dataset: the attestation, the source's type and reference, the actions."""
     for run in case.every(TrainingRun):
         for used in run.said.datasets:
             yield run, Dataset, used, {"train"} if run.said.parent is None else {"train", "finetune"}
@@ -51,7 +49,7 @@ def _uses(case: Case) -> Iterator[tuple[Claim[Predicate], type[Model | Dataset],
 
 
 def _is_party(organisation: Organisation | None, author: str, operator: Organisation | None = None) -> bool:
-    """Whether an organisation is an author of the log, or the one that the author says it acts for."""
+    """Return whether an organisation is the given author, or the operator that the author acts for."""
     if organisation is None:
         return False
     mine = [author] if operator is None else [author, operator.name, operator.domain]
@@ -59,23 +57,23 @@ def _is_party(organisation: Organisation | None, author: str, operator: Organisa
 
 
 def _applies(rights: Claim[Rights], use: Claim[Predicate]) -> bool:
-    """Whether terms are for this user on that day; terms of others and of other times prohibit nothing here."""
-    said, operator = rights.said, use.said.operator if isinstance(use.said, TrainingRun) else None
-    if said.assignee is not None and not _is_party(said.assignee, use.author, operator):
+    """Return whether the terms apply to this user on the day of the use."""
+    terms, operator = rights.said, use.said.operator if isinstance(use.said, TrainingRun) else None
+    if terms.assignee is not None and not _is_party(terms.assignee, use.author, operator):
         return False
-    return said.valid is None or said.valid.start <= use.day <= (said.valid.end or use.day)
+    return terms.valid is None or terms.valid.start <= use.day <= (terms.valid.end or use.day)
 
 
 @rule(
     "licence-forbids",
     Severity.MAJOR,
-    holds="nothing was used for what its terms, as logged by then, prohibit",
+    holds="no model or dataset is used in a way that its logged terms prohibit",
     cites="predicate rights, ODRL 2.2 section 2.6",
-    shows="The user, or the author that it cites for the data or the model, had prohibited a use that is attested.",
+    shows="The attested use had been prohibited by its own author, or by the cited author of the data or model.",
     does_not_show="That the prohibition is lawful, or that no licence outside the log allows it.",
 )
 def licence_forbids(case: Case) -> Iterator[Judged]:
-    """Look for prohibitions in what each run, model and data set was made from, and for agreements that lift them."""
+    """Check the inputs of each run, model and dataset for prohibitions that no contract lifts."""
     claims = case.claims
     find_terms = lru_cache(partial(rights_in, claims.everyone))  # thousands of runs may use one dataset
     for use, kind, reference, actions in _uses(case):
@@ -85,8 +83,8 @@ def licence_forbids(case: Case) -> Iterator[Judged]:
         terms = [found for found in find_terms(ALGORITHMS[kind], source.digest) if _applies(found, use)]
         used = _Use(use, source.digest, actions, terms, claims.by(use.author))
         others = [each for each in source.candidates if each.author != use.author]
-        yield from used.judge_terms(used.own, *(each.view for each in others if source.binds))
-        yield from weigh(source, used.judge_source)
+        yield from used.check_terms(used.own, *(each.view for each in others if source.binds))
+        yield from weigh(source, used.check_source)
         for rights, prohibition in used.list_prohibitions([rights for rights in terms if not used.own.counts(rights)]):
             is_later = rights.index > use.index
             if not any(each.view.counts(rights) for each in others) and (not is_later or rights.said.valid is not None):
@@ -97,7 +95,7 @@ def licence_forbids(case: Case) -> Iterator[Judged]:
 
 @dataclass(frozen=True, slots=True)
 class _Use:
-    """An attestation does ``actions`` with some content. ``terms`` are anybody's that are for this user on that day."""
+    """An attestation's ``actions`` on a model or dataset, with all authors' ``terms`` for this user and day."""
 
     claim: Claim[Predicate]
     digest: bytes
@@ -105,18 +103,21 @@ class _Use:
     terms: list[Claim[Rights]]
     own: Claims
 
-    def judge_source(self, source: Candidate[Model | Dataset]) -> Iterator[Judged]:
-        """Judge by the licence and the terms of one author of what is used."""
+    def check_source(self, source: Candidate[Model | Dataset]) -> Iterator[Judged]:
+        """Check the use against the licence and terms of one author of the source."""
         if source.author != self.claim.author:
-            yield from self.judge_terms(source.view, self.own)
+            yield from self.check_terms(source.view, self.own)
         for work in source.attestations:
             traits = read_traits(work.said.license)
             if "derive" in self.actions and traits is not None and Trait.NO_DERIVATIVES in traits:
-                fact = f"{self.digest.hex()[:16]} is under {work.said.license}, and was changed"
+                fact = f"{self.digest.hex()[:16]} was modified, but {work.said.license} allows no derivatives"
                 yield failed(fact, self.claim.index, work.index)
 
-    def judge_terms(self, view: Claims, *lifting: Claims) -> Iterator[Judged]:
-        """Judge by the prohibitions in one view. An agreement in it, or in the ``lifting`` views, can lift them."""
+    def check_terms(self, view: Claims, *lifting: Claims) -> Iterator[Judged]:
+        """Check the use against the prohibitions in one view.
+
+        A contract in it or in a ``lifting`` view can lift them.
+        """
         terms = [rights for rights in self.terms if any(each.counts(rights) for each in (view, *lifting))]
         for rights, prohibition in self.list_prohibitions(terms):
             what, at = f"{prohibition.action} of {self.digest.hex()[:16]}", (self.claim.index, rights.index)
@@ -126,13 +127,13 @@ class _Use:
                 if rights.said.valid is not None:
                     yield unable(f"{what} was prohibited by terms logged later", *at)
             elif prohibition.constraints:
-                yield unable(f"{what} is prohibited under bounds not known here", *at)
+                yield unable(f"{what} is prohibited under conditions that the log cannot check", *at)
             else:
                 yield failed(f"{what} is prohibited by {rights.said.assigner.name}", *at)
         yield from [passed(self.claim.index, rights.index) for rights in filter(view.counts, terms)][-1:]
 
     def list_prohibitions(self, terms: Sequence[Claim[Rights]]) -> Iterator[tuple[Claim[Rights], Rule]]:
-        """Yield the prohibitions of this use that no agreement among the terms lifts."""
+        """Yield the prohibitions of this use that no contract among the terms lifts."""
         allowed = {
             (rights.said.assigner.name, permission.action)
             for rights in terms
@@ -149,13 +150,13 @@ class _Use:
 @rule(
     "licence-widened",
     Severity.MAJOR,
-    holds="what is made from something keeps the conditions of its licence",
+    holds="a derived work keeps the conditions of its source's licence",
     cites="SPDX 3.0.1 licence expressions; CC BY-NC-SA 4.0 section 3(b); GPL-3.0 section 5",
-    shows="A condition that the source's licence carries on is not in the licence of what was made from it.",
-    does_not_show="That it had to be: exceptions, other grants and local law are outside the log.",
+    shows="The derived work's licence drops a condition that the source's licence passes on.",
+    does_not_show="That the condition applies: exceptions, other grants and local law are outside the log.",
 )
 def licence_widened(case: Case) -> Iterator[Judged]:
-    """Compare the conditions of each derived model, data set and release with those of what it is made from."""
+    """Compare the licence conditions of each derived model, dataset and release with those of its sources."""
     claims = case.claims
     for model in case.every(Model):
         for base in model.said.base_model:
@@ -179,21 +180,25 @@ def _note_pinned(claims: Claims, by: Claim[Predicate], base: Resource | None) ->
         yield out_of_scope(f"the licence of the pinned base {pin} is not in the log and was not compared", by.index)
 
 
-def _compare_licences(made: Claim[Model | Dataset | Release], source: Candidate[Model | Dataset]) -> Iterator[Judged]:
-    licence = made.said.license
+def _compare_licences(
+    derived: Claim[Model | Dataset | Release], source: Candidate[Model | Dataset]
+) -> Iterator[Judged]:
+    licence = derived.said.license
     for origin in source.attestations:
         if origin.said.license is None or licence is None:
-            continue  # licence-unknown says so
+            continue  # reported by licence-unknown
         before, after = read_traits(origin.said.license), read_traits(licence)
-        at = (made.index, origin.index)
+        at = (derived.index, origin.index)
         if origin.said.license == licence:
             yield passed(*at)
         elif before is None or after is None:
             unknown = origin.said.license if before is None else licence
-            yield unable(f"the conditions of {unknown} are not known here", *at)
+            yield unable(f"the conditions of {unknown} are not known to glasslog", *at)
         elif lost := {trait for trait in before - after if trait.carries_on}:
             words = ", ".join(sorted(trait.value for trait in lost))
-            yield failed(f"made from what is under {origin.said.license}, under {licence}: lost {words}", *at)
+            yield failed(
+                f"the source is under {origin.said.license}, but this is under {licence}, which drops: {words}", *at
+            )
         else:
             yield passed(*at)
 
@@ -201,47 +206,47 @@ def _compare_licences(made: Claim[Model | Dataset | Release], source: Candidate[
 @rule(
     "licence-unknown",
     Severity.MINOR,
-    holds="models and data sets say under which licence or terms they are",
+    holds="models and datasets declare a licence or terms",
     cites="predicates model and dataset",
     shows="It never fails. It is undetermined if the attestation says nothing of a licence.",
-    does_not_show="That there is none.",
+    does_not_show="That it has no licence.",
 )
 def licence_unknown(case: Case) -> Iterator[Judged]:
-    """Look for a licence, or named rights, in every statement of a model or a data set."""
+    """Check that every model and dataset attestation has a licence or cites terms."""
     for model in case.every(Model):
         if model.said.license:
             yield passed(model.index)
         elif not is_first_state(case.claims, model):
-            yield unable(f"{model.said.name} has none", model.index)
+            yield unable(f"{model.said.name} declares no licence", model.index)
     for dataset in case.every(Dataset):
         stated = dataset.said.license or dataset.said.rights
-        yield passed(dataset.index) if stated else unable(f"{dataset.said.name} has none", dataset.index)
+        yield passed(dataset.index) if stated else unable(f"{dataset.said.name} declares no licence", dataset.index)
 
 
 @rule(
     "terms-breached",
     Severity.MAJOR,
-    holds="what was used under an agreement stays in its bounds, and both sides' accounts agree",
+    holds="API usage stays within the contract's limits, and both parties report the same volumes",
     cites="predicates rights and api-usage",
-    shows="By a party's own account a bound was passed, or the two accounts of one period differ.",
-    does_not_show="Which account is right, or what was used beyond both.",
+    shows="A party's own report exceeds a limit, or the two reports for one period differ.",
+    does_not_show="Which report is right, or whether there was unreported usage.",
 )
 def terms_breached(case: Case) -> Iterator[Judged]:
-    """Hold each account's volumes against the agreement's bounds, and the two sides' against one another."""
+    """Compare each usage report with the contract's limits, and the two parties' reports with each other."""
     claims = case.claims
     accounts: dict[tuple[int, str, str], list[tuple[str, Decimal, Claim[ApiUsage]]]] = {}
     for usage in case.every(ApiUsage):
         rights = find_cited(claims, usage, Rights, usage.said.agreement)
         if rights is None:
-            yield unable("the agreement it was used under is not in the log", usage.index)
+            yield unable("the contract that the usage report cites is not in the log", usage.index)
             continue
         parties = usage.author == rights.author or any(
             _is_party(each, usage.author) for each in (rights.said.assigner, rights.said.assignee)
         )
         if not parties:
-            yield unable(f"{usage.author} is no party of the agreement by name", usage.index, rights.index)
+            yield unable(f"{usage.author} is not a named party to the contract", usage.index, rights.index)
             continue
-        yield from _judge_account(usage, rights)
+        yield from _check_account(usage, rights)
         days = f"{usage.said.period.start}/{usage.said.period.end}"
         for volume in usage.said.volumes:
             key = (rights.index, days, volume.unit)
@@ -250,21 +255,25 @@ def terms_breached(case: Case) -> Iterator[Judged]:
         yield from _compare_accounts(days, unit, given)
 
 
-def _judge_account(usage: Claim[ApiUsage], rights: Claim[Rights]) -> Iterator[Judged]:
-    said, valid, at = usage.said, rights.said.valid, (usage.index, rights.index)
-    end = said.period.end or said.period.start
-    if valid is not None and (said.period.start < valid.start or (valid.end is not None and end > valid.end)):
-        yield failed(f"used from {said.period.start} to {end}, agreed from {valid.start} to {valid.end or 'on'}", *at)
+def _check_account(usage: Claim[ApiUsage], rights: Claim[Rights]) -> Iterator[Judged]:
+    reported, valid, at = usage.said, rights.said.valid, (usage.index, rights.index)
+    end = reported.period.end or reported.period.start
+    if valid is not None and (reported.period.start < valid.start or (valid.end is not None and end > valid.end)):
+        yield failed(
+            f"used from {reported.period.start} to {end}, but the contract runs from {valid.start} to "
+            f"{valid.end or 'no end date'}",
+            *at,
+        )
     bounds = {bound for each in rights.said.permissions for bound in each.constraints}
-    volumes = {volume.unit: Decimal(volume.amount) for volume in said.volumes}
+    volumes = {volume.unit: Decimal(volume.amount) for volume in reported.volumes}
     for bound in sorted(bounds, key=lambda each: (each.left, each.operator, each.right)):
         amount = volumes.get(bound.left)
         if amount is None:
-            yield unable(f"nothing accounts for {bound.left}, which is bounded", *at)
+            yield unable(f"the contract limits {bound.left}, but the usage report omits it", *at)
         elif COMPARE[bound.operator](amount, Decimal(bound.right)):
             yield passed(*at)
         else:
-            yield failed(f"{amount} {bound.left}, agreed {bound.operator} {bound.right}", *at)
+            yield failed(f"used {amount} {bound.left}, but the contract allows {bound.operator} {bound.right}", *at)
     if not bounds:
         yield passed(*at)
 
@@ -272,7 +281,7 @@ def _judge_account(usage: Claim[ApiUsage], rights: Claim[Rights]) -> Iterator[Ju
 def _compare_accounts(days: str, unit: str, given: list[tuple[str, Decimal, Claim[ApiUsage]]]) -> Iterator[Judged]:
     for place, (side, amount, usage) in enumerate(given):
         for other_side, other, against in given[:place]:
-            if side != other_side and abs(amount - other) > _ACCOUNTS_AGREE * max(abs(amount), abs(other)):
+            if side != other_side and abs(amount - other) > _USAGE_TOLERANCE * max(abs(amount), abs(other)):
                 fact = f"{unit} in {days}: {side} counts {amount}, {other_side} {other} ({against.author})"
                 yield replace(failed(fact, against.index, usage.index), charged=usage.index)
 
@@ -280,13 +289,13 @@ def _compare_accounts(days: str, unit: str, given: list[tuple[str, Decimal, Clai
 @rule(
     "reservation-ignored",
     Severity.MAJOR,
-    holds="crawled data was trained on only after reservations of rights were looked for and kept",
+    holds="crawled data is used for training only after rights reservations were checked and respected",
     cites="Directive (EU) 2019/790 Article 4(3); predicate dataset, reservation",
-    shows="A dataset says that no reservation was found, and its author or the run's had logged one.",
-    does_not_show="That a reservation holds, or that those which were looked for are all there are.",
+    shows="A dataset reports no rights reservation, but its author or the run's author had logged one.",
+    does_not_show="That a reservation is legally valid, or that the search for reservations was complete.",
 )
 def reservation_ignored(case: Case) -> Iterator[Judged]:
-    """Read what each data set that a run declares says of reservations, and prohibitions of mining in its sources."""
+    """Check each crawled training dataset's reservation status against logged prohibitions of mining its sources."""
     claims = case.claims
     reserved: dict[str | None, list[Claim[Rights]]] = {}
     for rights in claims.everyone.every(Rights) if any(case.every(TrainingRun)) else ():
@@ -294,10 +303,10 @@ def reservation_ignored(case: Case) -> Iterator[Judged]:
             reserved.setdefault(target.uri, []).append(rights)
     for run in case.every(TrainingRun):
         for reference in run.said.datasets:
-            yield from weigh(resolve(claims, run, Dataset, reference), partial(_judge_reservation, run, reserved))
+            yield from weigh(resolve(claims, run, Dataset, reference), partial(_check_reservation, run, reserved))
 
 
-def _judge_reservation(
+def _check_reservation(
     run: Claim[TrainingRun], reserved: Mapping[str | None, list[Claim[Rights]]], source: Candidate[Dataset]
 ) -> Iterator[Judged]:
     dataset = source.attestations[0]
@@ -305,12 +314,16 @@ def _judge_reservation(
         return
     state, at = dataset.said.reservation, (run.index, dataset.index)
     if state is None or state.reserved == "not-checked":
-        why = "says nothing of reservations" if state is None else "says that nobody looked for reservations"
-        yield unable(f"data set {dataset.said.name} {why}", *at)
+        why = (
+            "does not say whether rights reservations were checked"
+            if state is None
+            else "was not checked for rights reservations"
+        )
+        yield unable(f"dataset {dataset.said.name} {why}", *at)
         return
     uris = [each.uri for each in dataset.said.sources if each.uri is not None and state.reserved == "none-found"]
     for rights in (rights for uri in uris for rights in reserved.get(uri, ()) if rights.index < run.index):
-        fact = f"{rights.said.assigner.name} had reserved mining of a source"
+        fact = f"{rights.said.assigner.name} had prohibited mining one of the dataset's sources"
         if rights.author in (run.author, dataset.author):
             yield failed(fact, *at, rights.index)
             return

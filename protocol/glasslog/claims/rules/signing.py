@@ -1,4 +1,4 @@
-"""Who signed: forks, strangers, two histories, and keys in other hands."""
+"""Custody rules for signers: equivocation, unadmitted authors, split views and compromised keys."""
 
 from __future__ import annotations
 
@@ -21,22 +21,22 @@ from glasslog.predicates.keys import CompromiseNotice
     "author-fork",
     Severity.CRITICAL,
     question=Question.LEDGER,
-    holds="no author signed two blocks with one number",
+    holds="no author signs two blocks with the same number",
     cites="specs/log.md L6, specs/agreement.md A14",
-    shows="The holder of the author's key told two histories of what it stated.",
-    does_not_show="Which of the two was meant, or that the key was in its owner's hands.",
+    shows="The author's key signed two conflicting histories of its attestations.",
+    does_not_show="Which history was intended, or that the owner controlled the key.",
 )
 def author_fork(case: Case) -> Iterator[Judged]:
-    """Judge by evidence entered into the ledger, and by other replicas: of both kinds the signatures were verified."""
+    """Report equivocations from evidence in the log and from compared copies. The audit verified both signatures."""
     forks: dict[str, tuple[int, ...]] = {}
-    for one in case.report.convicted:
-        if one.fault == AUTHOR_FORK:
-            forks[one.accused] = (one.index,)
+    for proof in case.report.convicted:
+        if proof.fault == AUTHOR_FORK:
+            forks[proof.accused] = (proof.index,)
     for culprit in collect_culprits(case.report.comparisons):
         if culprit.offence == AUTHOR_FORK:
             forks.setdefault(culprit.name, ())
     for name, indices in forks.items():
-        yield failed(f"{name} signed two blocks with one number", *indices)
+        yield failed(f"{name} signed two blocks with the same number", *indices)
     if not forks and case.report.blocks:
         yield passed()
 
@@ -47,14 +47,14 @@ def author_fork(case: Case) -> Iterator[Judged]:
     question=Question.SIGNER,
     holds="every block is signed by a key of an admitted author",
     cites="specs/log.md L6",
-    shows="These entries are of nobody whom the network admitted.",
+    shows="These entries were not signed by an admitted author.",
     does_not_show="Who signed them.",
 )
 def author_unadmitted(case: Case) -> Iterator[Judged]:
-    """Judge by the audit's findings about headers."""
-    found = [one for one in case.report.findings.kept if one.rule == "AUDIT-06"]
-    for one in found:
-        yield failed(one.fact, *(() if one.leaf is None else (one.leaf,)))
+    """Report the audit's findings about block header signatures."""
+    found = [finding for finding in case.report.findings.kept if finding.rule == "AUDIT-06"]
+    for finding in found:
+        yield failed(finding.fact, *(() if finding.leaf is None else (finding.leaf,)))
     if not found and case.report.blocks:
         yield passed()
 
@@ -63,15 +63,15 @@ def author_unadmitted(case: Case) -> Iterator[Judged]:
     "split-view",
     Severity.CRITICAL,
     question=Question.LEDGER,
-    holds="nobody else was shown another history",
-    cites="specs/auditing.md, Two histories",
-    shows="Two histories of one log were finalized.",
-    does_not_show="Which stands.",
+    holds="all copies of the log show the same history",
+    cites="specs/auditing.md",
+    shows="Two conflicting histories of the log were finalized.",
+    does_not_show="Which history is the valid one.",
 )
 def split_view(case: Case) -> Iterator[Judged]:
-    """Judge by the comparisons that were asked for: one replica alone cannot show it."""
+    """Report forks between the compared copies of the log. A single copy cannot reveal a split view."""
     if not case.report.comparisons:
-        yield unable("it was compared with no other replica")
+        yield unable("the check was skipped: no second copy of the log was given")
     for comparison in case.report.comparisons:
         if comparison.contradicts:
             leaf = comparison.differing_leaf
@@ -84,15 +84,16 @@ def split_view(case: Case) -> Iterator[Judged]:
     "signed-after-compromise",
     Severity.MAJOR,
     question=Question.SIGNER,
-    holds="nothing is relied on that a key signed after it may have been in other hands",
+    holds="no attestation is signed with a key after its reported compromise",
     cites="specs/statements.md V8, predicate compromise-notice",
-    shows="The entry was signed when its author, or another member, no longer stands by the key.",
+    shows="The entry was signed after its author, or other members, reported the key as compromised.",
     does_not_show="That the entry is false, or who signed it.",
 )
 def signed_after_compromise(case: Case) -> Iterator[Judged]:
-    """Judge every statement of an author whose block key a notice is about.
+    """Check the attestations of each author whose block key has a compromise notice.
 
-    The owner's notice counts alone, others' from f + 1 members on: fewer could doubt any key at will (T1, Q6).
+    The owner's notice counts by itself. Others' count only from f + 1 members, since fewer could discredit any key (T1,
+    Q6).
     """
     membership = case.claims.membership
     if membership is None:
@@ -107,18 +108,18 @@ def signed_after_compromise(case: Case) -> Iterator[Judged]:
         if notice.said.use != "blocks":
             continue
         if owner is None:
-            yield unable("the notice is about a key that is no member's", notice.index)
+            yield unable("the compromise notice is about a key that belongs to no member", notice.index)
             continue
         believed = notice.author == owner or len(doubters[key]) >= least
         for claim in _signed_by(case.claims, owner, key):
             late = notice.said.covers(claim.number, show_time(claim.time))
-            fact = f"entry {claim.number} of {owner} is after what {notice.author} says the key is trusted for"
+            fact = f"entry {claim.number} of {owner} was signed after the key compromise that {notice.author} reported"
             late_as = failed if believed else unable
             yield late_as(fact, claim.index, notice.index) if late else passed(claim.index, notice.index)
 
 
 def _signed_by(claims: Claims, owner: str, fingerprint: bytes | None) -> Iterator[Claim[Predicate]]:
-    """Yield what an author stated, but for notices, in the epochs in which this was its key."""
+    """Yield an author's attestations, except compromise notices, from the epochs in which it used this key."""
     for claim in claims.all():
         if claim.author == owner and not isinstance(claim.said, CompromiseNotice):
             signer = tenure_at(claims.tenures, claim.index).members.author_key(owner)
@@ -127,7 +128,7 @@ def _signed_by(claims: Claims, owner: str, fingerprint: bytes | None) -> Iterato
 
 
 def _owner(tenures: Tenures, fingerprint: bytes | None) -> str | None:
-    """Return whose key it is, or was in some epoch."""
+    """Return the member that had this author key in any epoch."""
     members = (member for tenure in tenures for member in tenure.members.members)
     return next((member.name for member in members if _is_of(member.author_key, fingerprint)), None)
 

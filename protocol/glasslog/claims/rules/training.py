@@ -1,4 +1,4 @@
-"""Trainings: where they began, whether they go on without a break, on what, and whether a replay agrees."""
+"""Custody rules for training runs: initial weights, segment continuity, declared data and replays."""
 
 from __future__ import annotations
 
@@ -24,10 +24,10 @@ from glasslog.predicates.values import HEAD, ORDER, RECORDS, TENSORS, Resource
 @rule(
     "parent-mismatch",
     Severity.CRITICAL,
-    holds="a run that continues a model begins with that model's tensors, or with a checked derivation of them",
+    holds="a run that continues a model starts from that model's weights, or from a checked derivation of them",
     cites="specs/custody.md C1, predicate training-run",
-    shows="The first parameters are not those of the named parent, and the run's author attests no derivation.",
-    does_not_show="What they are.",
+    shows="The initial weights are not those of the named parent, and the run's author attests no derivation.",
+    does_not_show="Where the initial weights come from.",
 )
 def parent_mismatch(case: Case) -> Iterator[Judged]:
     """Look for a checked derivation of the initial weights from the parent (Q15)."""
@@ -39,11 +39,11 @@ def parent_mismatch(case: Case) -> Iterator[Judged]:
             missing = "its parent's content root" if parent is None else "its initial weights"
             yield unable(f"the run does not state {missing}", run.index)
         elif (path := derive_start(case.claims, run)) is None:
-            yield failed(f"the run begins with {first.hex()[:16]}, its parent is {parent.hex()[:16]}", run.index)
+            yield failed(f"the run starts from {first.hex()[:16]}, but its parent is {parent.hex()[:16]}", run.index)
         elif path.doubts:
             yield unable(path.doubts[0], run.index)
         elif 2 * path.new_parameters > (path.parameters or 0):
-            yield unable(f"the initial weights may be mostly not the parent's: {path.describe_new()}", run.index)
+            yield unable(f"most initial weights may not come from the parent: {path.describe_new()}", run.index)
         else:
             note = f"“{run.said.name}” starts from a derivation of its parent: {path.describe_new()}"
             yield passed(run.index, note=note if path.new_parameters else "")
@@ -52,13 +52,13 @@ def parent_mismatch(case: Case) -> Iterator[Judged]:
 @rule(
     "step-gap",
     Severity.CRITICAL,
-    holds="a run's segments follow one another from its start to its close, and no update is missing",
+    holds="a run's segments are consecutive from start to close, and no update is missing",
     cites="specs/custody.md C4 to C6",
     shows="The run's segments contradict each other. Missing segments and lost updates leave it undetermined.",
     does_not_show="What happened in between.",
 )
 def step_gap(case: Case) -> Iterator[Judged]:
-    """Join each run's segments by number, head and step, and read the seams they declare."""
+    """Check that each run's segments chain by number, head and step, allowing for declared resumes and rollbacks."""
     for run in case.every(TrainingRun):
         segments = list_segments(case.claims, run)
         at = (run.index, *(segment.index for segment in segments[-1:]))
@@ -76,36 +76,41 @@ def find_break(run: Claim[TrainingRun], segments: Sequence[Claim[TrainingSegment
     number, head, step = 0, run.digest(HEAD), 0
     gaps: list[Judged] = []
     for segment in segments:
-        said, at = segment.said, (run.index, segment.index)
-        lost = next((seam for seam in said.seams if seam.kind == "gap"), None)
-        if said.number == number:
-            return failed(f"there are two segments {number} that differ", *at)
-        if said.number != number + 1:
-            gaps.append(unable(f"segment {number + 1} is not in the log, and segment {said.number} is", *at))
-        elif digest_of(said.previous_head, HEAD) != head:
-            return failed(f"segment {said.number} does not go on from the head before it", *at)
+        current, at = segment.said, (run.index, segment.index)
+        lost = next((seam for seam in current.seams if seam.kind == "gap"), None)
+        if current.number == number:
+            return failed(f"the run has two different segments with number {number}", *at)
+        if current.number != number + 1:
+            gaps.append(unable(f"segment {number + 1} is not in the log, but segment {current.number} is", *at))
+        elif digest_of(current.previous_head, HEAD) != head:
+            return failed(f"segment {current.number} does not continue the previous segment's hash chain", *at)
         elif lost is not None:
             gaps.append(
-                unable(f"segment {said.number} declares {lost.lost} updates before step {lost.step} as lost", *at)
+                unable(f"segment {current.number} declares {lost.lost} updates before step {lost.step} as lost", *at)
             )
-        elif said.first_step > step + 1:
-            return failed(f"segment {said.number} begins at step {said.first_step}, after step {step}", *at)
-        elif said.first_step <= step and said.records and not said.seams and said.last_step > step:
-            return failed(f"segment {said.number} takes step {said.first_step} again and does not say so", *at)
-        number, head, step = said.number, digest_of(said.head, HEAD), said.last_step
+        elif current.first_step > step + 1:
+            return failed(
+                f"segment {current.number} begins at step {current.first_step}, but the previous one ended at step {step}",
+                *at,
+            )
+        elif current.first_step <= step and current.records and not current.seams and current.last_step > step:
+            return failed(
+                f"segment {current.number} repeats step {current.first_step} without declaring a rollback", *at
+            )
+        number, head, step = current.number, digest_of(current.head, HEAD), current.last_step
     return gaps[0] if gaps else None
 
 
 @rule(
     "undeclared-data",
     Severity.CRITICAL,
-    holds="the order of data that a run committed to is of data sets that it declares",
+    holds="a run's committed data order belongs to a dataset that it declares",
     cites="specs/custody.md C1, specs/datasets.md D7",
-    shows="The run committed to going through a data set that it does not declare.",
-    does_not_show="What a run trained on that committed to a sampler's digest: that takes its journal.",
+    shows="The run committed to training on a dataset that it does not declare.",
+    does_not_show="The data of a run that committed only to a sampler's digest: that needs its journal.",
 )
 def undeclared_data(case: Case) -> Iterator[Judged]:
-    """Compare the committed order, and the data sets among the dependencies, with what is declared."""
+    """Compare a run's committed data order and its dataset dependencies with its declared datasets."""
     claims = case.claims
     by_order: dict[tuple[str, bytes | None], Claim[Dataset]] | None = None
     for run in case.every(TrainingRun):
@@ -114,15 +119,15 @@ def undeclared_data(case: Case) -> Iterator[Judged]:
         roots = {found.digest for found in declared}
         hidden = [
             root
-            for one in run.said.build_definition.resolved_dependencies
-            if (root := digest_of(one, RECORDS)) is not None and root not in roots
+            for dependency in run.said.build_definition.resolved_dependencies
+            if (root := digest_of(dependency, RECORDS)) is not None and root not in roots
         ]
         order = digest_of(run.said.data_order, ORDER) or digest_of(run.said.data_order, "sha256")
         at = (run.index, *(found.candidates[0].attestations[0].index for found in declared if found.binds))
         if hidden:
-            yield failed(f"data set {hidden[0].hex()[:16]} is among its dependencies and not declared", *at)
+            yield failed(f"dataset {hidden[0].hex()[:16]} is a dependency of the run but is not declared", *at)
         elif order is None:
-            yield unable("it committed to no order of its data, which would show what it went through", *at)
+            yield unable("the run did not commit to a data order, so its training data cannot be checked", *at)
         elif any(digest_of(dataset.said.order_root, ORDER) == order for dataset in datasets):
             yield passed(*at)
         else:
@@ -130,9 +135,13 @@ def undeclared_data(case: Case) -> Iterator[Judged]:
                 by_order = {(own.author, digest_of(own.said.order_root, ORDER)): own for own in claims.every(Dataset)}
             other = by_order.get((run.author, order))
             if other is None:
-                yield unable("its data order is of no data set here: its journal would show what it trained on", *at)
+                yield unable(
+                    "the run's data order matches no dataset in the log; checking it needs the run's journal", *at
+                )
             elif roots.isdisjoint(other.digests(RECORDS)):
-                yield failed("its data order is that of a data set that it does not declare", run.index, other.index)
+                yield failed(
+                    "the run's data order belongs to a dataset that it does not declare", run.index, other.index
+                )
             else:
                 yield passed(*at)
 
@@ -140,25 +149,25 @@ def undeclared_data(case: Case) -> Iterator[Judged]:
 @rule(
     "replay-diverged",
     Severity.CRITICAL,
-    holds="no segment that was carried out again came out otherwise",
+    holds="every replayed segment reproduces its committed result",
     cites="specs/custody.md C10, predicate replay",
     shows="An examiner claims that a segment was not computed as it was committed.",
-    does_not_show="Why: another environment diverges too.",
+    does_not_show="The cause: a different environment also makes a replay diverge.",
 )
 def replay_diverged(case: Case) -> Iterator[Judged]:
-    """Read the outcomes of all replays, whoever's. They are charged to the run."""
+    """Check the outcomes of all authors' replays, and attribute them to the replayed run."""
     for replay in case.checks(Replay):
-        worst = [one.outcome for one in replay.said.sampled] + [replay.said.outcome]
-        where = [str(one.diverged_at) for one in replay.said.sampled if one.diverged_at is not None]
+        worst = [segment.outcome for segment in replay.said.sampled] + [replay.said.outcome]
+        where = [str(segment.diverged_at) for segment in replay.said.sampled if segment.diverged_at is not None]
         for run in _list_replayed(case, replay):
             at = (replay.index, run.index)
             if "diverged" in worst:
                 place = f" at step {where[0]}" if where else ""
                 judged = failed(
-                    f"{replay.author} saw it diverge{place}, environment {replay.said.same_environment}", *at
+                    f"the replay by {replay.author} diverged{place} (environment: {replay.said.same_environment})", *at
                 )
             elif "unable" in worst:
-                judged = unable(f"{replay.author} could not carry out a sampled segment again", *at)
+                judged = unable(f"{replay.author} could not replay a sampled segment", *at)
             else:
                 judged = passed(*at)
             yield replace(judged, charged=run.index)
@@ -172,35 +181,39 @@ def _list_replayed(case: Case, replay: Claim[Replay]) -> list[Claim[TrainingRun]
 @rule(
     "beacon-early",
     Severity.MAJOR,
-    holds="what chose a replay's sample came after the run's last segment",
+    holds="the beacon that chose a replay's sample comes after the run's last segment",
     cites="specs/custody.md C10",
-    shows="Whoever trained could have known which segments would be looked at.",
-    does_not_show="That it did.",
+    shows="The trainer could have known which segments would be replayed.",
+    does_not_show="That the trainer knew.",
 )
 def beacon_early(case: Case) -> Iterator[Judged]:
-    """Find the beacon among the roots of heights, and compare its size with the last segment's index."""
+    """Find the height whose root is the beacon, and check that it comes after the run's last segment."""
     claims, logged = case.claims, case.claims.logged  # a withdrawn segment was still logged after the beacon
     for replay in case.checks(Replay):
         size = claims.size_at(digest_of(replay.said.beacon, "sha256"))
         for run in _list_replayed(case, replay):
             last = max((segment.index for segment in list_segments(logged, run)), default=None)
             if size is None or last is None:
-                missing = "its beacon is the root of no height here" if size is None else "its run has no segment here"
+                missing = (
+                    "the replay's beacon is not a root of this log"
+                    if size is None
+                    else "the replayed run has no segment in the log"
+                )
                 yield unable(missing, replay.index, run.index)
             elif size > last:
                 yield passed(replay.index, last)
             else:
-                fact = f"a replay's beacon is the root at size {size}, the run went on at log index {last}"
+                fact = f"a replay's beacon is the root at size {size}, but the run continued at log index {last}"
                 yield replace(failed(fact, replay.index, last), charged=run.index)
 
 
 @rule(
     "data-committed-late",
     Severity.MAJOR,
-    holds="a data set is committed to before a run on it begins",
+    holds="a dataset is attested before a run trains on it",
     cites="specs/statements.md V9, predicate dataset",
-    shows="The records were fixed only after the run that is said to be on them was stated.",
-    does_not_show="That they were changed in between.",
+    shows="The dataset's records were committed only after the run was attested.",
+    does_not_show="That the records changed in between.",
 )
 def data_committed_late(case: Case) -> Iterator[Judged]:
     """Compare log indices of run and dataset. A corrected attestation keeps the date of the first commitment."""
@@ -209,21 +222,21 @@ def data_committed_late(case: Case) -> Iterator[Judged]:
             if earlier := case.claims.by(None, run.index).logged.of(Dataset, RECORDS, root):
                 yield passed(run.index, earlier[0].index)
             elif later := case.claims.by(run.author).logged.of(Dataset, RECORDS, root):
-                yield failed(f"data set {root.hex()[:16]} was stated after the run", run.index, later[0].index)
+                yield failed(f"dataset {root.hex()[:16]} was attested after the run", run.index, later[0].index)
 
 
 @rule(
     "withdrawn-used",
     Severity.MAJOR,
-    holds="no run begins on a data set or a model that had been withdrawn",
+    holds="no run starts from a withdrawn dataset or model",
     cites="specs/statements.md V8, predicate withdrawal",
-    shows="What the run is on had been withdrawn, by the author that it cites, before the run was stated.",
-    does_not_show="That whoever ran it knew.",
+    shows="The cited author had withdrawn the run's dataset or base model before the run was attested.",
+    does_not_show="That the run's operator knew of the withdrawal.",
 )
 def withdrawn_used(case: Case) -> Iterator[Judged]:
-    """Look for withdrawals, logged before the run, of the attestations that it refers to.
+    """Look for withdrawals of a run's inputs that were logged before the run.
 
-    An error that its author corrected does not count, nor does one of a pinned base, which relies on no attestation.
+    A corrected error does not count. Nor does the withdrawal of a pinned base, because a pin relies on no attestation.
     """
     claims = case.claims
     for run in case.every(TrainingRun):
@@ -237,14 +250,14 @@ def withdrawn_used(case: Case) -> Iterator[Judged]:
             has_errors = found.basis is Basis.NONE
             found = resolve(claims.logged, run, kind, reference) if has_errors else found
             if found.digest is not None:
-                judge = partial(_judge_withdrawals, run, found.digest, began, has_errors=has_errors)
-                yield from list(weigh(found, judge)) or [passed(run.index)]
+                check = partial(_check_withdrawals, run, found.digest, began, has_errors=has_errors)
+                yield from list(weigh(found, check)) or [passed(run.index)]
 
 
-def _judge_withdrawals(
+def _check_withdrawals(
     run: Claim[TrainingRun], digest: bytes, began: int, used: Candidate[Model | Dataset], *, has_errors: bool
 ) -> Iterator[Judged]:
-    """Fail if the author had withdrawn each of the attestations that are meant, or each of its releases."""
+    """Fail if the source's author had withdrawn all the referenced attestations, or all its releases of the source."""
     view = used.view.by(used.author, began)
     groups: tuple[Sequence[Claim[Predicate]], ...] = (used.attestations, view.of(Release, TENSORS, digest))
     for group in groups:
