@@ -1,8 +1,7 @@
-"""Attestation blocks: an author's entries in order, and the signed header that closes them (specs/log.md).
+"""Attestation blocks: a batch of one author's entries and the header that signs them (specs/log.md).
 
-``verify_header`` and ``verify_body`` decide whether bytes from outside are a block; they are the hot path of every
-node. What they do not know is the ledger: whether the block follows the author's last one, and whether quotas hold, is
-``ledger``'s.
+``verify_header`` and ``verify_body`` validate untrusted blocks, and are the hot path of every node. Checks that need
+the log's state, such as block order and quotas, are in ``ledger``.
 """
 
 from __future__ import annotations
@@ -24,7 +23,7 @@ from glasslog.tiles import join_entries, split_entries
 
 @dataclass(frozen=True, slots=True)
 class Ref:
-    """Names one block of one author: its number, from 1, and the SHA-256 of its header leaf."""
+    """A reference to an author's block: its sequence number, from 1, and the SHA-256 of its header leaf."""
 
     author: str
     seq: int
@@ -33,9 +32,10 @@ class Ref:
 
 @dataclass(frozen=True, slots=True)
 class Header:
-    """What an author signs about a block. ``first`` is the number of its first entry; ``time`` is in milliseconds.
+    """The block header that an author signs.
 
-    ``epoch`` is the one in which the block counts; None in version 1 of the rules, which is that of the first epoch.
+    ``first`` is the number of the block's first entry, and ``time`` is in milliseconds. ``epoch`` is the epoch in which
+    the block is valid; it is None under version 1 of the rules, which the first epoch uses.
     """
 
     genesis_hash: bytes
@@ -59,7 +59,7 @@ class Header:
 
 @dataclass(frozen=True, slots=True)
 class Block:
-    """A whole block. ``entries`` is an entry bundle; ``leaf_hashes`` are 32 bytes for each entry, then the header."""
+    """A complete block. ``entries`` is an entry bundle; ``leaf_hashes`` cover each entry, then the header."""
 
     header: Header
     leaf: bytes
@@ -69,7 +69,7 @@ class Block:
 
     @property
     def ref(self) -> Ref:
-        """The block's name."""
+        """The reference to this block."""
         return Ref(self.header.author, self.header.seq, self.hash)
 
     @property
@@ -79,12 +79,12 @@ class Block:
 
     @property
     def body_bytes(self) -> int:
-        """The block's size in a height: every entry and the header, each behind its uint16 length."""
+        """The block's size for quotas: every entry and the header, each with its uint16 length prefix."""
         return len(self.entries) + 2 + len(self.leaf)
 
 
 def ref_of(header: Header, leaf: bytes) -> Ref:
-    """Return the name of the block whose header leaf this is."""
+    """Return the reference to the block with this header leaf."""
     return Ref(header.author, header.seq, sha256(leaf).digest())
 
 
@@ -97,12 +97,12 @@ def encode_header_leaf(sign1: bytes) -> bytes:
 
 
 def decode_header_leaf(leaf: bytes, rules: Rules | None = None) -> tuple[Header, bytes, bytes]:
-    """Return the header, its payload bytes and its signature. The signature is not checked here.
+    """Return the header, its payload bytes and its unverified signature.
 
-    Without ``rules`` a header of any version is read: for those who only look at what is in a log already.
+    Without ``rules``, a header of any version is accepted, which suits readers of an existing log.
 
     Raises:
-        DecodeError: BLOCK-01 or BLOCK-02, not the leaf of a block header.
+        DecodeError: BLOCK-01 or BLOCK-02 if the leaf is not a block header.
     """
     if len(leaf) > HEADER_LEAF_BYTES_MAX:
         raise DecodeError("BLOCK-01", f"a header of {len(leaf)} bytes, at most {HEADER_LEAF_BYTES_MAX} allowed")
@@ -117,7 +117,7 @@ def decode_header_leaf(leaf: bytes, rules: Rules | None = None) -> tuple[Header,
     except DecodeError as error:
         raise DecodeError("BLOCK-02", f"not a block header: {error}") from error
     if rules is not None and rules != found:
-        fact = f"a block header by version {found.version} of the rules, where version {rules.version} holds"
+        fact = f"the block header uses version {found.version} of the rules, but version {rules.version} applies"
         raise DecodeError("BLOCK-02", fact)
     _check_header(header)
     return header, payload, signature
@@ -138,7 +138,9 @@ def _check_header(header: Header) -> None:
     if header.seq == 0 or not 1 <= header.count <= BLOCK_ENTRIES_MAX or header.first + header.count > codec.INT_MAX:
         raise DecodeError("BLOCK-02", f"block {header.seq} with {header.count} entries from number {header.first}")
     if header.seq == 1 and (header.prev != header.genesis_hash or header.first != 0):
-        raise DecodeError("BLOCK-02", "an author's block 1 begins at entry 0 and names the genesis as its prev")
+        raise DecodeError(
+            "BLOCK-02", "the author's block 1 does not begin at entry 0, or its prev is not the genesis hash"
+        )
 
 
 def verify_header(
@@ -149,14 +151,14 @@ def verify_header(
     verify: Verify,
     term: Term = FIRST_TERM,
 ) -> Header:
-    """Check a header leaf that came from outside, without its entries, and return the header.
+    """Verify an untrusted header leaf, without its entries, and return the header.
 
     ``author_key`` returns the Ed25519 key of an author who is admitted in ``term``, or None.
 
     Raises:
-        DecodeError: BLOCK-01 or BLOCK-02, not the leaf of a block header.
-        AdmissionError: BLOCK-03 another network's; BLOCK-04 nobody admitted wrote it; BLOCK-09 another epoch's.
-        SignatureError: BLOCK-05 the author did not sign it.
+        DecodeError: BLOCK-01 or BLOCK-02 if the leaf is not a block header.
+        AdmissionError: BLOCK-03 for another network; BLOCK-04 for an unknown author; BLOCK-09 for another epoch.
+        SignatureError: BLOCK-05 if the author did not sign the header.
     """
     header, payload, signature = decode_header_leaf(leaf, term.rules)
     if header.genesis_hash != genesis_hash:
@@ -187,13 +189,13 @@ def build_block(  # noqa: PLR0913 - a header has that many fields
     sign: Callable[[bytes], bytes],
     term: Term = FIRST_TERM,
 ) -> Block:
-    """Return the block of ``entries``, which must be the author's, valid, and numbered from ``first`` on.
+    """Build and sign a block of the author's ``entries``, which are numbered from ``first``.
 
-    ``time`` is in milliseconds since 1970; ``sign`` returns the author's Ed25519 signature over a message. Entries
-    are not validated again here: whoever spooled them has done that, and every validator will.
+    ``time`` is in milliseconds since 1970; ``sign`` returns the author's Ed25519 signature over a message. The entries
+    are not validated here: they were on submission, and every validator checks them again.
 
     Raises:
-        ValueError: no entries or more than a block holds, in number or in bytes.
+        ValueError: There are no entries, or they exceed a block's count or size limit.
     """
     body = join_entries(entries)
     hashes = merkle.hash_leaves(entries)
@@ -210,12 +212,12 @@ def build_block(  # noqa: PLR0913 - a header has that many fields
 def verify_body(
     header: Header, header_leaf: bytes, entries: bytes, *, shapes: Shapes = SHAPES, rules: Rules = FIRST
 ) -> Block:
-    """Check the entries that came with a header that is verified already, and return the block.
+    """Verify a block's entries against its already verified header, and return the block.
 
-    ``shapes`` only makes it faster. ``rules`` are those by which the header was verified.
+    ``shapes`` is a cache that affects only speed. ``rules`` are those under which the header was verified.
 
     Raises:
-        DecodeError: BLOCK-01, BLOCK-06, BLOCK-07, TILE-03 or an entry's own code: these are not the block's entries.
+        DecodeError: BLOCK-01, BLOCK-06, BLOCK-07, TILE-03 or an entry's own code if the entries are invalid.
     """
     if len(entries) + 2 + len(header_leaf) > BLOCK_BYTES_MAX:
         raise DecodeError("BLOCK-01", f"a block of over {BLOCK_BYTES_MAX} bytes")

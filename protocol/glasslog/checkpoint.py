@@ -1,9 +1,9 @@
-"""C2SP tlog-checkpoint without extension lines, and the three lines a validator puts under one.
+"""Checkpoints (C2SP tlog-checkpoint, without extension lines) and the validators' signatures on them.
 
-Per validator: its log signature (0x01, under the origin's name), its Ed25519 ``cosignature/v1`` (0x04) and its
-ML-DSA-44 ``subtree/v1`` (0x06), in this order (C2SP tlog-cosignature). The last is for the day a quantum forger
-breaks the others (specs/threat-model.md, T7). A cosignature is irrevocable and never a vote; when one may be made is
-the agreement's business. Times are seconds since 1970.
+Each validator adds three lines, in this order (C2SP tlog-cosignature): its log signature (0x01, under the origin's
+name), its Ed25519 ``cosignature/v1`` (0x04) and its ML-DSA-44 ``subtree/v1`` (0x06). The last one protects against
+quantum attacks on the others (specs/threat-model.md, T7). A cosignature is irrevocable and is never a vote; consensus
+decides when a validator may cosign. Times are seconds since 1970.
 """
 
 from __future__ import annotations
@@ -42,7 +42,7 @@ assert 1 + 2 * (VALIDATORS_MAX - (VALIDATORS_MAX - 1) // 3) <= NOTE_LINES_MAX, "
 
 @dataclass(frozen=True, slots=True)
 class Checkpoint:
-    """A log's name, its size in leaves, and its root at that size."""
+    """A log's origin, its size in leaves, and its Merkle root at that size."""
 
     origin: str
     size: int
@@ -55,14 +55,20 @@ class Checkpoint:
 
     @classmethod
     def parse(cls, text: str) -> Checkpoint:
-        """Return what a note text says.
+        """Parse the text of a checkpoint.
 
-        Raises ``DecodeError``: ``CHECKPOINT-01`` lines, ``CHECKPOINT-02`` origin, ``CHECKPOINT-03`` size,
-        ``CHECKPOINT-04`` root.
+        Args:
+            text: The origin, size and root lines, without signatures.
+
+        Returns:
+            The checkpoint.
+
+        Raises:
+            DecodeError: CHECKPOINT-01 (lines), CHECKPOINT-02 (origin), CHECKPOINT-03 (size) or CHECKPOINT-04 (root).
         """
         lines = text.split("\n")
         if len(lines) != 4 or lines[3]:
-            raise DecodeError("CHECKPOINT-01", f"{len(lines) - 1} lines where origin, size and root are to stand")
+            raise DecodeError("CHECKPOINT-01", f"the checkpoint has {len(lines) - 1} lines, not origin, size and root")
         origin, size, root = lines[0], lines[1], decode_base64(lines[2])
         if not origin or len(origin.encode()) > KEY_NAME_BYTES_MAX:
             raise DecodeError("CHECKPOINT-02", "an origin of no bytes, or of more than 255")
@@ -75,20 +81,29 @@ class Checkpoint:
         return cls(origin, int(size), root)
 
     def verify_leaf(self, index: int, leaf: bytes, path: Sequence[bytes]) -> None:
-        """Check that ``leaf`` is leaf ``index`` of this tree. Raises what ``merkle.verify_inclusion`` raises."""
+        """Verify a leaf's inclusion proof against this checkpoint.
+
+        Args:
+            index: The leaf's index in the log.
+            leaf: The leaf's bytes.
+            path: The sibling hashes, starting at the leaf.
+
+        Raises:
+            ProofError: PROOF-01 to PROOF-03 if the proof does not lead to the root.
+        """
         verify_inclusion(index, self.size, hash_leaf(leaf), path, self.root)
 
 
-# --- what is signed -------------------------------------------------------------------------------
+# --- signed messages ------------------------------------------------------------------------------
 
 
 def cosignature_v1_message(time: int, text: str) -> bytes:
-    """Return what a 0x04 cosignature covers (C2SP tlog-cosignature, "Ed25519 signed message")."""
+    """Return the message that a 0x04 cosignature signs (C2SP tlog-cosignature, "Ed25519 signed message")."""
     return f"cosignature/v1\ntime {time}\n{text}".encode()
 
 
 def subtree_v1_message(cosigner: str, time: int, checkpoint: Checkpoint) -> bytes:
-    """Return what a 0x06 cosignature covers (C2SP tlog-cosignature, "ML-DSA-44 signed message").
+    """Return the message that a 0x06 cosignature signs (C2SP tlog-cosignature, "ML-DSA-44 signed message").
 
     A checkpoint is the subtree ``[0, size)``.
     """
@@ -107,9 +122,9 @@ def subtree_v1_message(cosigner: str, time: int, checkpoint: Checkpoint) -> byte
 
 
 def check_line(key: VerifierKey, text: str, signature: bytes) -> bool:
-    """Tell whether a checkpoint's line of type 0x01, 0x04 or 0x06 holds: the ``SignatureCheck`` of checkpoints.
+    """Return whether a checkpoint signature of type 0x01, 0x04 or 0x06 is valid.
 
-    A 0x06 cosignature of time 0 makes no statement about the largest tree seen, so it does not hold here.
+    A 0x06 cosignature with time 0 says nothing about the largest tree seen, so it is rejected.
     """
     if key.type == TYPE_ED25519:
         return check_ed25519(key, text, signature)
@@ -139,7 +154,7 @@ class Cosigner(NamedTuple):
 
     @classmethod
     def build(cls, origin: str, name: str, *, log: bytes, ed25519: bytes, mldsa44: bytes) -> Cosigner:
-        """Return the cosigner ``name`` (``<member>/<network>``) of a log; ``ValueError`` on keys that cannot be."""
+        """Return the cosigner ``name`` (``<member>/<network>``) of a log; raise ``ValueError`` for invalid keys."""
         return cls(
             VerifierKey.build(origin, TYPE_ED25519, log),
             VerifierKey.build(name, TYPE_COSIGNATURE_V1, ed25519),
@@ -149,7 +164,7 @@ class Cosigner(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class CosignerKeys:
-    """A validator's three private keys. ``sign`` draws randomness for ML-DSA, so only the shell calls it."""
+    """A validator's three private keys. ML-DSA signing uses randomness, so only the I/O layer calls ``sign``."""
 
     name: str
     log: Ed25519Key
@@ -174,14 +189,16 @@ def cosignature_lines(
     """Return a validator's 0x01, 0x04 and 0x06 note lines from its raw signatures; nothing is verified."""
     stamp = time.to_bytes(TIME_BYTES, "big")
     signatures = log, stamp + ed25519, stamp + mldsa44
-    return tuple([NoteLine(key.name, key.key_id, one) for key, one in zip(cosigner, signatures, strict=True)])
+    return tuple(
+        [NoteLine(key.name, key.key_id, signature) for key, signature in zip(cosigner, signatures, strict=True)]
+    )
 
 
 def format_checkpoint(checkpoint: Checkpoint, cosigned: Sequence[Sequence[NoteLine]], *, own: int = 0) -> bytes:
-    """Return the note over ``checkpoint`` with the lines of each validator, given in validator order.
+    """Return the signed checkpoint with each validator's signature lines, given in validator order.
 
-    Stock clients read 100 lines. Above that, all log lines go but that of the validator at ``own`` (any one suffices),
-    then the last validators' lines; a quorum of the largest network still fits.
+    Standard clients read at most 100 lines. Above that, only the validator at ``own`` keeps its log signature (one
+    suffices), and then the last validators are dropped. A quorum of the largest network still fits.
     """
     groups = [tuple(lines) for lines in cosigned]
     if sum(map(len, groups)) > NOTE_LINES_MAX:
@@ -195,14 +212,14 @@ def format_checkpoint(checkpoint: Checkpoint, cosigned: Sequence[Sequence[NoteLi
             break
         lines.extend(group)
     if not lines:
-        raise ValueError("a checkpoint without a signature is not a note")
+        raise ValueError("a signed checkpoint needs at least one signature")
     return Note(checkpoint.text, tuple(lines)).format()
 
 
 def read_note_time(note: bytes) -> int | None:
-    """Return the median of a note's cosignature times, in seconds; None where it is no note, or states none.
+    """Return the median cosignature time of a signed checkpoint, in seconds; None if it is malformed or has none.
 
-    Of a published note it is no earlier and no later than an honest validator's time, so f of them cannot move it.
+    In a published checkpoint the median is between two honest validators' times, so f validators cannot move it.
     """
     try:
         lines = Note.parse(note).lines

@@ -1,10 +1,10 @@
-"""Deterministic CBOR, RFC 8949 section 4.2.1: one value, one byte string, both ways.
+"""Deterministic CBOR (RFC 8949 section 4.2.1): every value has exactly one encoding.
 
-``decode`` is the judge of canonical form: one pass that checks every rule and builds the value. No other CBOR
-library is asked, because one that is laxer in any corner would let two replicas read one leaf differently.
+``decode`` checks canonical form and builds the value in one pass. No CBOR library is used, because any laxness would
+let two replicas read the same leaf differently.
 
-The data model is smaller than CBOR's: integers from -2**63 to 2**64 - 1, finite floats, byte and text strings,
-arrays, maps with integer, text or byte-string keys, false, true, null, and a tag only where a caller names it.
+The data model is a subset of CBOR's: integers from -2**63 to 2**64 - 1, finite floats, byte and text strings, arrays,
+maps with integer, text or byte-string keys, false, true, null, and only the tags that the caller allows.
 """
 
 from __future__ import annotations
@@ -55,13 +55,13 @@ def decode(
     depth_max: int = CBOR_DEPTH_MAX,
     items_max: int | None = None,
 ) -> Value:
-    """Return the value that ``data`` is the one canonical encoding of.
+    """Decode canonical CBOR, rejecting every other encoding.
 
-    ``size_max`` is in bytes and is looked at first; ``depth_max`` counts nested arrays, maps and tags; ``items_max``
-    counts what they hold, keys too, so that a peer cannot make a million objects of a million bytes.
+    ``size_max`` is in bytes and is checked first. ``depth_max`` limits the nesting of arrays, maps and tags.
+    ``items_max`` limits their items, keys included, so that a peer cannot turn a million bytes into a million objects.
 
     Raises:
-        DecodeError: CBOR-01 to CBOR-16, with the rule and the byte offset at which it is broken.
+        DecodeError: CBOR-01 to CBOR-16, with the broken rule and its byte offset.
     """
     if len(data) > size_max:
         raise DecodeError("CBOR-01", f"{len(data)} bytes, at most {size_max} allowed")
@@ -126,7 +126,7 @@ def _read_argument(data: bytes, at: int, info: int) -> tuple[int, int]:
     return argument, after
 
 
-_SHORTEST = (24, 1 << 8, 1 << 16, 1 << 32)  # what 1, 2, 4 and 8 bytes must not be used below
+_SHORTEST = (24, 1 << 8, 1 << 16, 1 << 32)  # the smallest values that need 1, 2, 4 and 8 bytes
 
 
 def _read_negative(_data: bytes, at: int, after: int, argument: int, _depth: int, _rules: _Rules) -> tuple[Value, int]:
@@ -158,7 +158,7 @@ def _read_array(data: bytes, at: int, after: int, argument: int, depth: int, rul
     item: Value
     size = len(data)
     for _ in range(argument):
-        # Most items of messages are small numbers, hashes and signatures: these take no call.
+        # Most items of messages are small numbers, hashes and signatures, so these are read inline.
         initial = data[after] if after < size else 0xFF
         if initial < 24:
             item, after = initial, after + 1
@@ -172,21 +172,21 @@ def _read_array(data: bytes, at: int, after: int, argument: int, depth: int, rul
 
 def _read_map(data: bytes, at: int, after: int, argument: int, depth: int, rules: _Rules) -> tuple[Value, int]:
     _check_container(data, at, after, argument * 2, depth, rules)
-    members: Map = {}
+    fields: Map = {}
     last = b""
     for _ in range(argument):
         start = after
         key, after = _read(data, start, depth + 1, rules)
         if not isinstance(key, str) and (rules.text_keys_only or type(key) not in (int, bytes)):
-            wanted = "text" if rules.text_keys_only else "an integer, text or bytes"
-            raise DecodeError("CBOR-04", f"map key is not {wanted} at byte {start}")
+            expected = "text" if rules.text_keys_only else "an integer, text or bytes"
+            raise DecodeError("CBOR-04", f"map key is not {expected} at byte {start}")
         encoded = data[start:after]
         if encoded <= last:
             fact = "duplicate map key" if encoded == last else "map keys out of order"
             raise DecodeError("CBOR-03", f"{fact} at byte {start}")
         last = encoded
-        members[key], after = _read(data, after, depth + 1, rules)  # type: ignore[index] # narrowed by the check above
-    return members, after
+        fields[key], after = _read(data, after, depth + 1, rules)  # type: ignore[index] # narrowed by the check above
+    return fields, after
 
 
 def _read_tag(data: bytes, at: int, after: int, argument: int, depth: int, rules: _Rules) -> tuple[Value, int]:
@@ -204,7 +204,7 @@ def _check_container(data: bytes, at: int, after: int, items: int, depth: int, r
         raise _cut_short(len(data))
     rules.items_left[0] -= items
     if rules.items_left[0] < 0:
-        raise DecodeError("CBOR-16", f"more items than such data may hold at byte {at}")
+        raise DecodeError("CBOR-16", f"too many items for data of this size at byte {at}")
 
 
 _Reader: TypeAlias = Callable[[bytes, int, int, int, int, _Rules], tuple[Value, int]]
@@ -258,7 +258,7 @@ def encode(value: Value) -> bytes:
 def _write(out: bytearray, value: Value) -> None:
     writer = _WRITERS.get(type(value))
     if writer is None:
-        raise TypeError(f"{type(value).__name__} has no place in the data model")
+        raise TypeError(f"{type(value).__name__} cannot be encoded as CBOR")
     writer(out, value)
 
 
@@ -298,7 +298,7 @@ def _write_map(out: bytearray, value: Map) -> None:
 @lru_cache(1024, typed=True)  # a network's statements share few keys
 def _encode_key(key: object) -> bytes:
     if not isinstance(key, int | str | bytes) or isinstance(key, bool):
-        raise TypeError(f"{type(key).__name__} is no map key in the data model")
+        raise TypeError(f"{type(key).__name__} cannot be a CBOR map key")
     return encode(key)
 
 
@@ -319,7 +319,7 @@ def _write_simple(out: bytearray, value: bool | None) -> None:
     out.append(0xF6 if value is None else 0xF5 if value else 0xF4)
 
 
-_WRITERS: dict[type, Callable[[bytearray, Any], None]] = {  # each takes the type it is filed under
+_WRITERS: dict[type, Callable[[bytearray, Any], None]] = {  # each writer takes the type that is its key
     int: _write_integer,
     bytes: _write_bytes,
     str: _write_text,
@@ -357,7 +357,7 @@ _HEAD_16, _HEAD_32, _HEAD_64 = struct.Struct(">BH"), struct.Struct(">BI"), struc
 
 def _encode_float(value: float) -> bytes:
     if value - value != 0:
-        raise ValueError("NaN and infinities have no place in the data model")
+        raise ValueError("NaN and infinities cannot be encoded")
     for initial, form in ((b"\xf9", ">e"), (b"\xfa", ">f")):
         try:
             packed = struct.pack(form, value)
@@ -374,7 +374,7 @@ _NAME = re.compile(r"[a-z0-9](?:[a-z0-9.-]*[a-z0-9])?")
 
 
 def is_name(text: str) -> bool:
-    """Tell whether ``text`` is a member's or network's name: 1 to 63 of ``a-z 0-9 . -``, none of ``. -`` at an end."""
+    """Return whether ``text`` is a valid member or network name: 1 to 63 of ``a-z0-9.-``, alphanumeric ends."""
     return len(text) <= NAME_BYTES_MAX and _NAME.fullmatch(text) is not None
 
 
@@ -385,9 +385,9 @@ _ITEMS_MIN, _BYTES_PER_ITEM = 1_024, 8  # every message of specs/wire.cddl stays
 
 
 class ArrayReader:
-    """Reads the items of one array in order, each as the type its field has.
+    """A sequential, type-checking reader of a CBOR array.
 
-    Every method raises DecodeError WIRE-01 where the next item is missing or is of another type or size.
+    Every method raises DecodeError WIRE-01 if the next item is missing or has the wrong type or size.
     """
 
     __slots__ = ("_at", "_items", "_what")
@@ -399,12 +399,12 @@ class ArrayReader:
 
     @classmethod
     def parse(cls, data: Bytes, what: str, *, size_max: int, domain: str | None = None) -> ArrayReader:
-        """Return a reader of the array that ``data`` canonically encodes, behind its ``domain`` where it has one.
+        """Decode a canonical CBOR array and return a reader positioned after its ``domain`` string, if it has one.
 
         ``what`` names the array in errors.
 
         Raises:
-            DecodeError: as ``decode``; WIRE-01 where the data is no array, or one of another domain.
+            DecodeError: As ``decode``; WIRE-01 if the data is not an array or has another domain.
         """
         value = decode(data, size_max=size_max, items_max=_ITEMS_MIN + len(data) // _BYTES_PER_ITEM)
         if not isinstance(value, list):
@@ -416,11 +416,11 @@ class ArrayReader:
 
     @property
     def left(self) -> int:
-        """How many items have not been read yet."""
+        """The number of unread items."""
         return len(self._items) - self._at
 
     def value(self, name: str) -> Value:
-        """Return the next item, whatever it is."""
+        """Return the next item, of any type."""
         try:
             value = self._items[self._at]
         except IndexError:
@@ -463,7 +463,7 @@ class ArrayReader:
         return value
 
     def name(self, name: str) -> str:
-        """Return the next item, a text string for which ``is_name`` holds."""
+        """Return the next item, a member or network name."""
         value = self.value(name)
         if not isinstance(value, str) or not is_name(value):
             raise self._wrong(name, "a name of 1 to 63 of a-z 0-9 . -")
@@ -497,5 +497,5 @@ class ArrayReader:
         if self.left:
             raise DecodeError("WIRE-01", f"{self._what} has {self.left} items too many")
 
-    def _wrong(self, name: str, wanted: str) -> DecodeError:
-        return DecodeError("WIRE-01", f"{name} of {self._what} (item {self._at - 1}) is not {wanted}")
+    def _wrong(self, name: str, expected: str) -> DecodeError:
+        return DecodeError("WIRE-01", f"{name} of {self._what} (item {self._at - 1}) is not {expected}")

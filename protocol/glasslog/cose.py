@@ -1,9 +1,9 @@
-"""COSE_Sign1, RFC 9052 section 4.2: our block headers, and just enough of other people's signed statements.
+"""COSE_Sign1 (RFC 9052 section 4.2) for block headers and for third-party SCITT signed statements.
 
-In each version of the rules a header of ours has one shape only: one protected header, an empty unprotected one,
-Ed25519. It is therefore not parsed but rebuilt from its payload and signature and compared. A third party's Signed
-Statement (RFC 9943) is read as deep as admission needs: that the leaf is canonical, with a protected header that names
-an algorithm. Its signature is its readers' business.
+In each version of the rules a block header has one layout: a fixed protected header, an empty unprotected header and an
+Ed25519 signature. So it is validated by rebuilding it from payload and signature. A third party's Signed Statement (RFC
+9943) is checked only for canonical encoding and a protected header that names an algorithm. Its readers verify its
+signature.
 """
 
 from __future__ import annotations
@@ -28,14 +28,14 @@ _BEFORE_SIGNATURE = codec.encode_head(2, SIGNATURE_BYTES)
 
 
 class _Frame(NamedTuple):
-    """What stands before a block header's payload: in its COSE_Sign1, and in what its author signs."""
+    """The bytes that precede a block header's payload, in its COSE_Sign1 and in the signed message."""
 
     in_sign1: bytes
     in_signed: bytes
 
 
 def protected_header(rules: Rules) -> bytes:
-    """Return the one protected header that a block header has."""
+    """Return the fixed protected header of a block header."""
     return codec.encode({_ALG: rules.algorithm, _TYP: HEADER_TYPE})
 
 
@@ -71,10 +71,10 @@ def sign1(payload: bytes, signature: bytes, rules: Rules = FIRST) -> bytes:
 
 
 def parse_sign1(data: bytes, rules: Rules = FIRST) -> tuple[bytes, bytes]:
-    """Return payload and signature of a block header's COSE_Sign1; ``to_be_signed`` gives what was signed.
+    """Return the payload and signature of a block header's COSE_Sign1.
 
     Raises:
-        DecodeError: COSE-01, the data is not byte for byte what ``sign1`` makes of that payload and signature.
+        DecodeError: COSE-01 if the data differs from what ``sign1`` builds from that payload and signature.
     """
     rest = data[len(_FRAMES[rules.version].in_sign1) : -SIGNATURE_BYTES - len(_BEFORE_SIGNATURE)]
     payload = rest[1 if len(rest) < 25 else 2 if len(rest) < 258 else 3 :]
@@ -85,12 +85,12 @@ def parse_sign1(data: bytes, rules: Rules = FIRST) -> tuple[bytes, bytes]:
 
 
 def find_rules(data: bytes) -> Rules | None:
-    """Return the rules whose block headers begin like this COSE_Sign1; None where it begins like no version's."""
+    """Return the version of the rules whose block headers begin like this COSE_Sign1, or None."""
     return next((rules for rules in KNOWN if data.startswith(_FRAMES[rules.version].in_sign1)), None)
 
 
 def is_newer(data: bytes) -> bool:
-    """Say whether this is a block header by an algorithm that no version of the rules has which is known here."""
+    """Return whether this block header uses a signature algorithm that no known version of the rules has."""
     try:
         headers = parse_signed_statement(data).headers
     except DecodeError:
@@ -100,7 +100,7 @@ def is_newer(data: bytes) -> bool:
 
 @dataclass(frozen=True, slots=True)
 class SignedStatement:
-    """A third party's COSE_Sign1, taken apart. ``payload`` is None where it is detached."""
+    """A parsed third-party COSE_Sign1. ``payload`` is None if it is detached."""
 
     protected: bytes
     headers: Map
@@ -109,14 +109,14 @@ class SignedStatement:
 
 
 def parse_signed_statement(data: bytes, *, size_max: int = LEAF_BYTES_MAX) -> SignedStatement:
-    """Take apart a tagged COSE_Sign1 as it may enter the log (RFC 9943; specs/log.md).
+    """Parse a third party's tagged COSE_Sign1 and check that the log may accept it (RFC 9943; specs/log.md).
 
     Raises:
-        DecodeError: CBOR-nn, not canonical; COSE-02 to COSE-05, not a signed statement that the log takes.
+        DecodeError: CBOR-nn if it is not canonical; COSE-02 to COSE-05 if it is not an acceptable signed statement.
     """
     value = codec.decode(data, size_max=size_max, tags=(TAG,))
     if not isinstance(value, Tagged) or not isinstance(value.value, list) or len(value.value) != 4:
-        raise DecodeError("COSE-02", "a signed statement is tag 18 on an array of four")
+        raise DecodeError("COSE-02", "the signed statement is not tag 18 on an array of four items")
     protected, unprotected, payload, signature = value.value
     if unprotected != {} or not isinstance(unprotected, dict):
         raise DecodeError("COSE-03", "the unprotected header of a signed statement is not an empty map")
@@ -124,7 +124,7 @@ def parse_signed_statement(data: bytes, *, size_max: int = LEAF_BYTES_MAX) -> Si
         raise DecodeError("COSE-04", "payload or signature of a signed statement is not a byte string")
     if not isinstance(protected, bytes):
         raise DecodeError("COSE-05", "the protected header of a signed statement is not a byte string")
-    headers = decode_wellformed(protected)  # in the signer's own order, which nobody can change any more
+    headers = decode_wellformed(protected)  # signed as written, so its keys may be in any order
     if not isinstance(headers, dict) or type(headers.get(_ALG)) not in (int, str):
         raise DecodeError("COSE-05", "the protected header of a signed statement names no algorithm")
     return SignedStatement(protected, headers, payload, signature)

@@ -1,9 +1,8 @@
-"""When an entry came into the log, and what that date rests on (specs/times.md, O4 and O5).
+"""Timestamps of log entries, and whether validators guarantee their accuracy (specs/times.md, O4 and O5).
 
-The date is the time at which the height ends. It has a lower bound where a quorum of validators had said in the log, in
-heights before, that they vote by the clock rule: any quorum that voted for the height shares an honest validator with
-these. ``Followers`` knows who said so, from where on, and who took it back. An audit, a node's prover and a search ask
-the same one.
+An entry's date is the time of its height. The date has a lower bound if, at earlier heights, a quorum of validators
+declared in the log that they follow the clock rule (they reject stale proposals): any quorum that voted for the height
+shares an honest validator with that one. ``ClockRuleTracker`` tracks the declarations for audits, proofs and searches.
 """
 
 from __future__ import annotations
@@ -24,19 +23,19 @@ from glasslog.predicates.values import STATEMENT
 from glasslog.predicates.withdrawal import Withdrawal
 from glasslog.statement import decode_statement
 
-DATE_WITHIN_SECONDS = 30  # what the clock rule allows, an honest clock's own error of 5 s included (O3)
+DATE_WITHIN_SECONDS = 30  # the clock rule's tolerance, including 5 s of honest clock error (O3)
 CLAIMED = "claimed by the leader"
-CHANGES_MAX = 256  # of one validator: who says it and takes it back more often follows no more
+CHANGES_MAX = 256  # per validator; after this many declarations and withdrawals it no longer counts
 
 _TYPES = tuple(predicate.type_uri().encode() for predicate in (ValidatorRules, Withdrawal))
 
 
 @dataclass(frozen=True, slots=True)
 class Date:
-    """The time at which the height ends, in milliseconds: under the root, so the same however late a proof is fetched.
+    """The time of an entry's height, in milliseconds. It is under the Merkle root, so every proof gives the same.
 
-    ``is_bounded``: a quorum had said in the log before this height that it votes by the clock rule. Else the leader's
-    word is all there is.
+    ``is_bounded`` is True if a quorum had declared the clock rule before this height. Otherwise the time is only the
+    leader's unverified claim.
     """
 
     time: int
@@ -44,7 +43,7 @@ class Date:
 
     @property
     def basis(self) -> str:
-        """What the date rests on, in words that follow it."""
+        """The date's accuracy, as a phrase to print after it."""
         return f"within {DATE_WITHIN_SECONDS} s" if self.is_bounded else CLAIMED
 
     @property
@@ -53,22 +52,22 @@ class Date:
         return show_time(self.time)
 
     def __str__(self) -> str:
-        """The date for people: the moment, and what it rests on."""
+        """Return the date and its accuracy, for display."""
         return f"{self.moment}, {self.basis}"
 
     def to_value(self) -> dict[str, object]:
-        """Return the members of a JSON object that is about the entry."""
+        """Return the date's fields for an entry's JSON object."""
         return {"date": self.moment, "date_basis": self.basis}
 
 
 DateOf: TypeAlias = Callable[[int, int], Date]
-"""A leaf, and the time of its height in milliseconds, to its date: as an audit's report has it."""
+"""A function from a leaf index and its height's time, in milliseconds, to the leaf's date."""
 
 
 class Said(NamedTuple):
-    """What an entry says of its author's votes: that they go by the clock rule from here on, or (False) no longer.
+    """A validator's declaration that it follows the clock rule or, if ``follows`` is False, its withdrawal.
 
-    ``statement`` is the id of the statement that says so, or that is withdrawn.
+    ``statement`` is the id of the attestation that is made or withdrawn.
     """
 
     author: str
@@ -77,7 +76,7 @@ class Said(NamedTuple):
 
 
 def read_said(leaf: bytes) -> Said | None:
-    """Return what an entry says of its author's votes, None where it is about something else."""
+    """Return the clock-rule declaration or withdrawal in a leaf, or None for any other leaf."""
     if not any(name in leaf for name in _TYPES):
         return None
     try:
@@ -95,62 +94,60 @@ def read_said(leaf: bytes) -> Said | None:
 
 
 class Voting(NamedTuple):
-    """Who votes from here on, and how many of them are a quorum: an epoch has begun."""
+    """The validators of an epoch and their quorum size."""
 
     validators: tuple[str, ...]
     quorum: int
 
 
 def follower_of_clock_rule(leaf: bytes) -> str | None:
-    """Return the author who says in this entry that it votes by the clock rule, None where it says something else."""
-    said = read_said(leaf)
-    return said.author if said is not None and said.follows else None
+    """Return the author who declares the clock rule in this leaf, or None for any other leaf."""
+    declaration = read_said(leaf)
+    return declaration.author if declaration is not None and declaration.follows else None
 
 
 class Followers:
-    """Which of the ``validators`` say that they vote by the clock rule, as a log goes on, and where a quorum does.
+    """A record of which validators follow the clock rule, and in which parts of the log a quorum does.
 
-    It is told of entries in the order of the log, and of epochs. Of a validator that says it more than once the last
-    time counts: who withdraws that statement follows no longer. Who stays a validator need not say it again.
+    Feed it entries and epochs in log order. A validator's last declaration counts, and withdrawing that one ends it. A
+    declaration stays valid across epochs.
     """
 
     def __init__(self, validators: Collection[str], quorum: int) -> None:
         self.quorum = quorum
-        self.changes: list[
-            tuple[int, Said | Voting]
-        ] = []  # all that made a difference: who is told these knows as much
+        self.changes: list[tuple[int, Said | Voting]] = []  # enough to rebuild this state
         self._validators = frozenset(validators)
         self._counts = dict.fromkeys(validators, 0)  # of changes
-        self._standing: dict[str, tuple[int, bytes]] = {}  # by name: the leaf that says so, and its statement's id
-        self._turns: list[int] = []  # leaves after which a quorum follows, does not, does again, and so on
+        self._standing: dict[str, tuple[int, bytes]] = {}  # by validator: leaf index and attestation id
+        self._turns: list[int] = []  # leaves after which a quorum is gained or lost, alternately
 
     def take(self, index: int, leaf: bytes) -> None:
-        """Take the entry at leaf ``index``, whatever it says."""
-        said = read_said(leaf)
-        if said is not None:
-            self.add(index, said)
+        """Process the leaf at ``index``, which may be of any kind."""
+        declaration = read_said(leaf)
+        if declaration is not None:
+            self.add(index, declaration)
 
-    def add(self, index: int, said: Said | Voting) -> None:
-        """Take what an entry says, or who votes; it holds for heights that begin above leaf ``index``.
+    def add(self, index: int, declaration: Said | Voting) -> None:
+        """Record a declaration or a new validator set, effective for heights that begin after leaf ``index``.
 
-        Where that is the leaf that ends the height instead of the entry's own, ``is_bounded`` can be asked of any leaf.
+        If ``index`` is the height-end leaf instead of the entry's own, ``is_bounded`` works for any leaf.
         """
-        if isinstance(said, Voting):
-            self.changes.append((index, said))
-            self.quorum, self._validators = said.quorum, frozenset(said.validators)
-            self._counts = dict.fromkeys(said.validators, 0) | self._counts
+        if isinstance(declaration, Voting):
+            self.changes.append((index, declaration))
+            self.quorum, self._validators = declaration.quorum, frozenset(declaration.validators)
+            self._counts = dict.fromkeys(declaration.validators, 0) | self._counts
             self._turn(index)
             return
-        count = self._counts.get(said.author, CHANGES_MAX)
-        stands = self._standing.get(said.author, (0, b""))[1] == said.statement
-        if count == CHANGES_MAX or stands == said.follows:
+        count = self._counts.get(declaration.author, CHANGES_MAX)
+        is_current = self._standing.get(declaration.author, (0, b""))[1] == declaration.statement
+        if count == CHANGES_MAX or is_current == declaration.follows:
             return
-        self.changes.append((index, said))
-        self._counts[said.author] = count + 1
-        if said.follows and count + 1 < CHANGES_MAX:
-            self._standing[said.author] = index, said.statement
+        self.changes.append((index, declaration))
+        self._counts[declaration.author] = count + 1
+        if declaration.follows and count + 1 < CHANGES_MAX:
+            self._standing[declaration.author] = index, declaration.statement
         else:
-            self._standing.pop(said.author, None)
+            self._standing.pop(declaration.author, None)
         self._turn(index)
 
     def _turn(self, index: int) -> None:
@@ -159,18 +156,18 @@ class Followers:
 
     @property
     def standing(self) -> Mapping[str, int]:
-        """Who follows at the end of what was taken, each with the leaf that says so."""
+        """The validators that currently follow the clock rule, each with the index of its declaration."""
         found = {name: index for name, (index, _) in self._standing.items() if name in self._validators}
         return MappingProxyType(found)
 
     @property
     def bounded(self) -> Sequence[tuple[int, int | None]]:
-        """The stretches in which heights begin whose dates have a lower bound: first leaf, and last or None."""
+        """The leaf ranges in which heights have bounded dates: first leaf, and last leaf or None."""
         firsts, lasts = self._turns[::2], [*self._turns[1::2], None]
         return [(first + 1, last) for first, last in zip(firsts, lasts, strict=False)]
 
     def is_bounded(self, first: int) -> bool:
-        """Say whether the height that begins at leaf ``first`` has a date with a lower bound."""
+        """Return whether the height that begins at leaf ``first`` has a date with a lower bound."""
         return bisect_left(self._turns, first) % 2 == 1
 
     def date(self, first: int, time: int) -> Date:
@@ -178,7 +175,7 @@ class Followers:
         return Date(time, self.is_bounded(first))
 
 
-# --- times for people ---------------------------------------------------------------------------------
+# --- formatting times -----------------------------------------------------------------------------
 
 
 def show_time(milliseconds: int) -> str:
@@ -201,7 +198,7 @@ def day_of(time: int) -> str:
     return f"{era * 400 + year_of_era + (month <= 2):04d}-{month:02d}-{day:02d}"
 
 
-# --- what dates rest on, as a file lists it (specs/mirror.md, P9) --------------------------------
+# --- a mirror's list of dates (specs/mirror.md, P9) -----------------------------------------------
 
 DATES = "dates/list"
 DATE_LIST_BYTES_MAX = 1 << 20
@@ -211,9 +208,10 @@ _DAY = re.compile(r"[0-9]{4}-[0-9]{2}-[0-9]{2}", re.ASCII)
 
 @dataclass(frozen=True, slots=True)
 class DateList:
-    """``notes`` are the sizes of the kept notes by their days (UTC, ``YYYY-MM-DD``), oldest first.
+    """A mirror's index of the evidence for dates.
 
-    ``votes`` are the leaves below ``size`` that speak of their author's votes.
+    ``votes`` are the indexes of clock-rule declarations below ``size``. ``notes`` are the sizes of the retained signed
+    checkpoints by day (UTC, ``YYYY-MM-DD``), oldest first.
     """
 
     size: int = 0
@@ -227,7 +225,7 @@ class DateList:
 
     @classmethod
     def decode(cls, data: bytes) -> DateList | None:
-        """Return what a file lists; None where it is no such list."""
+        """Parse the list, or return None if it is malformed."""
         try:
             value: dict[str, Any] = json.loads(data) if len(data) <= DATE_LIST_BYTES_MAX else {}
             size, votes, notes = value["size"], value["votes"], value["notes"]
@@ -240,10 +238,10 @@ class DateList:
 
 
 def note_path(day: str) -> str:
-    """Return the path of a day's note."""
+    """Return the mirror path of a day's signed checkpoint."""
     return f"dates/{day}"
 
 
 def find_spoken(leaves: Iterable[bytes], start: int) -> Iterator[tuple[int, bytes]]:
-    """Yield the leaves that speak of their author's votes, with their places; the first leaf is leaf ``start``."""
+    """Yield the clock-rule declarations and withdrawals with their indexes; ``leaves`` begin at ``start``."""
     return ((index, leaf) for index, leaf in enumerate(leaves, start) if read_said(leaf) is not None)

@@ -1,7 +1,7 @@
-"""Leaves: every kind of leaf the log can have, to and from its bytes (specs/log.md, L2).
+"""Encode and decode every kind of log leaf (specs/log.md, L2).
 
-A leaf of ours is a deterministic-CBOR array whose first element is its kind. The one other kind is a third party's
-signed statement, tag 18, kept byte for byte. ``decode_leaf`` is strict; ``encode_leaf`` is its inverse.
+A leaf is a deterministic-CBOR array whose first element is its kind. The exception is a third party's signed statement
+(tag 18), which is stored byte for byte. ``decode_leaf`` is strict, and ``encode_leaf`` is its inverse.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ QUOTA_MAX = (1 << 32) - 1
 _JURISDICTION = re.compile(r"[A-Z]{2,8}")
 _ORIGIN = re.compile(r"[!-*,-~]{1,255}")  # a C2SP key name, kept to printable ASCII: no space, no "+"
 
-# How leaves of each kind begin: whoever looks at very many goes by these bytes, and reads few.
+# The first bytes of each kind of leaf, so that bulk readers can filter leaves without decoding them.
 STATEMENT_START, SEALED_START = b"\x84\x00", b"\x84\x01"
 ENDING_START, HEADER_START = b"\x87\x02", b"\x82\x03"
 FOUNDING_STARTS = GENESIS_START, MEMBERSHIP_START = b"\x86\x04", b"\x83\x05"
@@ -35,7 +35,7 @@ SIGNED_START = cose.SIGNED_START
 
 
 class LeafKind(IntEnum):
-    """What a leaf is: its first array element, or the tag of a signed statement."""
+    """The kind of a leaf: its first array element, or the tag of a signed statement."""
 
     STATEMENT = 0
     SEALED = 1
@@ -48,7 +48,7 @@ class LeafKind(IntEnum):
 
 
 class Role(IntEnum):
-    """What a member does in the network."""
+    """A member's role in the network."""
 
     VALIDATOR = 0
     AUTHOR = 1
@@ -57,7 +57,7 @@ class Role(IntEnum):
 
 @dataclass(frozen=True, slots=True)
 class StatementEntry:
-    """``[0, author, seq, statement]``: entry number ``seq`` of its author; ``statement`` is its canonical CBOR."""
+    """An attestation entry, ``[0, author, seq, statement]``; ``statement`` is in canonical CBOR."""
 
     author: str
     seq: int
@@ -66,7 +66,7 @@ class StatementEntry:
 
 @dataclass(frozen=True, slots=True)
 class SealedEntry:
-    """``[1, author, seq, commitment]``: 32 bytes that commit to content kept outside the log."""
+    """A sealed entry, ``[1, author, seq, commitment]``: a 32-byte commitment to content kept outside the log."""
 
     author: str
     seq: int
@@ -75,7 +75,7 @@ class SealedEntry:
 
 @dataclass(frozen=True, slots=True)
 class HeightEnd:
-    """``[2, height, view, epoch, time, membership-hash, block-count]``: closes a height; ``time`` in milliseconds."""
+    """The last leaf of a height, ``[2, height, view, epoch, time, membership-hash, block-count]``; time in ms."""
 
     height: int
     view: int
@@ -87,14 +87,14 @@ class HeightEnd:
 
 @dataclass(frozen=True, slots=True)
 class HeaderLeaf:
-    """``[3, bstr]``: a block header's COSE_Sign1 (``glasslog.block`` reads it); closes its block's entries."""
+    """The leaf that follows a block's entries, ``[3, bstr]``: the block header's COSE_Sign1."""
 
     sign1: bytes
 
 
 @dataclass(frozen=True, slots=True)
 class Genesis:
-    """``[4, 1, network, origin, time, membership-hash]``: leaf 0; ``time`` in milliseconds."""
+    """The log's first leaf, ``[4, 1, network, origin, time, membership-hash]``; ``time`` is in milliseconds."""
 
     network: str
     origin: str
@@ -104,7 +104,7 @@ class Genesis:
 
 @dataclass(frozen=True, slots=True)
 class Member:
-    """One member of the network: raw public keys, and what it may append per height in entries and bytes."""
+    """A network member: its raw public keys, and its quotas of entries and bytes per height."""
 
     name: str
     role: Role
@@ -121,7 +121,7 @@ class Member:
 
     @property
     def key_fields(self) -> tuple[bytes | None, ...]:
-        """Every public key that a member can have, in the order of the leaf; None where this one has it not."""
+        """The member's public keys in encoding order, with None for each key that it lacks."""
         return (
             self.network_key, self.vote_key, self.log_key, self.cosign_ed25519, self.cosign_mldsa44, self.author_key,
             self.governance_key,
@@ -130,7 +130,7 @@ class Member:
 
 @dataclass(frozen=True, slots=True)
 class MembershipLeaf:
-    """``[5, epoch, member]``."""
+    """The leaf that admits a member for one epoch, ``[5, epoch, member]``."""
 
     epoch: int
     member: Member
@@ -138,7 +138,7 @@ class MembershipLeaf:
 
 @dataclass(frozen=True, slots=True)
 class ChangeLeaf:
-    """``[6, bstr]``: what ended an epoch (``glasslog.change`` reads it); the next members' leaves follow it."""
+    """The reconfiguration that ends an epoch, ``[6, bstr]``. The next epoch's membership leaves follow it."""
 
     change: bytes
 
@@ -158,7 +158,7 @@ Leaf: TypeAlias = (
 
 
 def entry_prefix(kind: LeafKind, author: str, seq: int) -> bytes:
-    """Return how entry ``seq`` of ``author`` begins: everything before the statement or the commitment.
+    """Return the prefix of entry ``seq`` of ``author``: everything before the statement or the commitment.
 
     Raises:
         ValueError: ``author`` is not a name, or ``seq`` is outside 64 bits.
@@ -174,12 +174,12 @@ def _entry_head(kind: LeafKind, author: str) -> bytes:
 
 
 def number_entry(author: str, seq: int, statement_cbor: bytes) -> bytes:
-    """Return the entry of a statement that is valid already; only its place is put before it."""
+    """Return the entry for an already validated statement, by prefixing its author and sequence number."""
     return entry_prefix(LeafKind.STATEMENT, author, seq) + statement_cbor
 
 
 def check_entry(data: bytes, author: str, seq: int, rules: Rules = FIRST) -> None:
-    """Check one entry of an attestation block in full, by the rules of its epoch: ``shapes`` may accept no other.
+    """Fully validate one entry of a block under its epoch's rules. The validation cache accepts no other entries.
 
     Raises:
         DecodeError: ENTRY-01 to ENTRY-03, CBOR-nn, STMT-nn or COSE-nn.
@@ -224,7 +224,7 @@ def read_prefix(data: bytes) -> tuple[LeafKind, str, int]:
     """
     kind = leaf_kind(data)
     if not data.startswith((STATEMENT_START, SEALED_START)):
-        raise DecodeError("ENTRY-01", "the leaf is neither a statement entry nor a sealed entry")
+        raise DecodeError("ENTRY-01", "the leaf is neither an attestation entry nor a sealed entry")
     author, at = codec.read_item(data, 2)
     seq, _ = codec.read_item(data, at)
     if not isinstance(author, str) or not codec.is_name(author) or type(seq) is not int or seq < 0:
@@ -258,9 +258,9 @@ def encode_leaf(leaf: Leaf) -> bytes:
 
 
 def decode_leaf(data: bytes) -> Leaf:
-    """Return the leaf these bytes are. Everything is checked but signatures and what needs other leaves.
+    """Decode a leaf, checking everything except signatures and rules that depend on other leaves.
 
-    A leaf of any version of the rules is read: which one its epoch has is known from other leaves.
+    Leaves of every version of the rules are accepted, because only other leaves tell which version applies.
 
     Raises:
         DecodeError: ENTRY-nn, CBOR-nn, WIRE-01, STMT-nn, COSE-nn, MEMBER-nn.
@@ -307,13 +307,13 @@ def _read_leaf(kind: LeafKind, r: ArrayReader) -> Leaf:
 
 
 def member_value(member: Member) -> codec.Value:
-    """Return the twelve fields as they are encoded."""
+    """Return a member as the CBOR array of its twelve fields."""
     quotas = member.quota_entries, member.quota_bytes
     return [member.name, int(member.role), member.jurisdiction, *member.key_fields, *quotas]
 
 
 def read_member(r: ArrayReader) -> Member:
-    """Read a member, with the keys of its role and none of another's (``check_member``)."""
+    """Read a member and validate it with ``check_member``."""
     name, role, jurisdiction = r.name("name"), r.uint("role"), r.text("jurisdiction", most=8)
     if role > Role.OBSERVER:
         raise DecodeError("MEMBER-07", f"{name} has an unknown role {role}")
@@ -350,7 +350,7 @@ def check_member(member: Member) -> None:
     if member.role is Role.VALIDATOR and None in voting:
         raise DecodeError("MEMBER-09", f"the validator {member.name} lacks a vote, log or cosignature key")
     if member.role is not Role.VALIDATOR and voting != (None,) * 4:
-        raise DecodeError("MEMBER-09", f"{member.name} is no validator and has a vote, log or cosignature key")
+        raise DecodeError("MEMBER-09", f"{member.name} is not a validator but has a vote, log or cosignature key")
     if member.role is Role.AUTHOR and member.author_key is None:
         raise DecodeError("MEMBER-09", f"the author {member.name} has no author key")
     if member.role is Role.OBSERVER and member.author_key is not None:

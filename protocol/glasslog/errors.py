@@ -1,8 +1,8 @@
-"""Whose fault is it? That question is the tree of errors (specs/threat-model.md, T4).
+"""Protocol errors, classified by who is at fault (specs/threat-model.md, T4).
 
-``ProtocolError`` and below: bytes from outside broke a rule; caught once, where bytes enter.
-A plain ``RuntimeError``, ``ValueError`` or ``assert`` from inside: our own bug; it stops the node.
-Operating faults (disk, config) are defined in ``glasslog_host.errors``.
+``ProtocolError`` and its subclasses mean that untrusted input broke a rule; they are caught where the input enters. A
+plain ``RuntimeError``, ``ValueError`` or failed ``assert`` is a bug, and stops the node. Operating errors (disk,
+configuration) are defined in ``glasslog_host.errors``.
 """
 
 from __future__ import annotations
@@ -11,26 +11,26 @@ from glasslog.codes import find_next_step
 
 
 class PortableError(Exception):
-    """An error of any arguments that a worker process can raise to whom it works for.
+    """An exception that survives pickling, so that a worker process can raise it to its parent.
 
-    Python makes an unpickled exception from its ``args``, which here are the message alone.
+    By default, Python rebuilds an unpickled exception from ``args``, which here hold only the message.
     """
 
     def __reduce__(self) -> tuple[object, ...]:
-        return _make_again, (type(self), self.args, self.__dict__)
+        return _unpickle, (type(self), self.args, self.__dict__)
 
 
-def _make_again(kind: type[PortableError], args: tuple[object, ...], members: dict[str, object]) -> PortableError:
-    error = kind.__new__(kind, *args)  # which takes the arguments too
-    error.__dict__.update(members)
+def _unpickle(kind: type[PortableError], args: tuple[object, ...], attributes: dict[str, object]) -> PortableError:
+    error = kind.__new__(kind, *args)  # also sets ``args``
+    error.__dict__.update(attributes)
     return error
 
 
 class ProtocolError(PortableError):
-    """Somebody's bytes broke a rule of the protocol.
+    """An error in untrusted input, which broke a rule of the protocol.
 
-    ``code`` is stable and shown to people (``CBOR-03``, ``BLOCK-02``); ``fact`` is one clause without
-    a final stop, e.g. ``"map keys out of order at byte 17"``.
+    ``code`` is stable and shown to users (``CBOR-03``, ``BLOCK-02``). ``fact`` is one clause without a final stop, such
+    as ``"map keys out of order at byte 17"``.
     """
 
     def __init__(self, code: str, fact: str, next_step: str | None = None) -> None:
@@ -41,33 +41,33 @@ class ProtocolError(PortableError):
 
     @property
     def next_step(self) -> str:
-        """What to do about it: a thing of its own, or what the table of codes says."""
+        """Advice for the user: this error's own, or the default for its code."""
         return self._next_step or find_next_step(self.code)
 
     @next_step.setter
-    def next_step(self, said: str) -> None:
-        self._next_step = said
+    def next_step(self, advice: str) -> None:
+        self._next_step = advice
 
 
 class DecodeError(ProtocolError):
-    """The bytes are not a canonical encoding of what they should be."""
+    """The input is malformed or not canonically encoded."""
 
 
 class SignatureError(ProtocolError):
-    """A signature does not verify, or is by a key nobody admitted."""
+    """A signature is invalid, or was made by an unknown key."""
 
 
 class AdmissionError(ProtocolError):
-    """Well-formed and signed, but not admissible: wrong network, author, number, quota or order."""
+    """The input is well-formed and signed, but has the wrong network, author, number or order, or exceeds a quota."""
 
 
 class ProofError(ProtocolError):
-    """A proof, checkpoint, policy or bundle does not show what it claims to show."""
+    """A proof, checkpoint, trust policy or bundle does not prove what it claims."""
 
 
 class MissingError(ProofError):
-    """What would show it is not there, is cut short or is of another kind: no bytes contradict anything."""
+    """The data needed for a proof is missing, truncated or of another kind. This does not show tampering."""
 
 
 class UnconfirmedError(ProofError):
-    """It is whole, and too few whom the policy trusts vouch for it."""
+    """The data is complete, but too few signers from the trust policy have signed it."""

@@ -1,9 +1,10 @@
-"""Keys: Ed25519 by one rule, ML-DSA-44, and C2SP verifier keys (vkeys) with their key ids.
+"""Signing keys: Ed25519, ML-DSA-44, and C2SP verifier keys (vkeys) with their key ids.
 
-**One Ed25519 rule** (L16). Verifiers differ on crafted signatures, and validators that differ fork. Every node uses
-libsodium's: S < L; A canonical and not of small order; R not of small order; and R must equal, byte for
-byte, the encoding of [S]B - [k]A (no cofactor, no batching). Pinned by ``tests/protocol/test_identity.py``.
-Verification answers with a bool, whatever the sizes. ML-DSA-44 (FIPS 204, RFC 9964) takes the empty context.
+**One Ed25519 rule** (L16). Implementations disagree on crafted signatures, and validators that disagree fork the log.
+So every node uses libsodium's rule: S < L; A canonical and not of small order; R not of small order; and R must equal,
+byte for byte, the encoding of [S]B - [k]A (no cofactor, no batching). ``tests/protocol/test_identity.py`` pins it.
+
+Verification returns a bool, even for inputs of the wrong size. ML-DSA-44 (FIPS 204, RFC 9964) uses the empty context.
 """
 
 from __future__ import annotations
@@ -38,14 +39,14 @@ KEY_BYTES = {
     TYPE_COSIGNATURE_V1: ED25519_KEY_BYTES,
     TYPE_SUBTREE_V1: MLDSA44_KEY_BYTES,
 }
-KEY_NAME_BYTES_MAX = 255  # C2SP tlog-cosignature puts it behind one length byte
+KEY_NAME_BYTES_MAX = 255  # C2SP tlog-cosignature gives it a one-byte length
 
 Verify: TypeAlias = Callable[[bytes, bytes, bytes], bool]
-"""``(public, message, signature)`` to whether the signature holds."""
+"""A signature check: a function from ``(public, message, signature)`` to whether the signature is valid."""
 
 
 def verify_ed25519(public: bytes, message: bytes, signature: bytes) -> bool:
-    """Tell whether ``signature`` holds by libsodium's rule; False also for sizes that cannot be right."""
+    """Return whether an Ed25519 signature is valid by libsodium's rule; False also for wrong sizes."""
     if len(public) != ED25519_KEY_BYTES or len(signature) != ED25519_SIGNATURE_BYTES:
         return False
     try:
@@ -56,7 +57,7 @@ def verify_ed25519(public: bytes, message: bytes, signature: bytes) -> bool:
 
 
 def verify_mldsa44(public: bytes, message: bytes, signature: bytes) -> bool:
-    """Tell whether an ML-DSA-44 signature over ``message`` with the empty context holds (FIPS 204)."""
+    """Return whether an ML-DSA-44 signature with the empty context is valid (FIPS 204)."""
     if len(public) != MLDSA44_KEY_BYTES or len(signature) != MLDSA44_SIGNATURE_BYTES:
         return False
     try:
@@ -94,7 +95,7 @@ class Ed25519Key:
 class MlDsa44Key:
     """A private ML-DSA-44 key from its 32-byte seed (FIPS 204 ML-DSA.KeyGen_internal).
 
-    ``sign`` is hedged: the library draws randomness, so only the shell calls it (an effect, never a step).
+    ``sign`` is hedged: the library draws randomness, so only the I/O layer calls it, never the replica.
     """
 
     __slots__ = ("_private", "public")
@@ -116,9 +117,9 @@ class MlDsa44Key:
 # --- C2SP verifier keys ---------------------------------------------------------------------------
 
 
-@lru_cache(maxsize=512)  # every note has the same few
+@lru_cache(maxsize=512)  # every checkpoint has the same few names
 def is_key_name(name: str) -> bool:
-    """Tell whether ``name`` can name a key: no space, control character or ``+``, 1..255 UTF-8 bytes."""
+    """Return whether ``name`` can name a key: no space, control character or ``+``, 1..255 UTF-8 bytes."""
     if not name or any(char.isspace() or char < " " or char in "+\x7f" for char in name):
         return False
     try:
@@ -134,7 +135,7 @@ def compute_key_id(name: str, type_byte: int, key: bytes) -> bytes:
 
 @dataclass(frozen=True, slots=True)
 class VerifierKey:
-    """A C2SP verifier key: whose (``name``), which (``key_id``, 4 bytes), what kind (``type``) and the raw key."""
+    """A C2SP verifier key: name, 4-byte key id, signature type and raw public key."""
 
     name: str
     key_id: bytes
@@ -143,7 +144,7 @@ class VerifierKey:
 
     @classmethod
     def build(cls, name: str, type_byte: int, key: bytes) -> VerifierKey:
-        """Return the verifier key of types 0x01, 0x04 and 0x06; ``ValueError`` on a name or size that cannot be."""
+        """Return a verifier key of type 0x01, 0x04 or 0x06; raise ``ValueError`` for an invalid name or size."""
         if not is_key_name(name):
             raise ValueError(f"{name!r} cannot name a key")
         if KEY_BYTES.get(type_byte) != len(key):
@@ -175,12 +176,12 @@ class VerifierKey:
 
     @property
     def fingerprint(self) -> str:
-        """SHA-256 of the raw key, in hex: what people compare."""
+        """The SHA-256 of the raw key, in hex, for manual comparison."""
         return sha256(self.key).hexdigest()
 
 
 def decode_base64(text: str) -> bytes | None:
-    """Return the bytes of standard padded base64 in its only spelling (RFC 4648 4, slack bits zero), else None."""
+    """Decode canonical padded base64 (RFC 4648 section 4, unused bits zero); return None for anything else."""
     try:
         data = b64decode(text, validate=True)
     except (Base64Error, ValueError):

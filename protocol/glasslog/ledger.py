@@ -1,8 +1,8 @@
-"""What a height appends: the deterministic state machine under the agreement (specs/log.md, L7 and L8).
+"""The deterministic state machine that consensus replicates: appending a height (specs/log.md, L7 and L8).
 
-A ``LedgerState`` is an immutable value: the tree's edge and where every author's chain ends. ``extend`` makes
-the next height's from it, so that every proposal, also one that is later abandoned, has its own overlay on
-its parent's and a speculative branch never touches a store. What becomes final is a ``HeightPlan``'s records.
+A ``LedgerState`` is immutable: the Merkle tree's right edge and the tip of every author's chain. ``extend`` derives the
+next height's state, so each proposal has its own state on top of its parent's, and a speculative branch never touches
+the store. When a height is finalized, its ``HeightPlan`` is written.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ from glasslog.tiles import Edge, Tile
 
 @dataclass(frozen=True, slots=True)
 class Tip:
-    """Where one author's chain ends: block number and hash, and the number of the author's next entry."""
+    """The tip of an author's chain: the last block's number and hash, and the next entry number."""
 
     seq: int
     hash: bytes
@@ -31,7 +31,7 @@ class Tip:
 
 @dataclass(frozen=True, slots=True)
 class Admitted:
-    """What the ledger needs of a verified block: everything but its body."""
+    """A verified block without its entries, which is all that the ledger needs."""
 
     ref: Ref
     prev: bytes
@@ -43,7 +43,7 @@ class Admitted:
 
     @property
     def tip(self) -> Tip:
-        """Where the author's chain ends with this block."""
+        """The tip of the author's chain after this block."""
         return Tip(self.ref.seq, self.ref.hash, self.next_entry)
 
     @property
@@ -60,7 +60,7 @@ class Admitted:
 
 @dataclass(frozen=True, slots=True)
 class LedgerState:
-    """The ledger after a height: ``size`` leaves, their root, and every author's tip. ``time`` in ms."""
+    """The ledger's state after a height: the Merkle tree and every author's tip. ``time`` is in milliseconds."""
 
     height: int
     time: int
@@ -77,13 +77,13 @@ class LedgerState:
         return self.edge.size
 
     def tip(self, author: str, genesis_hash: bytes) -> Tip:
-        """Return where *author*'s chain ends; before the first block that is the genesis hash (L6)."""
+        """Return the tip of *author*'s chain; before the first block its hash is the genesis hash (L6)."""
         return self.frontier.get(author) or Tip(0, genesis_hash, 0)
 
 
 @dataclass(frozen=True, slots=True)
 class HeightPlan:
-    """One height, worked out on top of a given state: the state after it and all that is written if it is final."""
+    """The result of executing a height: the new state, and everything to write once the height is final."""
 
     state: LedgerState
     blocks: tuple[Admitted, ...]
@@ -97,7 +97,7 @@ ChainOf = Callable[[Tip, Ref], Sequence[Admitted] | None]
 
 @dataclass(frozen=True, slots=True)
 class Place:
-    """Where in agreement a height stands: what its ending says besides what it appends."""
+    """A height's consensus position and time, as its height-end leaf records them."""
 
     height: int
     view: int
@@ -114,12 +114,12 @@ def genesis_state(leaves: Sequence[bytes], time: int) -> tuple[LedgerState, tupl
 def extend(
     state: LedgerState, membership: Membership, place: Place, advance: Sequence[Ref], chain_of: ChainOf
 ) -> HeightPlan | None:
-    """Return the height that moves each author in *advance* to its reference, or None while blocks are missing.
+    """Execute the height that advances each author in *advance* to a block; return None while blocks are missing.
 
-    ``chain_of(tip, ref)`` gives the held blocks from just above ``tip`` to ``ref``, oldest first, or None.
+    ``chain_of(tip, ref)`` returns the stored blocks after ``tip`` up to ``ref``, oldest first, or None.
 
     Raises:
-        AdmissionError: no replica that holds the blocks may accept this height (L8).
+        AdmissionError: The height is invalid (L8).
     """
     if any(a.author >= b.author for a, b in pairwise(advance)):
         raise AdmissionError("HEIGHT-01", "authors are not in strictly ascending order")
@@ -139,7 +139,7 @@ def extend(
 
 
 def _admit(state: LedgerState, membership: Membership, ref: Ref, chain_of: ChainOf) -> Sequence[Admitted] | None:
-    """Return the blocks that bring one author to *ref*, checked against the author's chain and share."""
+    """Return the blocks that advance one author to *ref*, checked against the author's chain and quota."""
     author = membership.author(ref.author)
     tip = state.tip(ref.author, membership.genesis_hash)
     if ref.seq <= tip.seq:
@@ -153,9 +153,11 @@ def _admit(state: LedgerState, membership: Membership, ref: Ref, chain_of: Chain
             raise AdmissionError("HEIGHT-05", f"{ref.author} block {block.ref.seq}: first entry is not {next_entry}")
         next_entry = block.next_entry
     if sum(block.count for block in chain) > author.quota_entries:
-        raise AdmissionError("HEIGHT-06", f"{ref.author} has more than its {author.quota_entries} entries a height")
+        raise AdmissionError(
+            "HEIGHT-06", f"{ref.author} exceeds its quota of {author.quota_entries} entries per height"
+        )
     if sum(block.body_bytes for block in chain) > author.quota_bytes:
-        raise AdmissionError("HEIGHT-07", f"{ref.author} has more than its {author.quota_bytes} bytes a height")
+        raise AdmissionError("HEIGHT-07", f"{ref.author} exceeds its quota of {author.quota_bytes} bytes per height")
     return chain
 
 

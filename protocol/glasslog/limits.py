@@ -1,7 +1,7 @@
-"""Every size and count the protocol bounds, in one place, with the relations between them asserted.
+"""The protocol's size and count limits, with assertions on how they relate.
 
-A limit that two nodes could read differently is a fork, so none of these is configurable.
-Sources: specs/log.md (leaves, blocks), specs/agreement.md (proposals), specs/wire.md (messages).
+None is configurable, because nodes with different limits would fork the log. Sources: specs/log.md (leaves, blocks),
+specs/consensus.md (proposals), specs/wire.md (messages).
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ HEADER_LEAF_BYTES_MAX = 1_024
 HEIGHT_ENTRIES_MAX = 65_536
 HEIGHT_BYTES_MAX = 16 << 20
 CLOCK_SKEW_MS_MAX = 10_000
-WAY_MS_MAX = 15_000  # what a view's timer may add for a proposal's way, so that dates keep their bound (times.md, O1)
+WAY_MS_MAX = 15_000  # allowance for a proposal's transit time, capped so that dates stay bounded (times.md, O1)
 
 # --- members ------------------------------------------------------------------------------------
 VALIDATORS_MIN = 4
@@ -37,7 +37,7 @@ REQUEST_VIEWS_MAX = 128  # certificates asked for at once
 ANNOUNCED_MAX = 64  # header leaves in one announcement
 REQUEST_BLOCKS_MAX = 64  # blocks of one author asked for at once
 
-# --- what an author may hold open on every replica before finality (specs/agreement.md, A9) -------
+# --- an author's unfinalized blocks on each replica (specs/consensus.md, A9) ----------------------
 PENDING_BLOCKS_PER_AUTHOR_MAX = 64
 FORK_SIBLINGS_MAX = 2
 

@@ -1,4 +1,4 @@
-"""An epoch's members: quorums, leaders, keys, and the rule on jurisdictions (specs/agreement.md, A11, A15)."""
+"""An epoch's membership: quorum size, leader rotation, keys and jurisdictions (specs/consensus.md, A11, A15)."""
 
 from __future__ import annotations
 
@@ -18,12 +18,12 @@ from glasslog.rules import Rules, Term
 
 
 def faults_tolerated(validators: int) -> int:
-    """Return f, the most faulty validators among *validators* that agreement survives (specs/threat-model.md, T1)."""
+    """Return f, the number of Byzantine validators that consensus tolerates (specs/threat-model.md, T1)."""
     return (validators - 1) // 3
 
 
 def quorum_size(validators: int) -> int:
-    """Return q = n - f. Never 2f+1: at n = 5 or 6 two quorums of that size can share no honest member (A15)."""
+    """Return the quorum size n - f. With 2f+1, two quorums could share no honest validator at n = 5 or 6 (A15)."""
     return validators - faults_tolerated(validators)
 
 
@@ -31,7 +31,7 @@ def quorum_size(validators: int) -> int:
 class Membership:
     """One epoch's members, sorted by name. Validators are indexed by their position among the validators.
 
-    ``version`` is that of the epoch's rules, which the change before it states (Y1), and no part of who is a member.
+    ``version`` is the epoch's version of the rules, set by the reconfiguration before it (Y1). Equality ignores it.
     """
 
     epoch: int
@@ -42,7 +42,7 @@ class Membership:
     def __post_init__(self) -> None:
         names = [member.name for member in self.members]
         if names != sorted(set(names)):
-            raise AdmissionError("MEMBER-01", "members are not sorted by name, or one name stands twice")
+            raise AdmissionError("MEMBER-01", "members are not sorted by name, or a name appears twice")
         if len(names) > MEMBERS_MAX:
             raise AdmissionError("MEMBER-02", f"{len(names)} members, at most {MEMBERS_MAX}")
         if not VALIDATORS_MIN <= len(self.validators) <= VALIDATORS_MAX:
@@ -53,7 +53,7 @@ class Membership:
         self._check_jurisdictions()
 
     def _check_keys(self) -> None:
-        """One raw key, one use: a key that served two members or two purposes would be counted twice."""
+        """Reject a key that serves two members or two purposes, because it would be counted twice."""
         seen: dict[bytes, str] = {}
         for member in self.members:
             for key in filter(None, member.key_fields):
@@ -62,7 +62,7 @@ class Membership:
                 seen[key] = member.name
 
     def _check_jurisdictions(self) -> None:
-        """A11: no jurisdiction holds more validators than the network tolerates as faulty, for it acts as one (T2)."""
+        """Reject more than f validators in one jurisdiction, which could coerce them all (A11, T2)."""
         count = Counter(member.jurisdiction for member in self.validators)
         jurisdiction, most = max(count.items(), key=lambda item: (item[1], item[0]))
         if most > self.faults:
@@ -79,12 +79,12 @@ class Membership:
 
     @cached_property
     def faults(self) -> int:
-        """Return f."""
+        """The number of Byzantine validators tolerated, f."""
         return faults_tolerated(len(self.validators))
 
     @cached_property
     def quorum(self) -> int:
-        """Return q = n - f."""
+        """The quorum size, n - f."""
         return quorum_size(len(self.validators))
 
     @cached_property
@@ -102,8 +102,8 @@ class Membership:
 
     @cached_property
     def term(self) -> Term:
-        """What the epoch's block headers are made for and judged by. Raises ``AdmissionError`` RULES-01."""
-        assert self.epoch == 1 or self.version > 1, "a later epoch has the version that the change before it states"
+        """The epoch and rules that block headers must match. Raises ``AdmissionError`` RULES-01 for unknown rules."""
+        assert self.epoch == 1 or self.version > 1, "a reconfiguration sets the version of every later epoch"
         return Term(self.epoch, Rules.of(self.version))
 
     def leaves(self) -> tuple[bytes, ...]:
@@ -129,10 +129,10 @@ class Membership:
         return key
 
     def author(self, name: str) -> Member:
-        """Return the member that may author blocks under *name*.
+        """Return the member named *name*, which must be an author.
 
         Raises:
-            AdmissionError: nobody of that name is admitted, or not as an author.
+            AdmissionError: There is no such member, or it has no author key.
         """
         member = self._by_name.get(name)
         if member is None or member.author_key is None:
@@ -145,17 +145,17 @@ class Membership:
         return None if member is None else member.author_key
 
     def read_header(self, leaf: bytes, verify: Verify) -> Header:
-        """Return the block header that an author signed for this epoch (Y14); raises as ``verify_header``."""
+        """Verify a block header leaf for this epoch and return the header (Y14). Raises as ``verify_header``."""
         return verify_header(
             leaf, genesis_hash=self.genesis_hash, author_key=self.author_key, verify=verify, term=self.term
         )
 
 
 def list_validators(leaves: Iterable[bytes]) -> tuple[str, ...]:
-    """Return the names of the validators among a log's first leaves, up to the first that is no founding one.
+    """Return the validators' names from the genesis and membership leaves at the start of a log.
 
     Raises:
-        DecodeError: a founding leaf is not whole.
+        DecodeError: One of these leaves is malformed.
     """
     names: list[str] = []
     for leaf in leaves:
@@ -168,11 +168,11 @@ def list_validators(leaves: Iterable[bytes]) -> tuple[str, ...]:
 
 
 def read_genesis(leaves: Sequence[bytes]) -> tuple[Genesis, Membership]:
-    """Return what the first leaves of a log found: the genesis and the membership of epoch 1.
+    """Return the genesis and the membership of epoch 1 from a log's first leaves.
 
     Raises:
-        DecodeError: a leaf is not what its place requires.
-        AdmissionError: the members break a rule, or are not those the genesis leaf commits to.
+        DecodeError: A leaf is malformed.
+        AdmissionError: The members are invalid, or differ from those that the genesis leaf commits to.
     """
     genesis = decode_leaf(leaves[0])
     if not isinstance(genesis, Genesis):
@@ -184,11 +184,11 @@ def read_genesis(leaves: Sequence[bytes]) -> tuple[Genesis, Membership]:
 
 
 def read_members(leaves: Sequence[bytes], epoch: int) -> tuple[Member, ...]:
-    """Return the members of an epoch's membership leaves.
+    """Return the members in an epoch's membership leaves.
 
     Raises:
-        DecodeError: a leaf is none.
-        AdmissionError: GENESIS-02, one is something else, or of another epoch.
+        DecodeError: A leaf is malformed.
+        AdmissionError: GENESIS-02 if a leaf is not a membership leaf of this epoch.
     """
     members: list[Member] = []
     for leaf in leaves:

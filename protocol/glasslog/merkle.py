@@ -1,10 +1,10 @@
-"""The RFC 9162 SHA-256 Merkle tree: hashes, roots and proofs, over hashes somebody else stores.
+"""The RFC 9162 SHA-256 Merkle tree: hashes, roots, and inclusion and consistency proofs.
 
-Hashes travel concatenated, 32 bytes each, because a list of Python objects per leaf would cost more
-than the hashing. A *subtree* is ``[start, end)`` with ``start`` a multiple of the smallest power of two
-that is >= ``end - start`` (draft-ietf-plants-merkle-tree-certs 4.1, C2SP mtc-tlog). Every proof here is one shape:
-a leaf's inclusion is the consistency of ``[index, index + 1)``, tree consistency that of ``[0, size1)``.
-Where the bytes of a proof come from is the caller's business (``glasslog.tiles.HashReader``).
+Hashes are passed concatenated, 32 bytes each, because a Python object per leaf would cost more than the hashing. A
+*subtree* is ``[start, end)`` with ``start`` a multiple of the smallest power of two that is >= ``end - start``
+(draft-ietf-plants-merkle-tree-certs 4.1, C2SP mtc-tlog). Every proof is a subtree consistency proof: inclusion is that
+of ``[index, index + 1)``, and tree consistency that of ``[0, size1)``. The caller supplies the stored hashes
+(``glasslog.tiles.HashReader``).
 """
 
 from __future__ import annotations
@@ -21,16 +21,16 @@ SIZE_MAX = (1 << 63) - 1
 EMPTY_ROOT = sha256(b"").digest()
 
 SubtreeHash: TypeAlias = Callable[[int, int], bytes]
-"""``(start, end)`` of a subtree to its root hash."""
+"""A function from a subtree's ``(start, end)`` to its root hash."""
 
-# One step of a proof, from the root down: where the sibling `[lo, hi)` stands.
+# The side of the sibling `[lo, hi)` at one step of a proof, from the root down.
 _RIGHT = 0  # right of both
 _LEFT = 1  # left of the subtree, so a part of the larger tree only
 _LEFT_OF_BOTH = 2  # the subtree itself reaches over it
 _Step: TypeAlias = tuple[int, int, int]
 
-# Copying a hash that has already eaten the prefix is a quarter cheaper than a fresh constructor and a
-# concatenation: OpenSSL looks its algorithm up on each construction.
+# Copying a hash state that has consumed the prefix is a quarter cheaper than a new constructor and a concatenation,
+# because OpenSSL looks up the algorithm on each construction.
 _leaf = sha256(b"\x00").copy
 _node = sha256(b"\x01").copy
 
@@ -82,7 +82,7 @@ def root(leaf_hashes: bytes) -> bytes:
 
 
 def is_subtree(start: int, end: int) -> bool:
-    """Tell whether ``[start, end)`` is a subtree (draft-ietf-plants-merkle-tree-certs 4.1)."""
+    """Return whether ``[start, end)`` is a subtree (draft-ietf-plants-merkle-tree-certs 4.1)."""
     return 0 <= start < end and start % (1 << (end - start - 1).bit_length()) == 0
 
 
@@ -139,13 +139,13 @@ def verify_inclusion(index: int, size: int, leaf_hash: bytes, proof: Sequence[by
 
 
 def root_up_to(index: int, size: int, leaf_hash: bytes, proof: Sequence[bytes]) -> bytes:
-    """Return the root that the tree had when leaf ``index`` was its last, from the leaf's path in ``size`` leaves.
+    """Return the root of the tree whose last leaf is ``index``, from that leaf's path in ``size`` leaves.
 
-    It is as good as the path: check that with ``verify_inclusion`` first.
+    Verify the path with ``verify_inclusion`` first.
     """
     found = leaf_hash
     for (_, low, _), sibling in zip(reversed(_steps(index, index + 1, size)), proof, strict=True):
-        if low < index:  # what stands left of the leaf was there then
+        if low < index:  # only left siblings existed at that size
             found = hash_children(sibling, found)
     return found
 
@@ -184,7 +184,7 @@ def verify_subtree_consistency(
     """
     if start == end and 0 <= start <= size <= SIZE_MAX:
         if proof or subtree_root != EMPTY_ROOT:
-            raise ProofError("PROOF-03", "an empty subtree has the root of nothing, and no proof")
+            raise ProofError("PROOF-03", "the empty subtree has a proof, or a root other than the empty root")
         return
     if not (is_subtree(start, end) and end <= size <= SIZE_MAX):
         raise ProofError("PROOF-01", f"[{start}, {end}) is not a subtree of a tree of {size} leaves")
@@ -222,13 +222,13 @@ def _steps(start: int, end: int, size: int) -> list[_Step]:
 
 
 def _base(end: int, steps: Sequence[_Step]) -> tuple[int, int] | None:
-    """Return the last part of a subtree, which the proof states, or None where the subtree is in one piece."""
+    """Return the subtree's last complete part, whose hash the proof includes; None if the subtree is complete."""
     crossed = [high for side, _, high in steps if side == _LEFT_OF_BOTH]
     return (max(crossed), end) if crossed else None
 
 
 def _climb(steps: Sequence[_Step], base: bytes, siblings: Sequence[bytes]) -> tuple[bytes, bytes]:
-    """Return the roots of the part and of the whole that ``siblings`` lead to from ``base``."""
+    """Return the subtree root and the tree root that ``siblings`` lead to from ``base``."""
     if len(siblings) != len(steps):
         raise ProofError("PROOF-02", f"{len(siblings)} sibling hashes in a proof that needs {len(steps)}")
     part = whole = base

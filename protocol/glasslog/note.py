@@ -1,9 +1,8 @@
-"""C2SP signed-note: a text and the signature lines under it, byte for byte.
+"""The C2SP signed-note format: a text followed by signature lines.
 
-``Note.parse`` accepts the one spelling that ``format`` writes. ``verify_note`` has two tempers: C2SP's own, which
-ignores lines by unknown keys, and the strict one of bundles, where every line is by a known key, verifies
-and stands in canonical order, so that no byte is without effect. What a signature covers depends on
-the key's type; type 0x01 covers the text itself, the others are ``glasslog.checkpoint``'s.
+``Note.parse`` accepts only what ``format`` writes. By default, ``verify_note`` ignores signatures by unknown keys, as
+C2SP requires. Bundles use its strict mode, in which every line must be by a known key, valid and in canonical order, so
+that no byte can change unnoticed. Type 0x01 signs the text itself; ``glasslog.checkpoint`` defines the other types.
 """
 
 from __future__ import annotations
@@ -24,12 +23,12 @@ TIME_BYTES = 8  # before the signature of a cosignature
 _CONTROL = bytes([*range(0x0A), *range(0x0B, 0x20)])
 
 SignatureCheck: TypeAlias = Callable[[VerifierKey, str, bytes], bool]
-"""``(key, text, signature)`` to whether the signature, without its key id, holds for the note's text."""
+"""A function from ``(key, text, signature)`` to whether the signature, without its key id, is valid."""
 
 
 @dataclass(frozen=True, slots=True)
 class NoteLine:
-    """One signature line: the key's name, its 4-byte id, and the signature (behind its time, where it has one)."""
+    """A signature line: the key's name, its 4-byte id, and the signature, after its timestamp if it has one."""
 
     name: str
     key_id: bytes
@@ -46,7 +45,7 @@ class NoteLine:
 
     @classmethod
     def parse(cls, line: str) -> NoteLine:
-        """Return what a line (without its newline) says; raises ``DecodeError`` ``NOTE-03``."""
+        """Parse a signature line without its newline; raise ``DecodeError`` NOTE-03 if it is malformed."""
         if not line.startswith(_DASH):
             raise DecodeError("NOTE-03", "a signature line does not begin with an em dash and a space")
         name, _, encoded = line.removeprefix(_DASH).partition(" ")
@@ -62,7 +61,7 @@ class NoteLine:
 
 @dataclass(frozen=True, slots=True)
 class Note:
-    """A text, ending in a newline, and at least one signature line."""
+    """A signed note: a text that ends in a newline, and at least one signature line."""
 
     text: str
     lines: tuple[NoteLine, ...]
@@ -78,7 +77,7 @@ class Note:
         Raises ``DecodeError``: ``NOTE-01`` size or characters, ``NOTE-02`` no text or no lines, ``NOTE-03`` a line.
         """
         if len(data) > NOTE_BYTES_MAX:
-            raise DecodeError("NOTE-01", f"a note of {len(data)} bytes where {NOTE_BYTES_MAX} are the most")
+            raise DecodeError("NOTE-01", f"the signed note has {len(data)} bytes, at most {NOTE_BYTES_MAX} allowed")
         try:
             whole = data.decode()
         except UnicodeDecodeError as error:
@@ -89,26 +88,26 @@ class Note:
         text, blank, block = whole.rpartition("\n\n")
         if not blank or not block.endswith("\n"):
             raise DecodeError("NOTE-02", "no blank line, or no whole signature line after it")
-        # Only newline ends a line: str.splitlines would cut at characters that names may not, but texts may, hold.
+        # Not str.splitlines, which also splits at other characters.
         lines = block[:-1].split("\n")
         if len(lines) > NOTE_LINES_MAX:
-            raise DecodeError("NOTE-02", f"{len(lines)} signature lines where {NOTE_LINES_MAX} are the most")
+            raise DecodeError("NOTE-02", f"{len(lines)} signature lines, at most {NOTE_LINES_MAX} allowed")
         return cls(text + "\n", tuple([NoteLine.parse(line) for line in lines]))
 
 
 def check_ed25519(key: VerifierKey, text: str, signature: bytes) -> bool:
-    """Tell whether a type 0x01 signature over the text holds; False for every other type."""
+    """Return whether a type 0x01 signature over the text is valid; False for every other type."""
     return key.type == TYPE_ED25519 and verify_ed25519(key.key, text.encode(), signature)
 
 
 def verify_note(
     note: Note, keys: Sequence[VerifierKey], *, check: SignatureCheck = check_ed25519, strict: bool = False
 ) -> tuple[VerifierKey, ...]:
-    """Return the known keys whose lines verify, each once, in the order of the lines; none is not an error here.
+    """Return the known keys whose signatures verify, each once, in line order. The result may be empty.
 
-    ``keys`` hold each ``(name, key_id)`` once. Raises ``SignatureError``: ``NOTE-05`` where a line by a known key
-    does not verify; and if ``strict``, ``NOTE-04`` for an unknown key, ``NOTE-06`` where lines repeat or do not follow
-    the order of ``keys``.
+    Raises:
+        SignatureError: NOTE-05 if a known key's signature is invalid. If ``strict``, also NOTE-04 for an unknown key,
+            and NOTE-06 if lines repeat or are not in the order of ``keys``.
     """
     known = {(key.name, key.key_id): place for place, key in enumerate(keys)}
     if len(known) != len(keys):

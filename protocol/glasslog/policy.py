@@ -1,9 +1,9 @@
-"""C2SP tlog-policy: whose signatures make a checkpoint believable, as a file people can read and pin.
+"""Trust policies (C2SP tlog-policy): the signatures that a checkpoint needs in order to be trusted.
 
-Parsed and evaluated in full generality (nested groups, ``any``, ``all``, k), and written in one shape: for each
-validator a 0x01 log line, an Ed25519 and an ML-DSA-44 witness line, a group of *any* of the two, and over these
-groups ``bft`` with k = n - floor((n - 1) / 3). So a validator's two keys never count twice. ``Policy.bft``
-refuses a file whose keys or quorum are not of that shape.
+Any policy can be parsed and evaluated (nested groups, ``any``, ``all``, k). glasslog writes one layout, the *BFT
+layout*. Each validator has a 0x01 log line, an Ed25519 and an ML-DSA-44 witness line, and a group of *any* of the two,
+so that its keys never count twice. The group ``bft`` needs k = n - floor((n - 1) / 3) of these groups. ``Policy.bft``
+rejects any other layout.
 """
 
 from __future__ import annotations
@@ -43,7 +43,7 @@ class Witness:
 
 @dataclass(frozen=True, slots=True)
 class Group:
-    """At least ``threshold`` of ``members``, which are witnesses or earlier groups."""
+    """A policy group, satisfied by ``threshold`` of its ``members``, which are witnesses or earlier groups."""
 
     name: str
     threshold: int
@@ -52,9 +52,10 @@ class Group:
 
 @dataclass(frozen=True, slots=True)
 class Evaluation:
-    """What a note's verified lines come to: log keys, names of witnesses and groups that cosigned, and the verdict.
+    """The result of evaluating a signed checkpoint against a trust policy.
 
-    ``counted`` of the ``needed`` of ``known`` members of the quorum's group are satisfied.
+    ``log_keys`` and ``cosigned`` are the logs, witnesses and groups that signed. The quorum group has ``known``
+    members, of which ``counted`` are satisfied and ``needed`` are required.
     """
 
     satisfied: bool
@@ -78,7 +79,7 @@ class PolicyMember:
 
 @dataclass(frozen=True, slots=True)
 class Bft:
-    """A policy of the written shape, as data: who the validators are, and how many of them suffice."""
+    """The validators and quorum size of a policy in the BFT layout."""
 
     origin: str
     network: str
@@ -89,12 +90,12 @@ class Bft:
     @property
     def keys(self) -> tuple[VerifierKey, ...]:
         """Every key, in the canonical order of note lines."""
-        return tuple([key for each in self.cosigners for key in each])
+        return tuple([key for cosigner in self.cosigners for key in cosigner])
 
 
 @dataclass(frozen=True, slots=True)
 class Policy:
-    """Logs, witnesses, groups (each after its members) and the name of the quorum, or ``none``."""
+    """A trust policy: logs, witnesses, groups (each after its members) and the quorum's name, or ``none``."""
 
     logs: tuple[tuple[VerifierKey, str], ...]
     witnesses: tuple[Witness, ...]
@@ -111,7 +112,7 @@ class Policy:
         ``-06`` reference, ``-07`` threshold, ``-08`` quorum line.
         """
         if len(data) > POLICY_BYTES_MAX:
-            raise DecodeError("POLICY-01", f"a policy of {len(data)} bytes where {POLICY_BYTES_MAX} are the most")
+            raise DecodeError("POLICY-01", f"the policy has {len(data)} bytes, at most {POLICY_BYTES_MAX} allowed")
         if bad := _BAD_OCTET.search(data):
             raise DecodeError("POLICY-01", f"octet {data[bad.start()]:#04x} at byte {bad.start()} is not allowed")
         if data and not data.endswith(b"\n"):
@@ -138,7 +139,7 @@ class Policy:
 
     @classmethod
     def build(cls, origin: str, network: str, members: Sequence[PolicyMember]) -> Policy:
-        """Return the policy glasslog writes for these validators; ``ValueError`` on names or keys that cannot be."""
+        """Return the BFT policy for these validators; raise ``ValueError`` for invalid names or keys."""
         ordered = sorted(members, key=lambda member: member.name.encode())
         logs: list[tuple[VerifierKey, str]] = []
         witnesses: list[Witness] = []
@@ -160,30 +161,31 @@ class Policy:
     # --- evaluation -------------------------------------------------------------------------------
 
     def evaluate(self, note: Note, *, strict: bool = False) -> Evaluation:
-        """Verify the checkpoint in ``note`` against every key, and count. A quorum not met is an answer, not an error.
+        """Verify the signatures on a checkpoint and count them. A missed quorum is reported, not raised.
 
-        ``strict`` takes a policy of the written shape only, and a note without an unknown, repeated or misplaced line.
-        Raises what ``Checkpoint.parse``, ``verify_note`` and, if ``strict``, ``bft`` raise.
+        ``strict`` requires a policy in the BFT layout, and rejects unknown, repeated or misplaced signature lines.
+        Raises as ``Checkpoint.parse``, ``verify_note`` and, if ``strict``, ``bft``.
         """
         checkpoint = Checkpoint.parse(note.text)
         keys = self.bft().keys if strict else self.keys
         verified = frozenset(verify_note(note, keys, check=check_line, strict=strict))
         log_keys = tuple([key for key, _ in self.logs if key in verified and key.name == checkpoint.origin])
-        holds = {witness.name: witness.key in verified for witness in self.witnesses}
-        tally = {name: (int(held), 1, 1) for name, held in holds.items()}
+        satisfied = {witness.name: witness.key in verified for witness in self.witnesses}
+        tally = {name: (int(is_satisfied), 1, 1) for name, is_satisfied in satisfied.items()}
         for group in self.groups:
-            counted = sum(holds[name] for name in group.members)
-            holds[group.name] = counted >= group.threshold
+            counted = sum(satisfied[name] for name in group.members)
+            satisfied[group.name] = counted >= group.threshold
             tally[group.name] = (counted, group.threshold, len(group.members))
-        quorum_met = self.quorum == NONE or holds[self.quorum]
-        cosigned = tuple([name for name, held in holds.items() if held])
+        quorum_met = self.quorum == NONE or satisfied[self.quorum]
+        cosigned = tuple([name for name, is_satisfied in satisfied.items() if is_satisfied])
         return Evaluation(bool(log_keys) and quorum_met, log_keys, cosigned, *tally.get(self.quorum, (0, 0, 0)))
 
     def check(self, note: Note, *, strict: bool = False) -> Evaluation:
-        """Return a satisfied evaluation, or raise.
+        """Verify that a signed checkpoint satisfies the policy, and return the evaluation.
 
-        ``UnconfirmedError`` ``POLICY-09`` where no log of this policy signed, ``POLICY-02`` where the quorum is not
-        met; and what ``evaluate`` raises.
+        Raises:
+            UnconfirmedError: POLICY-09 if no log of this policy signed; POLICY-02 if the quorum is not met.
+            ProtocolError: As ``evaluate``.
         """
         evaluation = self.evaluate(note, strict=strict)
         if not evaluation.log_keys:
@@ -198,13 +200,14 @@ class Policy:
         """Every key, logs first, as the file lists them."""
         return (*[key for key, _ in self.logs], *[witness.key for witness in self.witnesses])
 
-    # --- the written shape ------------------------------------------------------------------------
+    # --- the BFT layout ---------------------------------------------------------------------------
 
     def bft(self) -> Bft:
-        """Return the validators and quorum of a policy of the written shape.
+        """Return the validators and quorum size of a policy in the BFT layout.
 
-        Raises ``ProofError``: ``POLICY-10`` where keys, names or groups are not of that shape, ``POLICY-11`` where k is
-        not n - floor((n - 1) / 3), ``POLICY-12`` where it names witnesses besides (specs/witnessing.md, N7).
+        Raises:
+            ProofError: POLICY-10 for another layout; POLICY-11 if k is not n - floor((n - 1) / 3); POLICY-12 if the
+                policy also names external witnesses (specs/witnessing.md, N7).
         """
         if BFT_GROUP in [group.name for group in self.groups[:-1]]:
             raise ProofError("POLICY-12", "it names witnesses besides the log's own validators")
@@ -254,22 +257,22 @@ def _read_member(group: Group, network: str, origin: str, lines: tuple[VerifierK
 
 
 def make_policy(origin: str, network: str, membership: Membership) -> Policy:
-    """Return the policy that an epoch's members make."""
+    """Return the trust policy for an epoch's validators."""
     members: list[PolicyMember] = []
-    for each in membership.validators:
-        assert each.log_key is not None
-        assert each.cosign_ed25519 is not None
-        assert each.cosign_mldsa44 is not None
-        keys = (each.log_key, each.cosign_ed25519, each.cosign_mldsa44)
-        members.append(PolicyMember(each.name, each.jurisdiction, *keys))
+    for validator in membership.validators:
+        assert validator.log_key is not None
+        assert validator.cosign_ed25519 is not None
+        assert validator.cosign_mldsa44 is not None
+        keys = (validator.log_key, validator.cosign_ed25519, validator.cosign_mldsa44)
+        members.append(PolicyMember(validator.name, validator.jurisdiction, *keys))
     return Policy.build(origin, network, members)
 
 
-# --- parts of a policy, and what other programs read (specs/log.md, L15) ---------------------------
+# --- editing a policy, and exporting it for other programs (specs/log.md, L15) --------------------
 
 
 def select_validators(policy: Policy) -> Policy:
-    """Return the part of a policy that is about the log's validators: it whole, where it names no witnesses."""
+    """Return the policy without its external witnesses."""
     names = [group.name for group in policy.groups]
     if BFT_GROUP not in names:
         return policy
@@ -280,7 +283,7 @@ def select_validators(policy: Policy) -> Policy:
 
 
 def replace_validators(policy: Policy, newer: Policy) -> Policy:
-    """Return the policy with *newer*'s validators: witnesses that it names stay, and addresses of those who stay.
+    """Return the policy with *newer*'s validators, keeping external witnesses and the remaining validators' URLs.
 
     Raises:
         ProofError: as ``write_addresses``.
@@ -295,12 +298,12 @@ def replace_validators(policy: Policy, newer: Policy) -> Policy:
 
 
 def write_addresses(policy: Policy, addresses: Mapping[str, str]) -> Policy:
-    """Return the policy with these validators' addresses, by name, on their log line and on both of their others.
+    """Return the policy with these URLs, by validator name, on each validator's three lines.
 
-    They say where a validator's signatures are found, and nothing about whom to believe.
+    URLs say where to find signatures, and do not affect trust.
 
     Raises:
-        ProofError: POLICY-10 or POLICY-11, it is not as glasslog writes it.
+        ProofError: POLICY-10 or POLICY-11 if the policy is not in the BFT layout.
     """
     logs, urls = list(policy.logs), dict[str, str]()
     for place, member in enumerate(select_validators(policy).bft().members):
@@ -327,7 +330,7 @@ def keep_log_line(policy: Policy, name: str) -> Policy:
 
 
 class _Parser:
-    """Reads lines into tables; every name and key may be used up once."""
+    """A line-by-line policy parser that rejects duplicate names and keys."""
 
     def __init__(self) -> None:
         self._logs: list[tuple[VerifierKey, str]] = []
@@ -369,8 +372,8 @@ class _Parser:
             raise DecodeError("POLICY-03", f"line {number}: {error.fact}") from error
         if key.type not in types:
             raise DecodeError("POLICY-03", f"line {number}: a key of type {key.type:#04x} does not belong there")
-        # A raw key under two names would be one signer counted twice; and one that signs both as log and as
-        # cosigner would let either kind of signature be asked for in the place of the other.
+        # A raw key under two names would be one signer counted twice. A key that signs as both log and cosigner would
+        # let one kind of signature be substituted for the other.
         if key.key in self._keys or (key.name, key.key_id) in self._key_ids:
             raise DecodeError("POLICY-04", f"line {number}: the key of {key.name} is listed twice")
         self._keys.add(key.key)

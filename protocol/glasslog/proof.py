@@ -1,7 +1,7 @@
-"""C2SP tlog-proof: one entry's inclusion and the checkpoint it is included in, in one text.
+"""The C2SP tlog-proof format: an entry's inclusion proof and its signed checkpoint, in one text file.
 
-It carries no author's signature: a corrupt quorum could log what an author never signed, and only a bundle
-shows otherwise. ``extra`` is authenticated by nothing.
+A tlog-proof has no author signature, so a corrupt quorum could prove an entry that its author never signed; only a
+bundle rules that out. ``extra`` is not authenticated.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ _INDEX = re.compile("index (0|[1-9][0-9]{0,18})", re.ASCII)
 
 @dataclass(frozen=True, slots=True)
 class TlogProof:
-    """Leaf ``index``, its path (leaf's sibling first), the checkpoint's note verbatim, and free ``extra`` bytes."""
+    """A tlog-proof: leaf index, path (the leaf's sibling first), signed checkpoint and optional extra bytes."""
 
     index: int
     path: tuple[bytes, ...]
@@ -49,7 +49,7 @@ class TlogProof:
 
     @classmethod
     def parse(cls, data: bytes) -> TlogProof:
-        """Return the proof, in its one spelling; the checkpoint is not looked at yet.
+        """Parse a canonical tlog-proof, without parsing its checkpoint.
 
         Raises ``DecodeError``: ``PROOF-04`` size, first line or characters, ``PROOF-05`` a line of it.
         """
@@ -68,7 +68,7 @@ class TlogProof:
         if index is None or int(index[1]) > SIZE_MAX:
             raise DecodeError("PROOF-05", "no index line, or an index that is not a plain decimal below 2**63")
         if len(lines) - 2 > PATH_HASHES_MAX:
-            raise DecodeError("PROOF-05", f"a path of {len(lines) - 2} hashes where {PATH_HASHES_MAX} are the most")
+            raise DecodeError("PROOF-05", f"the path has {len(lines) - 2} hashes, at most {PATH_HASHES_MAX} allowed")
         path = [decode_base64(line) or b"" for line in lines[2:]]
         if any(len(value) != HASH_BYTES for value in path):
             raise DecodeError("PROOF-05", "a path line that is not canonical base64 of 32 bytes")

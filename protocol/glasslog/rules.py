@@ -1,7 +1,7 @@
-"""The versions of the log's rules, and what differs between them (specs/epochs.md, Y17).
+"""The versions of the log's validation rules, and their differences (specs/epochs.md, Y17).
 
-Every epoch has one version, which only a change alters. Version 1 is frozen: logs that were written under it are judged
-by it for ever. What is not named here is the same in all versions, limits included.
+Each epoch has one version, which only a reconfiguration can raise. Version 1 is frozen: logs written under it are
+always validated by it. Everything not named here, limits included, is the same in all versions.
 """
 
 from __future__ import annotations
@@ -13,23 +13,29 @@ from glasslog.errors import AdmissionError
 
 @dataclass(frozen=True, slots=True)
 class Rules:
-    """One version of the rules, in the points that another version has otherwise.
+    """One version of the log's validation rules.
 
-    ``algorithm`` is what block headers are signed with, as COSE numbers it. A version has one: the same header under
-    two numbers would be two blocks, which nothing convicts.
+    ``algorithm`` is the COSE number of the block header signature algorithm. A version allows only one, because the
+    same header under two numbers would be two blocks without being a provable fork.
     """
 
     version: int
-    any_statement: bool  # what in-toto allows: a subject without a name, members of a statement that are unknown here
-    header_epoch: bool  # a block header names its epoch, and its block counts in no other
+    any_statement: bool  # accept all that in-toto allows: unnamed subjects and unknown top-level fields
+    header_epoch: bool  # a block header names its epoch, and is valid only in that epoch
     algorithm: int
 
     @staticmethod
     def of(version: int) -> Rules:
         """Return the rules of a version.
 
+        Args:
+            version: The version number, from 1.
+
+        Returns:
+            The rules.
+
         Raises:
-            AdmissionError: RULES-01, this software does not know it.
+            AdmissionError: RULES-01 if this software does not know the version.
         """
         for rules in KNOWN:
             if rules.version == version:
@@ -44,7 +50,7 @@ KNOWN = (FIRST, NEWEST)
 
 @dataclass(frozen=True, slots=True)
 class Term:
-    """An epoch's number and its rules: what block headers are made for and judged by (Y14)."""
+    """An epoch's number and rules, which its block headers must match (Y14)."""
 
     epoch: int
     rules: Rules

@@ -1,18 +1,18 @@
-"""Entry shapes: how a block's thousands of entries are checked without parsing each (specs/log.md, L6).
+"""Validate a block's entries quickly by matching them against cached bit patterns (specs/log.md, L6).
 
-Entries of one author mostly differ in content, not in form. A *shape* is learnt from an entry that passed the full
-check, ``entry.check_entry``, and describes a set of byte strings of one length that all pass it:
+An author's entries mostly differ in values, not in structure. A *shape* is learnt from an entry that passed the full
+check, ``entry.check_entry``. It describes a set of byte strings of one length that all pass that check:
 
-- bytes that are form (heads, keys, ``_type``, ``predicateType``, texts in digests, simple values) are exact;
-- digests and commitments are free; text is free within ASCII, byte by byte, and exact beyond it, so that it stays
-  UTF-8; no rule of ``statement`` looks at such text;
-- an integer keeps its length and its range: at least the least that is not encoded shorter;
+- structural bytes (heads, keys, ``_type``, ``predicateType``, texts in digests, simple values) must match exactly;
+- digests, commitments and ASCII text bytes may vary; other text bytes must match, so that the text stays UTF-8;
+- an integer keeps its length, and stays large enough to need that length;
 - a float keeps its length, and stays finite and in its shortest form.
 
-All of that is arithmetic on the entry as one integer. Exact bits: ``entry & mask == pattern``. Ranges: a field of
-bits plus a constant carries into the bit above it, or does not, which ``carries`` and ``carry_pattern`` state.
-What the cache holds changes how fast an entry is judged and never how, as the tests show byte by byte. So shapes are
-kept by the version of the rules: what one version admits, another may not.
+Matching treats the entry as one big integer. Exact bits: ``entry & mask == pattern``. Ranges: adding a constant to a
+bit field does or does not carry into the bit above it, as ``carries`` and ``carry_pattern`` require.
+
+The cache affects speed and never the result, which the tests check byte by byte. Shapes are cached per version of the
+rules, because versions accept different entries.
 """
 
 from __future__ import annotations
@@ -38,7 +38,7 @@ _NUMBER_WIDTHS = (24, 1 << 8, 1 << 16, 1 << 32, 1 << 64)  # where the number in 
 
 
 class Shape(NamedTuple):
-    """The form of everything after an entry's prefix, as integers over its bits."""
+    """The bit masks that match the bytes after an entry's prefix."""
 
     mask: int
     pattern: int
@@ -48,8 +48,8 @@ class Shape(NamedTuple):
     carry_pattern: int
 
 
-class _Placed(NamedTuple):
-    """A shape behind one author's prefix: entry number ``seq`` must match ``pattern + seq * unit`` under ``mask``."""
+class _PrefixedShape(NamedTuple):
+    """A shape with an author's prefix: entry number ``seq`` must match ``pattern + seq * unit`` under ``mask``."""
 
     mask: int
     pattern: int
@@ -64,7 +64,7 @@ _Key: TypeAlias = tuple[int, LeafKind, int]  # version of the rules, kind, lengt
 
 
 class Shapes:
-    """A bounded cache of shapes. Two generations: what is used moves to the young one, the old one is dropped."""
+    """A bounded, two-generation cache of entry shapes: used shapes move to the young generation."""
 
     def __init__(self) -> None:
         self._young: dict[_Key, tuple[Shape, ...]] = {}
@@ -87,9 +87,9 @@ class Shapes:
 
     def _check_run(self, entries: Sequence[bytes], author: str, first: int, rules: Rules) -> None:
         """Check entries whose numbers are all encoded in the same length."""
-        placed: dict[int, tuple[_Placed, ...]] = {}
+        placed: dict[int, tuple[_PrefixedShape, ...]] = {}
         learn = LEARNT_PER_CALL_MAX
-        length = -1  # of the entries that the locals below, those of the shape seen last, apply to
+        length = -1  # the entry length of the last matched shape, which the locals below hold
         mask = expected = unit = range_mask = addend = carries = carry_pattern = 0
         from_bytes = int.from_bytes
         for seq, entry in enumerate(entries, first):
@@ -105,7 +105,7 @@ class Shapes:
             ):
                 continue
             known = placed.get(len(entry), ())
-            current = next((one for one in known if _matches(one, value, seq)), None)
+            current = next((shape for shape in known if _matches(shape, value, seq)), None)
             if current is None:
                 kind, prefix = _begin(entry, author, seq)
                 key = None if kind is None else (rules.version, kind, len(entry) - len(prefix))
@@ -121,8 +121,8 @@ class Shapes:
             mask, pattern, unit, range_mask, addend, carries, carry_pattern = current
             expected = pattern + seq * unit
 
-    def _find(self, key: _Key | None, prefix: bytes, value: int, seq: int) -> _Placed | None:
-        """Return a known shape that the entry has, placed behind the author's prefix."""
+    def _find(self, key: _Key | None, prefix: bytes, value: int, seq: int) -> _PrefixedShape | None:
+        """Return a cached shape that matches the entry, combined with the author's prefix."""
         if key is None:
             return None
         length = len(prefix) + key[2]
@@ -134,7 +134,7 @@ class Shapes:
                 return placed
         return None
 
-    def _learn(self, key: _Key, prefix: bytes, entry: bytes, seq: int) -> _Placed:
+    def _learn(self, key: _Key, prefix: bytes, entry: bytes, seq: int) -> _PrefixedShape:
         """Remember the shape of an entry that has passed the full check."""
         shape = learn_shape(key[1], entry[len(prefix) :])
         self._remember(key, shape)
@@ -149,7 +149,7 @@ class Shapes:
             self._count += 1
 
 
-SHAPES = Shapes()  # one cache for a process: it is a function of nothing but the entries it has seen
+SHAPES = Shapes()  # shared by the whole process, since it never changes a result
 
 
 def _check_in_full(entry: bytes, author: str, seq: int, rules: Rules) -> None:
@@ -160,7 +160,7 @@ def _check_in_full(entry: bytes, author: str, seq: int, rules: Rules) -> None:
 
 
 def _begin(entry: bytes, author: str, seq: int) -> tuple[LeafKind | None, bytes]:
-    """Return the entry's kind and the prefix it must have; no kind where it can be no entry."""
+    """Return the entry's kind and required prefix; the kind is None if the leaf is not an entry."""
     try:
         kind = leaf_kind(entry)
     except ProtocolError:
@@ -172,26 +172,26 @@ def _begin(entry: bytes, author: str, seq: int) -> tuple[LeafKind | None, bytes]
     return kind, entry_prefix(kind, author, seq)
 
 
-def _place(shape: Shape, prefix: bytes, length: int, seq: int) -> _Placed:
-    """Put ``shape`` behind ``prefix``, which ends in number ``seq``, in entries of ``length`` bytes."""
+def _place(shape: Shape, prefix: bytes, length: int, seq: int) -> _PrefixedShape:
+    """Combine ``shape`` with ``prefix``, which ends in number ``seq``, for entries of ``length`` bytes."""
     bits = 8 * (length - len(prefix))
     mask = shape.mask | ((1 << 8 * len(prefix)) - 1) << bits
     unit = 1 << bits if prefix else 0
     pattern = shape.pattern | int.from_bytes(prefix, "big") << bits
-    return _Placed(mask, pattern - seq * unit, unit, *shape[2:])
+    return _PrefixedShape(mask, pattern - seq * unit, unit, *shape[2:])
 
 
-def _matches(one: _Placed, value: int, seq: int) -> bool:
-    in_ranges = (value & one.range_mask) + one.addend & one.carries == one.carry_pattern
-    return in_ranges and value & one.mask == one.pattern + seq * one.unit
+def _matches(shape: _PrefixedShape, value: int, seq: int) -> bool:
+    in_ranges = (value & shape.range_mask) + shape.addend & shape.carries == shape.carry_pattern
+    return in_ranges and value & shape.mask == shape.pattern + seq * shape.unit
 
 
 # --- learning -------------------------------------------------------------------------------------
 
 
 @dataclass(slots=True)
-class _Form:
-    """A shape in the making. Bytes of ``mask`` start exact, and fields are freed."""
+class _ShapeBuilder:
+    """A shape builder. All bytes start as exact, and variable fields are then freed."""
 
     data: bytes
     mask: bytearray
@@ -233,7 +233,7 @@ class _Form:
 
 def learn_shape(kind: LeafKind, rest: bytes) -> Shape:
     """Return the shape of a valid entry; ``rest`` is what follows the prefix, all of it for a signed statement."""
-    form = _Form(rest, bytearray(b"\xff" * len(rest)))
+    form = _ShapeBuilder(rest, bytearray(b"\xff" * len(rest)))
     if kind is LeafKind.STATEMENT:
         _learn_map(form, 0, exact=("_type", "predicateType"), in_digest=False)
     elif kind is LeafKind.SEALED:
@@ -243,8 +243,8 @@ def learn_shape(kind: LeafKind, rest: bytes) -> Shape:
     return form.finish()
 
 
-def _learn_signed(form: _Form) -> None:
-    """Free payload and signature; the protected header is looked at by a rule (``cose``) and stays exact."""
+def _learn_signed(form: _ShapeBuilder) -> None:
+    """Let payload and signature vary. The protected header stays exact, because ``cose`` validates it."""
     _, unprotected = codec.read_item(form.data, 2)
     at = unprotected + 1
     while at < len(form.data):
@@ -254,10 +254,10 @@ def _learn_signed(form: _Form) -> None:
         at = end
 
 
-def _learn_item(form: _Form, at: int, *, in_digest: bool, is_digest: bool) -> int:
+def _learn_item(form: _ShapeBuilder, at: int, *, in_digest: bool, is_digest: bool) -> int:
     """Free what may vary in the item at ``at`` and return its end.
 
-    ``in_digest``: it is a member of a digest map. ``is_digest``: it is itself one if it is a map.
+    ``in_digest``: it is a value in a digest map. ``is_digest``: it is itself one if it is a map.
     """
     major, argument, after = codec.read_head(form.data, at)
     if major <= 1:
@@ -279,7 +279,7 @@ def _learn_item(form: _Form, at: int, *, in_digest: bool, is_digest: bool) -> in
     return after
 
 
-def _learn_map(form: _Form, at: int, *, exact: tuple[str, ...], in_digest: bool) -> int:
+def _learn_map(form: _ShapeBuilder, at: int, *, exact: tuple[str, ...], in_digest: bool) -> int:
     _, count, after = codec.read_head(form.data, at)
     for _ in range(count):
         key, after = codec.read_item(form.data, after)
@@ -290,7 +290,7 @@ def _learn_map(form: _Form, at: int, *, exact: tuple[str, ...], in_digest: bool)
     return after
 
 
-def _free_integer(form: _Form, at: int, end: int, *, negative: bool) -> None:
+def _free_integer(form: _ShapeBuilder, at: int, end: int, *, negative: bool) -> None:
     size = end - at - 1
     if size == 0:
         form.free_range(end, 0, 5, most=23)
@@ -307,11 +307,11 @@ _FLOAT_FIELDS = {  # bytes: (bits of mantissa that a shorter form lacks, all bit
 }
 
 
-def _free_float(form: _Form, end: int, size: int) -> None:
+def _free_float(form: _ShapeBuilder, end: int, size: int) -> None:
     lacking, mantissa, exponent = _FLOAT_FIELDS[size]
     bits = int.from_bytes(form.data[end - size : end], "big")
     if lacking and not bits & ((1 << lacking) - 1):
-        return  # not shorter for its exponent's sake, a case too rare for a range of its own
+        return  # only its exponent keeps it from a shorter form, which is too rare to need a range
     form.free(end - size, end)
     if lacking:
         form.free_range(end, 0, lacking, least=1)

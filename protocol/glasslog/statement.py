@@ -1,12 +1,11 @@
-"""Statements: the in-toto Statement v1 model as canonical CBOR, lossless to and from its JSON (specs/log.md, L4).
+"""In-toto Statement v1 as canonical CBOR, with lossless conversion to and from JSON (specs/log.md, L4).
 
-In memory a statement is a map with the members ``_type``, ``subject``, ``predicateType`` and, if given, ``predicate``.
-One thing differs from the JSON: where a member named ``digest`` is a map, its values that are non-empty, even-length,
-lowercase hexadecimal are byte strings. Every other string is text, and bytes stand nowhere else, so either form
-determines the other.
+In memory a statement is a map with the fields ``_type``, ``subject``, ``predicateType`` and, optionally, ``predicate``.
+It differs from the JSON in one way: in a map named ``digest``, values that are non-empty, even-length, lowercase
+hexadecimal are byte strings. Bytes appear nowhere else, so either form determines the other.
 
-What is made here is made by one version of the rules, the first unless another is given. What is read may be of any:
-the log that it came from was judged already, by ``entry.check_entry``.
+Encoding follows version 1 of the rules by default. Decoding accepts any version by default, because
+``entry.check_entry`` has already validated a log's entries.
 """
 
 from __future__ import annotations
@@ -31,13 +30,13 @@ STATEMENT_DEPTH_MAX = CBOR_DEPTH_MAX - 1
 # Hexadecimal doubles a digest and "\u0001" takes six bytes: no statement within its limit needs more JSON than this.
 JSON_BYTES_MAX = 8 * STATEMENT_BYTES_MAX
 
-_MEMBERS = {"_type", "subject", "predicateType", "predicate"}
-_LATER = "a network with version 2 of the rules takes it"
+_FIELDS = {"_type", "subject", "predicateType", "predicate"}
+_LATER = "a network with version 2 of the rules accepts it"
 _HEX = re.compile(r"(?:[0-9a-f]{2})+")
 _URI = re.compile(r"[A-Za-z][A-Za-z0-9+.-]*:[!-~]+")  # RFC 3986: a scheme, then no space and nothing beyond ASCII
 _SURROGATE = re.compile("[\ud800-\udfff]")
 _INTEGER_DIGITS_MAX = 20  # of 2**64 - 1; longer ones need not be converted to be refused
-_FLOAT_DIGITS_MAX = 17  # what any double needs to be told from its neighbours (RFC 8259 section 6)
+_FLOAT_DIGITS_MAX = 17  # enough to identify any double (RFC 8259 section 6)
 
 # --- CBOR -----------------------------------------------------------------------------------------
 
@@ -70,20 +69,20 @@ def decode_statement(data: bytes, rules: Rules = NEWEST) -> Statement:
 
 
 def check_statement(value: Value, rules: Rules = NEWEST) -> None:
-    """Check the rules on a decoded value; that it is canonical and within its size is ``codec``'s business.
+    """Validate a decoded statement. ``codec`` checks canonical form and size.
 
-    Only these rules look at content: the shapes of ``glasslog.shapes`` rest on that.
+    These are the only rules that look at content, and the validation cache depends on that.
 
     Raises:
         DecodeError: STMT-05 to STMT-13.
     """
     if not isinstance(value, dict):
-        raise DecodeError("STMT-07", "a statement is an object")
+        raise DecodeError("STMT-07", "the statement is not an object")
     if value.get("_type") != STATEMENT_TYPE:
         raise DecodeError("STMT-08", f"_type is not {STATEMENT_TYPE}")
-    unknown = value.keys() - _MEMBERS
+    unknown = value.keys() - _FIELDS
     if unknown and not rules.any_statement:
-        raise DecodeError("STMT-07", f"unknown member {min(map(repr, unknown))}: put it into the predicate ({_LATER})")
+        raise DecodeError("STMT-07", f"unknown field {min(map(repr, unknown))}: move it into the predicate ({_LATER})")
     predicate_type = value.get("predicateType")
     if not isinstance(predicate_type, str) or not _URI.fullmatch(predicate_type):
         raise DecodeError("STMT-12", "predicateType is missing or not a URI such as https://slsa.dev/provenance/v1")
@@ -95,7 +94,7 @@ def check_statement(value: Value, rules: Rules = NEWEST) -> None:
             _check_strings(value[name], (None, name), 2)
     for more in sorted(unknown, key=repr) if unknown else ():
         if not isinstance(more, str):
-            raise DecodeError("STMT-07", "the statement has a member whose name is not text")
+            raise DecodeError("STMT-07", "the statement has a field whose name is not text")
         _check_strings(value[more], (None, more), 2)
 
 
@@ -115,7 +114,7 @@ def _check_subjects(subjects: Value, rules: Rules) -> None:
         digest = subject.get("digest")
         if not isinstance(digest, dict) or not digest:
             raise DecodeError("STMT-11", f"subject[{index}].digest is missing or has no digest, such as sha256")
-        if not all(algorithm and one and isinstance(one, str | bytes) for algorithm, one in digest.items()):
+        if not all(algorithm and value and isinstance(value, str | bytes) for algorithm, value in digest.items()):
             raise DecodeError("STMT-11", f"subject[{index}].digest has an empty name or a value that is no digest")
 
 
@@ -129,7 +128,7 @@ def _check_strings(value: Value, path: _Path, depth: int) -> None:
         in_digest = path[1] == "digest"
         for key, item in value.items():
             if not isinstance(key, str):
-                raise DecodeError("STMT-07", f"{_show(path)} has a member whose name is not text")
+                raise DecodeError("STMT-07", f"{_show(path)} has a field whose name is not text")
             if in_digest and isinstance(item, bytes | str):
                 _check_digest(item, (path, key))
             else:
@@ -166,9 +165,9 @@ def _show(path: _Path | None) -> str:
 
 
 def from_json(text: str | bytes) -> Statement:
-    """Return the statement that in-toto JSON holds.
+    """Parse an in-toto statement from JSON.
 
-    Strict: UTF-8, no member twice, no NaN, no lone surrogate, numbers that 64 bits hold without loss.
+    Strict: UTF-8, no duplicate field, no NaN, no lone surrogate, numbers that 64 bits hold without loss.
 
     Raises:
         DecodeError: STMT-01 to STMT-13, with what to change.
@@ -179,7 +178,7 @@ def from_json(text: str | bytes) -> Statement:
         source = text.decode() if isinstance(text, bytes) else text
         raw = json.loads(
             source,
-            object_pairs_hook=_read_members,
+            object_pairs_hook=_read_fields,
             parse_int=_read_integer,
             parse_float=_read_float,
             parse_constant=_refuse_constant,
@@ -196,7 +195,7 @@ def from_json(text: str | bytes) -> Statement:
 
 
 def to_json(statement: Statement) -> str:
-    """Return the statement as in-toto JSON on one line, members in the map's order; ``from_json`` undoes it.
+    """Return the statement as in-toto JSON on one line, fields in the map's order; the inverse of ``from_json``.
 
     Raises:
         DecodeError: STMT-nn, it is not a statement.
@@ -206,12 +205,12 @@ def to_json(statement: Statement) -> str:
     return json.dumps(plain, ensure_ascii=False, separators=(",", ":"), allow_nan=False)
 
 
-def _read_members(pairs: list[tuple[str, Value]]) -> Map:
-    members: Map = dict(pairs)
-    if len(members) != len(pairs):
+def _read_fields(pairs: list[tuple[str, Value]]) -> Map:
+    fields: Map = dict(pairs)
+    if len(fields) != len(pairs):
         twice = Counter(name for name, _ in pairs).most_common(1)[0][0]
-        raise DecodeError("STMT-03", f"member {twice!r} stands twice in one object")
-    return members
+        raise DecodeError("STMT-03", f"field {twice!r} appears twice in one object")
+    return fields
 
 
 def _read_integer(digits: str) -> int | float:
@@ -247,19 +246,19 @@ _Change: TypeAlias = Callable[[bytes | str, bool], Value]
 
 
 def _map_strings(value: Value, name: Key, change: _Change, depth: int) -> Value:
-    """Return ``value`` with every string changed; ``change`` is told whether it is a digest."""
+    """Return ``value`` with ``change`` applied to every string, along with whether the string is a digest."""
     if depth > CBOR_DEPTH_MAX:
         raise DecodeError("STMT-05", f"nested deeper than {STATEMENT_DEPTH_MAX}")
     if isinstance(value, dict):
         in_digest = name == "digest"
-        members: Map = {}
+        fields: Map = {}
         for key, item in value.items():
             change(str(key), False)
             if isinstance(item, bytes | str):
-                members[key] = change(item, in_digest)
+                fields[key] = change(item, in_digest)
             else:
-                members[key] = _map_strings(item, key, change, depth + 1)
-        return members
+                fields[key] = _map_strings(item, key, change, depth + 1)
+        return fields
     if isinstance(value, list):
         return [
             change(item, False) if isinstance(item, bytes | str) else _map_strings(item, "", change, depth + 1)

@@ -1,8 +1,8 @@
-"""What a model's tensors are, whatever file they are kept in: their root, and the proof of one (specs/weights.md).
+"""A Merkle root over a model's tensors, independent of file format, with inclusion proofs (specs/weights.md).
 
-The *content root* (K3) depends on the tensors alone: per tensor its name, element type, shape and bytes, sorted by
-name, an RFC 9162 tree over the records. The same tensors in another file, format or order have the same root. Tensor
-bytes are never hashed here: a record holds their BLAKE3-256, which whoever reads the bytes computes.
+The *content root* (K3) is an RFC 9162 tree over one record per tensor, sorted by name. A record holds the name, element
+type, shape and the BLAKE3-256 of the bytes, which the caller computes. The same tensors have the same root in any file,
+format or order.
 """
 
 from __future__ import annotations
@@ -41,21 +41,21 @@ class Tensor:
 
     @property
     def record(self) -> bytes:
-        """The tensor's leaf in the content tree: domain, canonical CBOR of what it is, digest of its bytes.
+        """The tensor's Merkle leaf: the domain, the canonical CBOR of name, type and shape, and the content digest.
 
-        The digest comes last and alone, so that the bytes can be hashed before name and shape are known, or in parts.
+        The digest comes last, so that the bytes can be hashed in parts or before name and shape are known.
         """
         return TENSOR_DOMAIN + codec.encode([self.name, self.dtype, list(self.shape)]) + self.content
 
     @property
     def parameters(self) -> int:
-        """How many elements the tensor has; a scalar has one."""
+        """The number of elements; a scalar has one."""
         return prod(self.shape)
 
 
 @dataclass(frozen=True, slots=True)
 class TensorProof:
-    """That ``tensor`` is number ``index`` of the ``size`` tensors of a content root; ``path`` leaf's sibling first."""
+    """A proof that ``tensor`` is leaf ``index`` of ``size`` under a content root; the leaf's sibling comes first."""
 
     tensor: Tensor
     index: int
@@ -64,16 +64,16 @@ class TensorProof:
 
     def encode(self) -> bytes:
         """Return the proof's bytes, one CBOR array."""
-        one = self.tensor
+        tensor = self.tensor
         place: list[codec.Value] = [self.index, self.size, b"".join(self.path)]
-        return codec.encode([PROOF_LABEL, one.name, one.dtype, list(one.shape), one.content, *place])
+        return codec.encode([PROOF_LABEL, tensor.name, tensor.dtype, list(tensor.shape), tensor.content, *place])
 
     @classmethod
     def decode(cls, data: bytes) -> TensorProof:
-        """Return the proof of these bytes, its one encoding. Whether it leads to a root is not looked at.
+        """Decode a canonical tensor proof, without verifying it.
 
         Raises:
-            DecodeError: CBOR-nn; WEIGHTS-01 it is no proof of a tensor.
+            DecodeError: CBOR-nn; WEIGHTS-01 if it is not a tensor proof.
         """
         match codec.decode(data, size_max=PROOF_BYTES_MAX):
             case [str(label), *described, int(index), int(size), bytes(path)] if label == PROOF_LABEL:
@@ -90,7 +90,7 @@ def sort_tensors(tensors: Iterable[Tensor]) -> list[Tensor]:
     """Return the tensors in the order of the content tree: bytewise by name.
 
     Raises:
-        ValueError: a name stands twice, a digest is not 32 bytes, or a dimension is negative.
+        ValueError: a name appears twice, a digest is not 32 bytes, or a dimension is negative.
     """
     ordered = sorted(tensors, key=lambda tensor: tensor.name.encode())
     if len({tensor.name for tensor in ordered}) != len(ordered):
@@ -126,12 +126,12 @@ def prove_tensor(tensors: Iterable[Tensor], name: str) -> TensorProof:
 
 
 def verify_tensor(proof: TensorProof, root: bytes, content: bytes | None = None) -> None:
-    """Check that the proof leads to ``root``, and that ``content`` (BLAKE3-256 of the bytes at hand) is the tensor's.
+    """Verify a tensor proof against ``root`` and, if given, the BLAKE3-256 ``content`` of the tensor's bytes.
 
-    Without ``content``, only that a tensor of this name, type, shape and digest belongs to the root (K11).
+    Without ``content``, this proves only that the root includes a tensor of this name, type, shape and digest (K11).
 
     Raises:
-        ProofError: PROOF-01 to PROOF-03 it does not lead there; WEIGHTS-02 the bytes are not the tensor's.
+        ProofError: PROOF-01 to PROOF-03 if the proof is invalid; WEIGHTS-02 if the bytes differ.
     """
     merkle.verify_inclusion(proof.index, proof.size, merkle.hash_leaf(proof.tensor.record), proof.path, root)
     if content is not None and content != proof.tensor.content:
@@ -139,27 +139,29 @@ def verify_tensor(proof: TensorProof, root: bytes, content: bytes | None = None)
 
 
 def encode_list(tensors: Iterable[Tensor]) -> bytes:
-    """Return the list of a model's tensors: what any one of them is proved from, without the weights (K11).
+    """Encode a model's tensor list, from which any tensor can be proved without the weights (K11).
 
     Raises:
         ValueError: as ``sort_tensors``.
     """
-    listed: list[codec.Value] = [[one.name, one.dtype, list(one.shape), one.content] for one in sort_tensors(tensors)]
+    listed: list[codec.Value] = [
+        [tensor.name, tensor.dtype, list(tensor.shape), tensor.content] for tensor in sort_tensors(tensors)
+    ]
     return codec.encode([LIST_LABEL, listed])
 
 
 def decode_list(data: bytes) -> list[Tensor]:
-    """Return the tensors of such a list, in the order of the content tree.
+    """Decode a tensor list, in the order of the content tree.
 
     Raises:
         DecodeError: CBOR-nn; WEIGHTS-03 it is no list of tensors, or not in order.
     """
     match codec.decode(data, size_max=LIST_BYTES_MAX):
         case [str(label), list(listed)] if label == LIST_LABEL:
-            found = [_read_tensor(one) for one in listed if isinstance(one, list)]
-            tensors = [one for one in found if one is not None]
-            names = [one.name.encode() for one in tensors]
-            if len(tensors) == len(listed) and all(one < after for one, after in pairwise(names)):
+            found = [_read_tensor(tensor) for tensor in listed if isinstance(tensor, list)]
+            tensors = [tensor for tensor in found if tensor is not None]
+            names = [tensor.name.encode() for tensor in tensors]
+            if len(tensors) == len(listed) and all(tensor < after for tensor, after in pairwise(names)):
                 return tensors
         case _:
             pass

@@ -1,8 +1,7 @@
-"""C2SP tlog-tiles: the tree cut into tiles of 256 hashes, its growing edge, its paths and entry bundles.
+"""C2SP tlog-tiles: the Merkle tree in tiles of 256 hashes, tile paths and entry bundles.
 
-``Edge`` is all of a tree that can still change. It is immutable, so that every unfinalized branch of a
-replica holds its own and shares what it has in common; extending it costs one hash a leaf, whatever
-the batches. Full tiles leave it once, complete, and never change again.
+``Edge`` holds the partial tiles, the only part of a tree that can still change. It is immutable, so the unfinalized
+branches of a replica can share it. Appending costs one hash per leaf, in any batches. Full tiles never change.
 """
 
 from __future__ import annotations
@@ -24,7 +23,7 @@ _TILE_BITS = 8
 _LEVEL_MAX = 63
 
 TileRead: TypeAlias = Callable[[int, int, int], bytes]
-"""``(level, index, width)`` to the ``width * 32`` bytes of that tile."""
+"""A function from ``(level, index, width)`` to the ``width * 32`` bytes of that tile."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -38,10 +37,10 @@ class Tile:
 
 @dataclass(frozen=True, slots=True)
 class Edge:
-    """The partial tiles of a tree of ``size`` leaves, one byte string a level, lowest first.
+    """The right edge of a Merkle tree of ``size`` leaves: its partial tiles, lowest level first.
 
-    ``partials[l]`` holds ``(size >> 8 * l) % 256`` hashes; the last is not empty. Beside them go, derived,
-    the roots of the complete binary subtrees of the compact range, so that no hash is computed twice.
+    ``partials[l]`` holds ``(size >> 8 * l) % 256`` hashes; the last is not empty. The roots of the compact range's
+    subtrees are cached, so that no hash is computed twice.
     """
 
     size: int
@@ -90,7 +89,7 @@ class Edge:
         return Edge(size + count, tuple(partials), tuple(frontier)), tuple(tiles)
 
     def root(self) -> bytes:
-        """Return the tree's root: at most 63 hashes the first time, none after."""
+        """Return the tree's root, which takes at most 63 hashes and is then cached."""
         if not self._root:
             self._root.append(merkle.fold_compact_range([node for node in reversed(self._frontier) if node]))
         return self._root[0]
@@ -129,7 +128,7 @@ def _fill(partials: list[bytes], tiles: list[Tile], level: int, index: int, node
 
 
 def _frontier_of(size: int, partials: tuple[bytes, ...]) -> tuple[bytes, ...]:
-    """Return, by binary level, the root of the compact range's subtree there, or nothing."""
+    """Return the roots of the compact range's subtrees by level, with empty bytes where a level has none."""
     if len(partials) != (size.bit_length() + _TILE_BITS - 1) // _TILE_BITS:
         raise ValueError("the partial tiles do not follow from the size")
     frontier: list[bytes] = []
@@ -151,10 +150,10 @@ def tile_width(size: int, level: int, index: int) -> int:
 
 
 class HashReader:
-    """Computes any subtree hash of a tree of ``size`` leaves, and proofs, out of tiles it asks for.
+    """A source of subtree hashes and proofs for a tree of ``size`` leaves, computed from tiles.
 
-    ``read`` is trusted no further than the proof it leads to; a tile of the wrong length is ``ProofError``
-    ``TILE-04``. Tiles are kept for the reader's life, so make one for each proof or each audit step.
+    Tiles from ``read`` are not verified, except that a wrong length raises ``ProofError`` TILE-04. They are cached for
+    the reader's lifetime, so make a new reader for each proof or audit step.
     """
 
     def __init__(self, size: int, read: TileRead) -> None:
@@ -210,7 +209,7 @@ class HashReader:
 
 @dataclass(frozen=True, slots=True)
 class TilePath:
-    """What a tlog-tiles path names: a tile, or where ``level`` is None an entry bundle."""
+    """A parsed tlog-tiles path: a tile or, if ``level`` is None, an entry bundle."""
 
     level: int | None
     index: int
@@ -235,7 +234,7 @@ def entries_path(index: int, width: int = TILE_WIDTH) -> str:
 
 
 def parse_tile_path(path: str) -> TilePath:
-    """Return what a path names, in its only spelling; raises ``DecodeError`` ``TILE-02``."""
+    """Parse a canonical tlog-tiles path; raise ``DecodeError`` TILE-02 for any other."""
     match = _PATH.fullmatch(path)
     if match is None:
         raise DecodeError("TILE-02", "not a tlog-tiles path")
@@ -273,8 +272,8 @@ def join_entries(entries: Iterable[bytes]) -> bytes:
 
 
 def split_entries(bundle: bytes) -> list[bytes]:
-    """Return the entries of a bundle; raises ``DecodeError`` ``TILE-03`` where it ends within one."""
-    # Many bundles have entries of one length only, which two slices over the whole tell.
+    """Return the entries of an entry bundle; raise ``DecodeError`` TILE-03 if it is truncated."""
+    # Fast path: in many bundles all entries have the same length, which two strided slices detect.
     step = 2 + int.from_bytes(bundle[:2], "big")
     count, rest = divmod(len(bundle), step)
     if not rest and bundle[::step] == bundle[:1] * count and bundle[1::step] == bundle[1:2] * count:
@@ -292,7 +291,7 @@ def split_entries(bundle: bytes) -> list[bytes]:
 
 
 def split_whole(bundle: bytes) -> list[bytes]:
-    """Return the entries of a bundle up to the first that it ends within."""
+    """Return the complete entries of an entry bundle that may be truncated."""
     at = stop = 0
     while at + 2 <= len(bundle) and (at := at + 2 + int.from_bytes(bundle[at : at + 2], "big")) <= len(bundle):
         stop = at

@@ -1,8 +1,8 @@
-"""CBOR as others write it: well-formed, with labels in any order and lengths in any form (RFC 8949 section 3).
+"""Decode non-canonical CBOR, with keys in any order and lengths in any form (RFC 8949 section 3).
 
-Only for what a stranger signed and nobody can write anew: the headers of a Signed Statement, which RFC 9052 asks no
-canonical form of. All that is ours is judged by ``glasslog.codec``. Every replica has to read a header alike, so this
-too is a reader of our own: no indefinite length, no label twice, and limits on how deep and how much.
+This is only for the headers of third-party Signed Statements, which RFC 9052 does not require to be canonical and which
+cannot be re-encoded once signed. Everything else uses ``glasslog.codec``. All replicas must read a header alike, so no
+library is used. Indefinite lengths and duplicate keys are rejected, and depth and size are limited.
 """
 
 from __future__ import annotations
@@ -13,16 +13,16 @@ from glasslog.codec import Map, Tagged, Value
 from glasslog.errors import DecodeError
 from glasslog.limits import CBOR_DEPTH_MAX
 
-ITEMS_MAX = 4_096  # in one header, keys too: a header of bytes only must not keep a replica busy
+ITEMS_MAX = 4_096  # per header, keys included, so that a crafted header cannot keep a replica busy
 _FLOATS = {25: ">e", 26: ">f", 27: ">d"}
 _SIMPLE: dict[int, bool | None] = {20: False, 21: True, 22: None, 23: None}  # 23 is undefined
 
 
 def decode_wellformed(data: bytes) -> Value:
-    """Return the one item that ``data`` is.
+    """Decode exactly one well-formed CBOR item.
 
     Raises:
-        DecodeError: CBOR-02 to CBOR-16, as ``codec.decode``, for what is no such item.
+        DecodeError: CBOR-02 to CBOR-16, as ``codec.decode``.
     """
     value, end = read_wellformed(data, 0)
     if end != len(data):
@@ -36,7 +36,7 @@ def read_wellformed(data: bytes, at: int) -> tuple[Value, int]:
 
 
 class _Reader:
-    """Reads one item, and counts what is in it."""
+    """A CBOR reader that limits the number of nested items."""
 
     def __init__(self, data: bytes) -> None:
         self._data = data
@@ -98,16 +98,16 @@ class _Reader:
             raise DecodeError("CBOR-10", f"text is not UTF-8 at byte {after + error.start}") from None
 
     def _read_map(self, after: int, count: int, depth: int) -> tuple[Map, int]:
-        members: Map = {}
+        fields: Map = {}
         for _ in range(count):
             start = after
             key, after = self.read(start, depth + 1)
             if type(key) is not int and not isinstance(key, str | bytes):
                 raise DecodeError("CBOR-04", f"map key is not an integer, text or bytes at byte {start}")
-            if key in members:
+            if key in fields:
                 raise DecodeError("CBOR-03", f"duplicate map key at byte {start}")
-            members[key], after = self.read(after, depth + 1)
-        return members, after
+            fields[key], after = self.read(after, depth + 1)
+        return fields, after
 
     def _read_simple(self, at: int, info: int, after: int) -> Value:
         if info in _FLOATS:

@@ -1,7 +1,7 @@
-"""C2SP tlog-witness, the log's side: what a witness is sent, and what its answer is worth (specs/witnessing.md).
+"""The log's side of C2SP tlog-witness: build requests and verify witnesses' responses (specs/witnessing.md).
 
-A witness is no member. It remembers one checkpoint of a log and cosigns only what goes on from it, so that members who
-all lie together still cannot show two histories to people who ask for its cosignature.
+A witness is not a network member. It remembers a log's latest checkpoint and cosigns only consistent extensions. So
+even if all validators collude, they cannot show a split view to clients that require its cosignature.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ _SIZE = re.compile(rb"(0|[1-9][0-9]{0,18})\n")
 def format_request(old_size: int, proof: Sequence[bytes], note: Note) -> bytes:
     """Return the body of ``add-checkpoint``: ``old``, a line for each hash, an empty line, and the checkpoint.
 
-    Of its lines only the log's own go along (N2), as many as fit ``REQUEST_BYTES_MAX``.
+    Only the log's own signatures are sent (N2), as many as fit ``REQUEST_BYTES_MAX``.
 
     Raises:
         ProofError: WITNESS-01, the log has not signed the checkpoint.
@@ -49,43 +49,45 @@ def format_request(old_size: int, proof: Sequence[bytes], note: Note) -> bytes:
 
 
 def read_cosignatures(answer: bytes, text: str, keys: Sequence[VerifierKey]) -> tuple[NoteLine, ...]:
-    """Return a witness's lines for the checkpoint of this text, each verified, by these keys only, in their order.
+    """Verify a witness's response for the checkpoint ``text``, and return the lines by ``keys``, in their order.
 
     Raises:
-        DecodeError: WITNESS-02, or NOTE-nn: these are no signature lines.
-        SignatureError: NOTE-05 a cosignature does not hold; WITNESS-03 none is by these keys, or one states no time.
+        DecodeError: WITNESS-02 or NOTE-nn if the response is not a list of signature lines.
+        SignatureError: NOTE-05 for an invalid cosignature; WITNESS-03 if none is by these keys, or one has no time.
     """
     if len(answer) > ANSWER_BYTES_MAX:
-        raise DecodeError("WITNESS-02", f"an answer of more than {ANSWER_BYTES_MAX} bytes")
+        raise DecodeError("WITNESS-02", f"the response has more than {ANSWER_BYTES_MAX} bytes")
     note = Note.parse(f"{text}\n".encode() + answer)
     if note.text != text:
-        raise DecodeError("WITNESS-02", "the answer is more than signature lines")
-    held = set(verify_note(note, keys, check=check_line))
+        raise DecodeError("WITNESS-02", "the response contains more than signature lines")
+    verified = set(verify_note(note, keys, check=check_line))
     lines = {(line.name, line.key_id): line for line in note.lines}
-    found = tuple([lines[key.name, key.key_id] for key in keys if key in held])
+    found = tuple([lines[key.name, key.key_id] for key in keys if key in verified])
     if not found:
         raise SignatureError("WITNESS-03", "no line is by a key of this witness")
     if not all(line.time for line in found):
-        raise SignatureError("WITNESS-03", "a cosignature without a time says nothing of the largest tree seen")
+        raise SignatureError(
+            "WITNESS-03", "a cosignature has no timestamp, so it says nothing about the largest tree seen"
+        )
     return found
 
 
 def read_size(answer: bytes) -> int:
-    """Return the size that a witness of a conflict (409) has; raises ``DecodeError`` ``WITNESS-02``."""
+    """Return the witness's tree size from a 409 Conflict response; raise ``DecodeError`` WITNESS-02 if malformed."""
     found = _SIZE.fullmatch(answer)
     if found is None or int(found[1]) > SIZE_MAX:
-        raise DecodeError("WITNESS-02", "a conflict without a size, a plain decimal and a newline")
+        raise DecodeError("WITNESS-02", "the 409 response is not a decimal size followed by a newline")
     return int(found[1])
 
 
 def add_cosignatures(note: Note, lines: Sequence[NoteLine]) -> Note:
-    """Return a published note with the witnesses' lines below its own (N4).
+    """Return a signed checkpoint with the witnesses' cosignatures appended (N4).
 
-    Stock clients read 100 lines. Above that the log's lines after the first are left out, then the validators' second
-    cosignatures, the long ones: what is left still has a quorum.
+    Standard clients read at most 100 lines. Above that, all log signatures but the first are dropped, and then the
+    validators' ML-DSA cosignatures. The rest still forms a quorum.
 
     Raises:
-        ValueError: too many witnesses.
+        ValueError: There are too many witnesses.
     """
     own = note.lines
     room = NOTE_LINES_MAX - len(lines)
@@ -112,21 +114,21 @@ def demand_witnesses(
     needed: int,
     addresses: Mapping[str, str] = MappingProxyType({}),
 ) -> Policy:
-    """Return the policy that asks for ``needed`` of these witnesses besides what ``policy`` asks for.
+    """Return ``policy`` extended to require cosignatures from ``needed`` of these witnesses.
 
-    As with validators, a witness is *any* of its keys, so that two of one never count twice. ``addresses`` are their
-    submission prefixes, which some programs want to read.
+    Each witness is a group of *any* of its keys, so that it never counts twice. ``addresses`` are the witnesses'
+    submission prefixes, which some programs read.
 
     Raises:
-        DecodeError: POLICY-nn, names or keys that cannot stand in one policy.
-        ProofError: POLICY-nn, ``policy`` is not as glasslog writes it for a log's validators.
+        DecodeError: POLICY-nn if names or keys conflict.
+        ProofError: POLICY-nn if ``policy`` is not in the BFT layout.
     """
     policy.bft()
     lines, groups = list(policy.witnesses), list(policy.groups)
     for name, keys in witnesses.items():
         named = [Witness(f"{name}/{key.type:02x}", key, addresses.get(name, "")) for key in keys]
         lines += named
-        groups.append(Group(name, 1, tuple([one.name for one in named])))
+        groups.append(Group(name, 1, tuple([witness.name for witness in named])))
     groups += [
         Group(WITNESSES_GROUP, needed, tuple(witnesses)),
         Group(WITNESSED_GROUP, 2, (BFT_GROUP, WITNESSES_GROUP)),

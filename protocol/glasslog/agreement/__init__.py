@@ -1,1 +1,1 @@
-"""Agreement: Simplex by the rules of specs/agreement.md, and nothing cleverer."""
+"""Byzantine fault-tolerant consensus: the Simplex protocol, by the rules of specs/consensus.md."""

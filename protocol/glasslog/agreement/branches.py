@@ -1,4 +1,4 @@
-"""The tree of proposals above the finalized floor, each with its own ledger overlay (specs/agreement.md, A2)."""
+"""The tree of unfinalized proposals, each with its speculative ledger state (specs/consensus.md, A2)."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from glasslog.membership import Membership
 
 @dataclass(frozen=True, slots=True)
 class Parent:
-    """What a proposal stands on: the floor, or another proposal's plan."""
+    """A proposal's parent: the last finalized height, or another executed proposal."""
 
     view: int
     height: int
@@ -26,7 +26,7 @@ class Parent:
 
 
 class Branches:
-    """Proposals by digest, and what each would append."""
+    """The unfinalized proposals by digest, and their execution results. ``floor`` is the last finalized height."""
 
     def __init__(self, membership: Membership, shelf: Shelf, floor: Floor, state: LedgerState) -> None:
         self._membership = membership
@@ -37,16 +37,16 @@ class Branches:
         self._plans: dict[bytes, HeightPlan] = {}
 
     def tip(self, author: str) -> Tip:
-        """Return where an author's chain ends in what is final."""
+        """Return the finalized tip of an author's chain."""
         return self.state.tip(author, self._membership.genesis_hash)
 
     def add(self, digest: bytes, proposal: Proposal) -> None:
-        """Keep a proposal; one at or below the floor is of no use to anybody."""
+        """Store a proposal, unless its view is already finalized."""
         if proposal.view > self.floor.view:
             self.proposals.setdefault(digest, proposal)
 
     def parent(self, view: int, digest: bytes) -> Parent | None:
-        """Return the floor or the worked-out proposal that this view and digest name, or None while it is not."""
+        """Return the parent with this view and digest, or None if it is missing or cannot be executed yet."""
         if digest == self.floor.digest:
             floor = self.floor
             if view != floor.view:
@@ -61,10 +61,10 @@ class Branches:
         return None if plan is None else Parent(view, proposal.height, proposal.time, digest, plan.state)
 
     def is_ahead(self, proposal: Proposal, clock: int) -> bool:
-        """Say whether a proposal's time is more than 10 s ahead of *clock*, and not the least step its parent allows.
+        """Return whether a proposal's time is over 10 s ahead of *clock* and is not its parent's time plus 1 ms.
 
-        The step of 1 ms is always right (A2): else, once f+1 wrong clocks have let a time of the future through, no
-        child of that height could be notarized until that time has come.
+        A step of 1 ms is always allowed (A2). Otherwise, once f+1 wrong clocks had let a future time through, no child
+        of that height could be notarized until that time.
         """
         digest = proposal.parent_digest
         parent = self.proposals.get(digest)
@@ -73,10 +73,10 @@ class Branches:
         return proposal.time > clock + CLOCK_SKEW_MS_MAX and proposal.time != least
 
     def evaluate(self, digest: bytes) -> HeightPlan | None:
-        """Return what the proposal appends, or None while an ancestor or a block is missing.
+        """Execute a proposal speculatively; return None while an ancestor or a block is missing.
 
         Raises:
-            AdmissionError: it breaks a rule whatever else arrives, or its size or root do not recompute (A2).
+            AdmissionError: The proposal is invalid, or its size or root differ from the computed ones (A2).
         """
         for ancestor in self._unplanned(digest):
             plan = self._plan(ancestor)
@@ -86,7 +86,7 @@ class Branches:
         return self._plans.get(digest)
 
     def _unplanned(self, digest: bytes) -> list[bytes]:
-        """Return the digests from the oldest ancestor without a plan up to *digest*."""
+        """Return the digests from the oldest unexecuted ancestor up to *digest*."""
         path: list[bytes] = []
         while digest not in self._plans and digest != self.floor.digest:
             path.append(digest)
@@ -108,22 +108,22 @@ class Branches:
         if proposal.height != parent.height + 1:
             raise AdmissionError("PROPOSAL-03", f"height {proposal.height} on top of height {parent.height}")
         if proposal.time <= parent.time:
-            raise AdmissionError("PROPOSAL-04", "time does not go forward")
+            raise AdmissionError("PROPOSAL-04", "the proposal's time is not later than its parent's")
         place = Place(proposal.height, proposal.view, proposal.epoch, proposal.time)
         plan = extend(parent.state, self._membership, place, proposal.advance, self._shelf.chain_of)
         if plan is not None and (plan.state.size, plan.state.root) != (proposal.size, proposal.root):
-            raise AdmissionError("PROPOSAL-05", "size and root do not recompute")
+            raise AdmissionError("PROPOSAL-05", "the proposal's size and root differ from the computed ones")
         return plan
 
     def put_plan(self, digest: bytes, plan: HeightPlan) -> None:
-        """Keep the plan a leader made its proposal from."""
+        """Cache the execution result from which this leader built its proposal."""
         self._plans[digest] = plan
 
     def path_from_floor(self, digest: bytes) -> list[bytes] | None:
-        """Return the digests above the floor up to *digest*, oldest first, or None while a proposal is missing.
+        """Return the unfinalized ancestors of *digest* and itself, oldest first; None while a proposal is missing.
 
         Raises:
-            AdmissionError: the chain misses the floor: it contradicts what is final.
+            AdmissionError: The chain does not extend the last finalized height.
         """
         path: list[bytes] = []
         while digest != self.floor.digest:
@@ -137,10 +137,10 @@ class Branches:
         return path[::-1]
 
     def first_path(self, digests: Iterable[bytes]) -> list[bytes]:
-        """Return the path to the first of these whose whole chain is here; empty when there is none.
+        """Return the path to the first of these proposals whose ancestors are all known, or an empty list.
 
         Raises:
-            AdmissionError: a chain misses the floor: it contradicts what is final.
+            AdmissionError: A chain does not extend the last finalized height.
         """
         for digest in digests:
             if path := self.path_from_floor(digest):
@@ -148,7 +148,7 @@ class Branches:
         return []
 
     def move_floor(self, digest: bytes) -> HeightPlan:
-        """Make the worked-out proposal *digest*, a child of the floor, the new floor; forget what is below."""
+        """Finalize an executed child of the last finalized height, and drop the proposals of earlier views."""
         proposal, plan = self.proposals[digest], self._plans[digest]
         self.floor = Floor(proposal.epoch, proposal.view, proposal.height, digest, proposal.time)
         self.state = plan.state

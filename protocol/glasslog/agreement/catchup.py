@@ -1,14 +1,12 @@
-"""How a replica that is behind gets to where the others are (specs/agreement.md, A7, A18).
+"""Catch-up synchronization for a replica that has fallen behind (specs/consensus.md, A7, A18).
 
-A lagging validator and a replica that never votes do the same: ask a peer that says it is ahead for a run of
-finalized heights, believe the run's one finalize certificate, fetch the blocks it names, execute, ask for more.
+A lagging validator and a non-voting replica do the same: ask a peer that is ahead for a run of finalized heights,
+verify the run's one finalize certificate, fetch its blocks, execute them and ask for more.
 
-While fewer than q validators finalize, heights are notarized one on top of another. The certificate that ends this
-makes thousands final at once, and none of them has one of its own. So whoever was away asks downwards: each answer is
-proved by the digest that the one above it names. Only those digests are kept on the way down (``Bridge``); on the way
-up the heights are asked for again, a piece at a time, and executed.
-
-``Catchup`` remembers what peers said and what was asked when; ``Pursuit`` asks.
+While fewer than q validators send finalize votes, notarized heights pile up. The next finalize certificate can then
+finalize thousands at once, and none of them has its own. A replica that missed them backfills: it walks down from the
+certificate, and verifies each response by the parent digest of the one above. It keeps only those digests
+(``Backfill``), and then fetches and executes the heights again on the way up, one batch at a time.
 """
 
 from __future__ import annotations
@@ -35,52 +33,51 @@ from glasslog.limits import REQUEST_VIEWS_MAX
 if TYPE_CHECKING:
     from glasslog.agreement.replica import Replica
 
-FAR_BEHIND = 8  # heights; less is usually already on its way
+FAR_BEHIND = 8  # heights; a smaller gap is usually closed by messages in flight
 
 
 class Pier(NamedTuple):
-    """A final height that a certificate proves and that is not executed here."""
+    """A height that is proven final but not yet executed locally."""
 
     view: int
     digest: bytes
 
 
 class Bridge:
-    """The piers from the certificate's height down, the lowest last."""
+    """The anchors of a downward walk from a finalize certificate, lowest last."""
 
     def __init__(self) -> None:
         self._piers: list[Pier] = []
 
     def aim(self, view: int, digest: bytes) -> Pier:
-        """Begin at a certified height. One to a later certificate begins when this one is done."""
+        """Start a backfill at a certified height. The previous backfill must be complete."""
         assert not self._piers
         self._piers.append(Pier(view, digest))
         return self._piers[0]
 
     def pass_floor(self, floor: Floor) -> None:
-        """Forget what is executed."""
+        """Drop the anchors that have been executed."""
         while self._piers and self._piers[-1].view <= floor.view:
             self._piers.pop()
 
     @property
     def wanted(self) -> Pier | None:
-        """The height up to which to ask next, or None where there is no bridge."""
+        """The next height to fetch up to, or None if no backfill is in progress."""
         return self._piers[-1] if self._piers else None
 
     def take(self, chain: Chain, floor: Floor) -> tuple[Proposal, ...]:
-        """Take in an answer; return the heights above the floor's view once all are here, and nothing before.
+        """Process a chain response. Return the unfinalized heights once they reach down to ``floor``, else nothing.
 
-        An answer may begin in an earlier epoch, whose views are others: that part is passed over.
-        Whether they stand on the floor is for the caller to see: those of another history do not.
+        Heights of an earlier epoch are skipped. The caller must check that the result extends ``floor``.
 
         Raises:
-            AdmissionError: RUN-01, its heights do not follow one another.
+            AdmissionError: RUN-01 if the heights are not consecutive.
         """
         heights = tuple([proposal for proposal in chain.proposals if proposal.epoch == floor.epoch])
         digests = check_links(heights)
-        wanted = self.wanted
-        if wanted is None or not digests or digests[-1] != wanted.digest:
-            return ()  # late: another has answered
+        anchor = self.wanted
+        if anchor is None or not digests or digests[-1] != anchor.digest:
+            return ()  # a late duplicate: another peer has answered
         above = tuple(proposal for proposal in heights if proposal.view > floor.view) or heights[-1:]
         lowest = above[0]
         if lowest.parent_view > floor.view:
@@ -93,19 +90,19 @@ def check_links(proposals: tuple[Proposal, ...]) -> list[bytes]:
     """Return the digests of consecutive heights, oldest first.
 
     Raises:
-        AdmissionError: RUN-01, one does not stand on the one before it.
+        AdmissionError: RUN-01 if a height is not the child of the one before it.
     """
     digests = [proposal.digest for proposal in proposals]
     for (digest, proposal), (_, child) in pairwise(zip(digests, proposals, strict=True)):
-        stands_on = child.parent_digest, child.parent_view, child.height
-        if stands_on != (digest, proposal.view, proposal.height + 1):
-            raise AdmissionError("RUN-01", f"height {child.height} does not stand on height {proposal.height}")
+        parent = child.parent_digest, child.parent_view, child.height
+        if parent != (digest, proposal.view, proposal.height + 1):
+            raise AdmissionError("RUN-01", f"height {child.height} does not extend height {proposal.height}")
     return digests
 
 
 @dataclass(slots=True)
 class Catchup:
-    """What peers said of themselves, and what was asked when (ms, monotonic)."""
+    """The peers' last statuses, and rate limits for sync requests. Times are monotonic milliseconds."""
 
     timing: Timing
     statuses: dict[str, Status] = field(default_factory=dict[str, Status])
@@ -116,15 +113,15 @@ class Catchup:
     _turn: int = 0
 
     def heard(self, peer: str, status: Status) -> None:
-        """Note a peer's status."""
+        """Record a peer's status."""
         self.statuses[peer] = status
 
     def lost(self, peer: str) -> None:
-        """The peer is not reachable any more."""
+        """Forget a disconnected peer."""
         self.statuses.pop(peer, None)
 
     def run_to_ask(self, height: int, progress_at: int, now: int) -> tuple[str | None, int | None]:
-        """Return the peer to ask for the run after *height*, if now is the time, and when to look again."""
+        """Return the peer to ask for the heights after *height*, if a request is due, and when to check again."""
         ahead = sorted([peer for peer, status in self.statuses.items() if status.height > height])
         if not ahead:
             return None, None
@@ -136,7 +133,7 @@ class Catchup:
         return self._next_of(ahead), self._ask_at
 
     def chain_to_ask(self, view: int, now: int) -> tuple[str | None, int | None]:
-        """Return the peer to ask for the chain up to the final height of *view*, if now is the time, and when next."""
+        """Return the peer to ask for the chain up to *view*, if a request is due, and when to check again."""
         ahead = sorted(peer for peer, status in self.statuses.items() if status.floor_view >= view)
         if not ahead or now < self._ask_chain_at:
             return None, self._ask_chain_at if ahead else None
@@ -148,22 +145,22 @@ class Catchup:
         return peers[self._turn % len(peers)]
 
     def ask_again_soon(self) -> None:
-        """What was asked for has come: the next may be asked for at once."""
+        """Allow the next request at once, because the last one was answered."""
         self._ask_at = self._ask_chain_at = 0
 
     def views_to_ask(self, views: list[int], now: int) -> tuple[tuple[int, ...], int | None]:
-        """Return those of the views with missing certificates that are due to be asked for, and when to look again."""
+        """Return the views whose missing certificates are due to be requested, and when to check again."""
         due = tuple(view for view in views if now >= self._asked_views.get(view, now))
         for view in due:
             self._asked_views[view] = now + self.timing.fetch_retry
         return due, min((self._asked_views[view] for view in views), default=None)
 
     def forget_views(self, floor_view: int) -> None:
-        """Views up to the floor need nothing any more."""
+        """Drop the request timers of finalized views."""
         self._asked_views = {view: at for view, at in self._asked_views.items() if view > floor_view}
 
     def may_answer_stale(self, peer: str, now: int) -> bool:
-        """Say whether to answer an old view's vote with the latest finalize certificate: not each one."""
+        """Return whether to answer a peer's stale vote with the latest finalize certificate, which is rate-limited."""
         if now < self._answered_stale.get(peer, 0):
             return False
         self._answered_stale[peer] = now + self.timing.fetch
@@ -174,7 +171,7 @@ def check_run(run: FinalizedRun) -> list[bytes]:
     """Return the digests of a run's proposals, oldest first.
 
     Raises:
-        AdmissionError: it is empty, its proposals do not follow one another, or the certificate is for another.
+        AdmissionError: The run is empty or not consecutive, or the certificate is not for its last height.
     """
     digests = check_links(run.proposals)
     last = run.certificate
@@ -184,7 +181,7 @@ def check_run(run: FinalizedRun) -> list[bytes]:
 
 
 class Pursuit:
-    """Asks for runs, chains, and single certificates and proposals; ``Catchup`` remembers what was asked when."""
+    """The client that requests missing heights, certificates and proposals from peers."""
 
     def __init__(self, replica: Replica) -> None:
         self._r = replica
@@ -192,7 +189,7 @@ class Pursuit:
         self.bridge = Bridge()
 
     def keep_up(self) -> None:
-        """Ask for whatever is due."""
+        """Send the sync requests that are due."""
         r = self._r
         self._ask_parents()
         peer, wake = r.catchup.run_to_ask(r.branches.floor.height, r.progress_at, r.now.mono)
@@ -204,7 +201,7 @@ class Pursuit:
     # --- single views -----------------------------------------------------------------------------------
 
     def ask_views(self, views: list[int], peer: str) -> None:
-        """Ask for the certificates and proposals of views that cannot be judged without them."""
+        """Request the certificates and proposals of these views, which are needed to validate a proposal."""
         if not views:
             return
         r = self._r
@@ -214,7 +211,7 @@ class Pursuit:
         r.wake_at(wake)
 
     def _ask_parents(self) -> None:
-        """Ask the signers of certificates for the proposals that are certified and missing here."""
+        """Request certified proposals that are missing locally from their certificates' signers."""
         r = self._r
         lacking = {
             view: certificate
@@ -230,17 +227,17 @@ class Pursuit:
             r.send(peer, CertificateRequest(r.membership.epoch, (view,)))
         r.wake_at(wake)
 
-    # --- runs: upwards from the floor ---------------------------------------------------------------------
+    # --- runs: upwards from the last finalized height ---------------------------------------------
 
     def ask_run(self, peer: str) -> None:
         """Ask a peer for the finalized heights that follow this replica's."""
         self._r.send(peer, RunRequest(self._r.branches.floor.height + 1))
 
     def take_run(self, run: FinalizedRun) -> bool:
-        """Keep a run's proposals: its certificate makes them final, whoever sent them. False: nothing new.
+        """Verify and store a run of finalized heights from any peer. Return whether it is new.
 
         Raises:
-            ProtocolError: it is no run, or its certificate does not hold.
+            ProtocolError: The run is malformed, or its certificate is invalid.
         """
         r = self._r
         digests = check_run(run)
@@ -255,25 +252,25 @@ class Pursuit:
     # --- chains: downwards from a certificate -------------------------------------------------------------
 
     def take_chain(self, chain: Chain) -> None:
-        """Keep final heights that lead up from the floor: a certificate far above names them.
+        """Store backfilled heights, which a much later finalize certificate proves final.
 
         Raises:
-            AdmissionError: its heights do not follow one another.
+            AdmissionError: The heights are not consecutive.
         """
         r = self._r
         heights = self.bridge.take(chain, r.branches.floor)
         if heights and heights[0].parent_digest != r.branches.floor.digest:
-            r.halt("AGREE-02", f"the final height {heights[0].height} does not stand on what is final here")
+            r.halt("AGREE-02", f"the final height {heights[0].height} does not extend the local finalized chain")
             return
         for proposal in heights:
             r.branches.add(proposal.digest, proposal)
         r.catchup.ask_again_soon()
 
     def _ask_chain(self) -> None:
-        """Ask downwards where runs have not led up to a finalize certificate for a while."""
+        """Start or continue a backfill if runs have failed to reach a finalize certificate for a while."""
         r, now = self._r, self._r.now.mono
-        wanted = self.bridge.wanted
-        if wanted is None:
+        anchor = self.bridge.wanted
+        if anchor is None:
             missing = self._unreached_final()
             if missing is None:
                 self._unreached_since = None
@@ -284,16 +281,16 @@ class Pursuit:
             if now < due:
                 r.wake_at(due)
                 return
-            wanted = self.bridge.aim(missing.view, missing.digest)
-        if r.branches.path_from_floor(wanted.digest):
+            anchor = self.bridge.aim(missing.view, missing.digest)
+        if r.branches.path_from_floor(anchor.digest):
             return  # its blocks are on their way
-        peer, wake = r.catchup.chain_to_ask(wanted.view, now)
+        peer, wake = r.catchup.chain_to_ask(anchor.view, now)
         if peer is not None:
-            r.send(peer, ChainRequest(r.membership.epoch, wanted.view, wanted.digest))
+            r.send(peer, ChainRequest(r.membership.epoch, anchor.view, anchor.digest))
         r.wake_at(wake)
 
     def _unreached_final(self) -> Certificate | None:
-        """Return the highest finalize certificate above the floor, if its chain does not lead down to it here."""
+        """Return the highest finalize certificate if some of its ancestors are missing, else None."""
         r = self._r
         highest = next(r.tally.finals(), None)
         return None if highest is None or r.branches.path_from_floor(highest.digest) else highest

@@ -1,7 +1,7 @@
-"""The change file: what institutes send one another until a change is applied, in a text that survives e-mail.
+"""The reconfiguration file, which member organisations exchange by e-mail until a reconfiguration is applied.
 
-One form serves for all of it: a member's candidate, a validator's closing statement, an institute's approval, and the
-change that they are joined into. Each carries the members that it is about, so it can be shown where no log is.
+One format carries a member's candidacy, a validator's closing statement, an approval, and the reconfiguration that
+combines them. Every file includes the current members, so it can be displayed without access to the log.
 """
 
 from __future__ import annotations
@@ -30,22 +30,22 @@ from glasslog.membership import Membership, read_members
 
 FILE_DOMAIN = "glasslog/change-file/v1"
 FILE_BYTES_MAX = 32 << 20
-_CLOSINGS_MAX = 2 * VALIDATORS_MAX  # who lost its disk after closing may close again (Y10)
+_CLOSINGS_MAX = 2 * VALIDATORS_MAX  # a validator that lost its disk after closing may close again (Y10)
 _SUM_BYTES = 8
 _LINE_CHARACTERS = 64
 _BEGIN, _END = "-----BEGIN GLASSLOG CHANGE-----", "-----END GLASSLOG CHANGE-----"
 _BLOCK = re.compile(f"{_BEGIN}(.*?){_END}", re.DOTALL)
-_MAILED = re.compile(r"[\s>]+")  # what mail programs put between lines, and before those that are quoted
+_MAILED = re.compile(r"[\s>]+")  # whitespace and quote marks that mail programs insert
 
 T = TypeVar("T")
 
 
 @dataclass(frozen=True)
 class ChangeFile:
-    """A change on its way: who asks for a place, who leaves, who closed, what is decided, who approved it.
+    """A reconfiguration in progress: candidates, removals, closing statements, the decision and its approvals.
 
-    ``genesis`` is the log's first leaf, ``present`` the members of the ending epoch. ``run`` are the heights up to the
-    tip, on which the decided ``change`` stands: the tip alone where it was final already, none before the first height.
+    ``genesis`` is the log's first leaf, and ``present`` the members of the ending epoch. ``run`` holds the heights up
+    to the epoch's tip, which ``change`` extends: only the tip if it is already final, and none before the first height.
     """
 
     genesis: bytes
@@ -60,10 +60,10 @@ class ChangeFile:
 
     @property
     def founded(self) -> Genesis:
-        """What the log was founded as."""
+        """The decoded genesis leaf."""
         founded = decode_leaf(self.genesis)
         if not isinstance(founded, Genesis):
-            raise DecodeError("CHANGE-01", "the first leaf that it names is no genesis")
+            raise DecodeError("CHANGE-01", "its first leaf is not a genesis leaf")
         return founded
 
     @cached_property
@@ -71,31 +71,31 @@ class ChangeFile:
         """The next epoch's members.
 
         Raises:
-            ProtocolError: CHANGE-nn or MEMBER-nn, there can be none like these.
+            ProtocolError: CHANGE-nn or MEMBER-nn if they are not a valid membership.
         """
         return decide_members(self.present, self.candidates, self.drop, self.version)
 
     # --- joining ----------------------------------------------------------------------------------
 
     def ask(self, *candidates: Candidate, drop: Sequence[str] = (), version: int = 0) -> ChangeFile:
-        """Return the file with these candidates and departures too. What was decided before is decided no more."""
-        asked = {each.member.name: each for each in (*self.candidates, *candidates)}
-        asking = replace(
+        """Return the file with these candidates and removals added. Any difference discards an earlier decision."""
+        by_name = {candidate.member.name: candidate for candidate in (*self.candidates, *candidates)}
+        updated = replace(
             self,
-            candidates=tuple([asked[name] for name in sorted(asked)]),
+            candidates=tuple([by_name[name] for name in sorted(by_name)]),
             drop=tuple(sorted({*self.drop, *drop})),
             version=max(self.version, version),
         )
-        return self if asking == self else replace(asking, run=(), change=None, approvals=())
+        return self if updated == self else replace(updated, run=(), change=None, approvals=())
 
     def join(self, other: ChangeFile) -> ChangeFile:
-        """Return the file with all that another one asks for or says.
+        """Return this file merged with another.
 
         Raises:
-            AdmissionError: CHANGE-05, the other is of another network, epoch or members, or decides something else.
+            AdmissionError: CHANGE-05 if the other file has another network, epoch, membership or decision.
         """
         if (other.genesis, other.present) != (self.genesis, self.present):
-            fact = f"it is for what follows epoch {other.present.epoch} of {other.founded.network}"
+            fact = f"it reconfigures epoch {other.present.epoch} of {other.founded.network}"
             raise AdmissionError("CHANGE-05", fact)
         if self.change is not None and other.change not in (None, self.change):
             raise AdmissionError("CHANGE-05", "it decides something else")
@@ -115,11 +115,11 @@ class ChangeFile:
     # --- deciding ---------------------------------------------------------------------------------
 
     def decide(self, run: tuple[Proposal, ...]) -> ChangeFile:
-        """Return the file with the change that its statements lead to; *run* ends in the tip (Y6).
+        """Return the file with the reconfiguration that its closing statements determine; *run* ends in the tip (Y6).
 
         Raises:
-            ProtocolError: CLOSING-nn or CERT-nn a statement does not hold, CHANGE-nn or MEMBER-nn the next members
-                cannot be, CHANGE-08 nobody closed, or *run* does not end in the tip.
+            ProtocolError: CLOSING-nn or CERT-nn for an invalid closing statement; CHANGE-nn or MEMBER-nn for an invalid
+                membership; CHANGE-08 if no validator has closed, or *run* does not end in the tip.
         """
         for closing in self.closings:
             check_closing(closing, self.present, verify_ed25519)
@@ -128,11 +128,12 @@ class ChangeFile:
         tip = find_tip(self.closings, self.present)
         last = run[-1].digest if run else self.present.genesis_hash
         if tip.certificate is not None and tip.certificate.digest != last:
-            raise AdmissionError("CHANGE-08", "it does not stand on the highest height that a closing statement names")
+            raise AdmissionError("CHANGE-08", "it does not extend the highest height that a closing statement names")
         if tip.by_copies:
             check_renewed(self.present, self.following)
         hashes = self.present.membership_hash, self.following.membership_hash
-        # Who lost its disk after closing has closed again, without its state: the later token lies there now (Y10).
+        # A validator that lost its disk after closing closes again without its state, and then has the later token
+        # (Y10).
         latest = sorted(self.closings, key=lambda closing: not closing.kept)
         tokens = tuple(sorted({closing.name: closing.token for closing in latest}.items()))
         ends = self.present.epoch
@@ -140,10 +141,10 @@ class ChangeFile:
         return replace(self, run=run, change=change, approvals=self.approvals if change == self.change else ())
 
     def decided(self) -> Change:
-        """Return the change, once it is what this file leads to.
+        """Return the decided reconfiguration, after checking that the file's contents still determine it.
 
         Raises:
-            ProtocolError: CHANGE-08 it is not decided yet, or altered since; or as ``decide``.
+            ProtocolError: CHANGE-08 if it is undecided or was altered afterwards; otherwise as ``decide``.
         """
         if self.change is None:
             raise AdmissionError("CHANGE-08", "it is not decided: closing statements are missing")
@@ -167,10 +168,10 @@ class ChangeFile:
 
     @classmethod
     def decode(cls, data: bytes) -> ChangeFile:
-        """Return the file that these canonical bytes are. Signatures in it are not looked at.
+        """Decode a reconfiguration file, without verifying its signatures.
 
         Raises:
-            ProtocolError: CBOR-nn, WIRE-01, CHANGE-01 an order that no file has, or a rule that its members break.
+            ProtocolError: CBOR-nn or WIRE-01; CHANGE-01 for unsorted lists; MEMBER-nn for an invalid membership.
         """
         r = ArrayReader.parse(data, "change file", size_max=FILE_BYTES_MAX, domain=FILE_DOMAIN)
         genesis, epoch = r.bytes("genesis", most=LEAF_BYTES_MAX), r.uint("epoch")
@@ -194,35 +195,39 @@ class ChangeFile:
         return file
 
     def print(self) -> str:
-        """Return the text of the file."""
+        """Return the file as armoured text with a checksum."""
         data = self.encode()
-        text = base64.b64encode(data + _sum_up(data)).decode()
+        text = base64.b64encode(data + _checksum(data)).decode()
         lines = [text[at : at + _LINE_CHARACTERS] for at in range(0, len(text), _LINE_CHARACTERS)]
         about = f"For {self.founded.network}. `glasslog network change show FILE` says what this is."
         return "\n".join([about, _BEGIN, *lines, _END, ""])
 
     @classmethod
     def parse(cls, text: str) -> ChangeFile:
-        """Return the file in this text, whatever a mail program put around or into it.
+        """Parse the armoured text, ignoring surrounding text and e-mail quoting.
 
         Raises:
-            ProtocolError: CHANGE-07 there is none or it was damaged, or as ``decode`` raises.
+            ProtocolError: CHANGE-07 if the block is missing or damaged; otherwise as ``decode``.
         """
         blocks = _BLOCK.findall(text)
         if len(blocks) != 1:
-            fact = "there is no change in it, or it is cut off" if not blocks else f"there are {len(blocks)} in it"
+            fact = (
+                "it contains no reconfiguration, or is truncated"
+                if not blocks
+                else f"it contains {len(blocks)} reconfigurations"
+            )
             raise DecodeError("CHANGE-07", fact)
         try:
             data = base64.b64decode(_MAILED.sub("", blocks[0]), validate=True)
         except (binascii.Error, ValueError):
-            raise DecodeError("CHANGE-07", "its lines are not whole") from None
+            raise DecodeError("CHANGE-07", "its lines are not valid base64") from None
         data, known = data[:-_SUM_BYTES], data[-_SUM_BYTES:]
-        if _sum_up(data) != known:
+        if _checksum(data) != known:
             raise DecodeError("CHANGE-07", "it does not match its own checksum")
         return cls.decode(data)
 
 
-def _sum_up(data: bytes) -> bytes:
+def _checksum(data: bytes) -> bytes:
     return sha256(data).digest()[:_SUM_BYTES]
 
 

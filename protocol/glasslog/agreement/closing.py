@@ -1,6 +1,7 @@
-"""The closing statement: a validator's last word in an epoch, and the height at which the epoch ends (epochs.md).
+"""Closing statements, by which validators leave an epoch and determine its last height (specs/epochs.md).
 
-Who closed signs nothing more there (Y5). From these statements everybody finds the same tip (Y6).
+A validator that has closed signs nothing more in that epoch (Y5). Every node derives the same tip from the closing
+statements (Y6).
 """
 
 from __future__ import annotations
@@ -23,10 +24,11 @@ CLOSING_DOMAIN = "glasslog/closing/v1"
 
 @dataclass(frozen=True, slots=True)
 class ClosingStatement:
-    """What a validator knew when it closed an epoch, under its vote key.
+    """A validator's final state in an epoch, signed with its vote key.
 
-    ``kept`` says that it kept its state, ``certificate`` is the highest N or F certificate that it holds,
-    ``published`` the largest published size that it knows, ``token`` the hash of what lets it vote again (Y10).
+    ``kept`` is True if the validator has not lost its state. ``certificate`` is its highest notarize or finalize
+    certificate, and ``published`` the largest published size that it knows. ``token`` is the hash of the secret that
+    lets it vote again (Y10).
     """
 
     name: str
@@ -38,7 +40,7 @@ class ClosingStatement:
     signature: bytes = b""
 
     def to_value(self) -> codec.Value:
-        """Return the seven fields as they are encoded."""
+        """Return the closing statement as a CBOR array."""
         return [*self._fields(), self.signature]
 
     def encode(self) -> bytes:
@@ -46,7 +48,7 @@ class ClosingStatement:
         return codec.encode(self.to_value())
 
     def signed_bytes(self, genesis_hash: bytes) -> bytes:
-        """Return what the vote key signs: for this network and epoch."""
+        """Return the message that the vote key signs, which is bound to this network and epoch."""
         return codec.encode([CLOSING_DOMAIN, genesis_hash, *self._fields()])
 
     def _fields(self) -> list[codec.Value]:
@@ -55,7 +57,7 @@ class ClosingStatement:
 
 
 def read_closing(r: ArrayReader) -> ClosingStatement:
-    """Read a closing statement; ``check_closing`` judges it."""
+    """Read a closing statement, without verifying it."""
     name, epoch, kept = r.name("name"), r.uint("epoch"), r.flag("kept")
     certificate = None if r.skip_null() else read_certificate(r.array("certificate"))
     published, token = r.uint("published"), r.bytes("token", exactly=32)
@@ -74,16 +76,16 @@ def decode_closing(data: bytes) -> ClosingStatement:
 
 
 def check_closing(statement: ClosingStatement, present: Membership, verify: Verify) -> None:
-    """Check that a validator of this epoch made the statement, and that its certificate holds.
+    """Verify that a validator of this epoch signed the closing statement, and verify its certificate.
 
     Raises:
-        AdmissionError: CLOSING-01, or CERT-01: too few signed the certificate.
-        SignatureError: VOTE-01 or VOTE-02, a signature in the certificate does not hold.
+        AdmissionError: CLOSING-01; CERT-01 if the certificate has too few signers.
+        SignatureError: VOTE-01 or VOTE-02 if a signature in the certificate is invalid.
     """
     index, certificate = present.index_of(statement.name), statement.certificate
     if statement.epoch != present.epoch or index is None:
         raise AdmissionError(
-            "CLOSING-01", f"{statement.name} is no validator of epoch {present.epoch}, or closed another"
+            "CLOSING-01", f"{statement.name} is not a validator of epoch {present.epoch}, or closed another epoch"
         )
     if not verify(present.vote_key(index), statement.signed_bytes(present.genesis_hash), statement.signature):
         raise AdmissionError("CLOSING-01", f"{statement.name} did not sign its closing statement")
@@ -101,9 +103,9 @@ def check_closing(statement: ClosingStatement, present: Membership, verify: Veri
 
 @dataclass(frozen=True, slots=True)
 class EpochTip:
-    """Where an epoch ends. ``certificate`` is None where it certified no height: then it ends where it began.
+    """The last height of an epoch. ``certificate`` is None if the epoch certified no height.
 
-    ``by_copies``: too few validators kept their state, so the tip may miss what was final.
+    ``by_copies`` is True if too few validators kept their state, so that the tip may omit finalized heights.
     """
 
     certificate: Certificate | None
@@ -111,17 +113,17 @@ class EpochTip:
 
 
 def find_tip(statements: Sequence[ClosingStatement], present: Membership) -> EpochTip:
-    """Return the tip that checked closing statements lead to."""
+    """Return the epoch's last height according to verified closing statements."""
     named = [statement.certificate for statement in statements if statement.certificate is not None]
     kept = {statement.name for statement in statements if statement.kept}
-    tip = max(named, key=lambda each: (each.view, each.kind), default=None)
+    tip = max(named, key=lambda certificate: (certificate.view, certificate.kind), default=None)
     return EpochTip(tip, len(kept) <= present.faults)
 
 
 def check_tip(tip: EpochTip, final: Certificate | None) -> None:
-    """Check that what is *final* here does not lie above the tip: that shows that a closing statement is missing.
+    """Check that no locally finalized height is above the tip, which would show a missing closing statement.
 
-    By copies it shows nothing.
+    The check is skipped if too few validators kept their state.
 
     Raises:
         AdmissionError: CLOSING-02.
@@ -132,5 +134,5 @@ def check_tip(tip: EpochTip, final: Certificate | None) -> None:
 
 
 def list_claims(statements: Iterable[ClosingStatement], size: int) -> tuple[str, ...]:
-    """Return who says in its closing statement that more than *size* leaves are published: ask them for the note."""
+    """Return the validators whose closing statements report a published checkpoint larger than *size*."""
     return tuple(sorted({statement.name for statement in statements if statement.published > size}))

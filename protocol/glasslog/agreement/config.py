@@ -1,4 +1,4 @@
-"""What a replica is told once: who it is, how it signs and verifies, and how patient it is."""
+"""A replica's configuration: its identity, signing and verification functions, and timeouts."""
 
 from __future__ import annotations
 
@@ -11,72 +11,73 @@ from glasslog.identity import Verify
 
 
 class NoteScheme(Protocol):
-    """How cosignatures are verified and become a note: ``Cosigners`` (cosigning.py), or a simulator's cheap one."""
+    """An interface for verifying cosignatures and assembling signed checkpoints; the simulator has a cheap one."""
 
     def verify(self, cosignature: Cosignature) -> bool:
-        """Tell whether all three signatures are the named validator's on the named checkpoint."""
+        """Return whether all three signatures are the named validator's on the named checkpoint."""
         ...
 
     def make_note(self, size: int, root: bytes, cosignatures: Sequence[Cosignature]) -> bytes:
-        """Return the signed note with these validators' lines."""
+        """Return the signed checkpoint with these cosignatures."""
         ...
 
     def read_note(self, data: bytes) -> list[Cosignature]:
-        """Return a note's cosignatures, unverified, or raise ``ProtocolError``."""
+        """Return a signed checkpoint's cosignatures, unverified, or raise ``ProtocolError``."""
         ...
 
 
 @dataclass(frozen=True, slots=True)
 class Timing:
-    """Delays in milliseconds. They decide how fast the network goes on, never whether it stays safe."""
+    """Consensus timeouts and delays, in milliseconds. They affect liveness and speed, never safety."""
 
-    delay: int = 200  # what one message between two live validators takes at most, usually
-    fetch: int = 600  # what fetching the named blocks takes at most, usually (A6)
+    delay: int = 200  # the usual upper bound on a message between two live validators
+    fetch: int = 600  # the usual upper bound on fetching a proposal's blocks (A6)
     timeout_max: int = 15_000  # a view's timer never grows beyond this (A6)
     timeout_growth: float = 1.5  # per unfinalized view (A6)
     pace: int = 120  # between two heights under load: at most about 8 heights a second
-    pace_light: int = 20  # between two heights of few entries: their latency matters more than their cost
-    light: int = 512  # entries; fewer are few
-    have_wait: int = 200  # f+1 Haves this old are enough to name a block (A9)
-    fetch_grace: int = 60  # a named block may still be on its way from its author
-    flow: int = 250  # a named block is taken to be on its way while blocks of its author came this lately
-    have_flow: int = 1_000  # the same for a block that others only said they have
-    have_patience: int = 3_000  # but it is asked for after this; a named one after ``fetch``
+    pace_light: int = 20  # between two small heights, whose latency matters more than their cost
+    light: int = 512  # a height with fewer entries is small
+    have_wait: int = 200  # f+1 Haves this old are enough to propose a block (A9)
+    fetch_grace: int = 60  # a proposed block may still be in flight from its author
+    flow: int = 250  # a proposed block is assumed in flight if its author's last block came this recently
+    have_flow: int = 1_000  # the same for a block that is known only from Haves
+    have_patience: int = 3_000  # such a block is requested after this anyway; a proposed one after ``fetch``
     fetch_retry: int = 700  # then the next holder is asked
-    once: int = 3_000  # an author that is asked for a block which it sent so lately takes it to be on its way (A9)
+    once: int = 3_000  # an author does not resend a block that it sent this recently (A9)
     standstill: int = 2_000  # without progress while there is work, everything unfinished is resent (A7)
     inactive: int = 5_000  # a validator not heard for this long is skipped as leader (A6)
     status: int = 2_000  # between two status messages
-    recovery_pace: int = 8_000  # a question of lost state counts as work, then not for this long, doubling (A12)
-    cosign_rest: int = 30_000  # after lost state nothing that may have been cosigned before is cosigned again (A10)
-    drain_max: int = 60_000  # once a quorum drains, everybody closes by then (specs/epochs.md, Y5)
-    gather: int = 500  # cosignatures that come after a quorum's join the published note together (specs/log.md, L15)
-    burst: int = 16  # notes in quick succession; after them, one in each ``gather`` where no own entry waits (L15)
+    recovery_pace: int = 8_000  # minimum pause before a peer's recovery request advances views again; doubles (A12)
+    cosign_rest: int = 30_000  # after state loss, the wait before cosigning a height that may have been cosigned (A10)
+    drain_max: int = 60_000  # once a quorum is draining, every validator closes within this time (specs/epochs.md, Y5)
+    gather: int = 500  # late cosignatures are added to a published checkpoint in batches this far apart (log.md, L15)
+    burst: int = 16  # checkpoints in quick succession; then one per ``gather``, unless a local entry waits (L15)
     proof_of_life: int = 10_000  # an idle validator cosigns the same checkpoint again (specs/log.md, L9)
 
     @property
     def timeout(self) -> int:
-        """The first timer of a view: the fetch budget and three delays (A6)."""
+        """The base view timeout: the fetch budget plus three message delays (A6)."""
         return self.fetch + 3 * self.delay
 
     def timeout_at(self, depth: int) -> int:
-        """A6: the timer after *depth* unfinalized views: it grows with them, never past its cap; no doubling timers."""
+        """Return the view timeout after *depth* unfinalized views, which grows up to a cap (A6)."""
         return min(self.timeout_max, int(self.timeout * self.timeout_growth ** min(depth, 40)))
 
 
 @dataclass(frozen=True, slots=True)
 class ReplicaConfig:
-    """A replica's identity and tools in one epoch. ``sign_vote`` is None on a replica that does not vote.
+    """A replica's identity and cryptographic functions in one epoch. ``sign_vote`` is None if it does not vote.
 
-    ``cosigners_before`` are those of the epoch before, where there was one: they close the hand-over (epochs.md, Y11).
-    ``is_wary`` turns on A20 and A21. Nodes are; tests also go without, since safety must not rest on these rules.
+    ``cosigners_before`` are the previous epoch's, if any, which sign the epoch transition (epochs.md, Y11). ``is_wary``
+    turns on rollback detection (A20, A21). Nodes set it; tests also run without it, because safety must not depend on
+    it.
     """
 
     name: str
     verify: Verify
     cosigners: NoteScheme
     sign_vote: Callable[[bytes], bytes] | None
-    boot_nonce: bytes  # 16 bytes, new at every start: replies to an earlier life are not replies to this one
+    boot_nonce: bytes  # 16 bytes, new at every start, so that replies to an earlier process are ignored
     timing: Timing = Timing()
     cosigners_before: NoteScheme | None = None
     is_wary: bool = False

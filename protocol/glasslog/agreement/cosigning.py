@@ -1,4 +1,4 @@
-"""The agreement's cosignatures as lines of a C2SP note, and back (specs/log.md, L9 and L10)."""
+"""Collect validators' cosignatures and assemble them into signed checkpoints (specs/log.md, L9 and L10)."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ def cosigner_of(member: Member, origin: str, network: str) -> Cosigner:
 
 @dataclass(frozen=True)
 class Cosigners:
-    """The validators' verifier keys for one log, by index; ``own`` is the index of the one that makes the notes."""
+    """The validators' checkpoint keys for one log; ``own`` is the local validator's index, if any."""
 
     origin: str
     network: str
@@ -42,28 +42,32 @@ class Cosigners:
         return tuple(cosigner_of(member, self.origin, self.network) for member in self.validators)
 
     def verify(self, cosignature: Cosignature) -> bool:
-        """Tell whether all three signatures are this validator's on this checkpoint."""
+        """Return whether all three signatures are this validator's on this checkpoint."""
         text = Checkpoint(self.origin, cosignature.size, cosignature.root).text
         lines = zip(self.keys[cosignature.voter], self._lines(cosignature), strict=True)
         return all(check_line(key, text, line.signature) for key, line in lines)
 
-    def _lines(self, one: Cosignature) -> tuple[NoteLine, ...]:
+    def _lines(self, cosignature: Cosignature) -> tuple[NoteLine, ...]:
         return cosignature_lines(
-            self.keys[one.voter], time=one.time, log=one.log, ed25519=one.ed25519, mldsa44=one.mldsa44
+            self.keys[cosignature.voter],
+            time=cosignature.time,
+            log=cosignature.log,
+            ed25519=cosignature.ed25519,
+            mldsa44=cosignature.mldsa44,
         )
 
     def make_note(self, size: int, root: bytes, cosignatures: Sequence[Cosignature]) -> bytes:
-        """Return the signed note with these validators' lines, in the order given."""
+        """Return the signed checkpoint with these cosignatures, in the order given."""
         voters = [cosignature.voter for cosignature in cosignatures]
         own = voters.index(self.own) if self.own in voters else 0
         return format_checkpoint(Checkpoint(self.origin, size, root), list(map(self._lines, cosignatures)), own=own)
 
     def read_note(self, data: bytes) -> list[Cosignature]:
-        """Return the cosignatures of a published note whose three lines are all there; none is verified.
+        """Return a signed checkpoint's cosignatures that have all three lines, without verifying them.
 
         Raises:
-            DecodeError: not a checkpoint note.
-            ProofError: a checkpoint of another log.
+            DecodeError: The data is not a signed checkpoint.
+            ProofError: The checkpoint belongs to another log.
         """
         note = Note.parse(data)
         checkpoint = Checkpoint.parse(note.text)

@@ -1,5 +1,3 @@
-"""The height of a change: what every node appends alike when an epoch ends (specs/epochs.md, Y8)."""
-
 from __future__ import annotations
 
 from dataclasses import dataclass
@@ -18,24 +16,24 @@ from glasslog.tiles import Tile
 
 @dataclass(frozen=True, slots=True)
 class Crossing:
-    """The change's height, and where the next epoch begins. ``proposal`` gives its digest; nobody signs it."""
+    """The height that records a reconfiguration and begins the next epoch. Its ``proposal`` is never signed."""
 
     proposal: Proposal
-    leaves: tuple[bytes, ...]  # the change, the next members, the ending
+    leaves: tuple[bytes, ...]  # the reconfiguration, the next members and the height-end leaf
     state: LedgerState
     tiles: tuple[Tile, ...]
     floor: Floor
 
 
 def cross(tip: Floor, state: LedgerState, change: Change, present: Membership, following: Membership) -> Crossing:
-    """Return what an approved change appends on top of *tip*, the last height, after which the log is *state*.
+    """Build the height that an approved reconfiguration appends after *tip*, identically on every node (Y8).
 
     Raises:
-        AdmissionError: CHANGE-05, the change is of another epoch, of other members, or on another height.
+        AdmissionError: CHANGE-05 if the reconfiguration is for another epoch, membership or height.
     """
     check_change(change, present, following)
     if tip.digest != change.tip:
-        raise AdmissionError("CHANGE-05", f"it stands on another height than {tip.height}, the last one here")
+        raise AdmissionError("CHANGE-05", f"it does not extend height {tip.height}, the last local height")
     height, view, time = tip.height + 1, tip.view + 1, tip.time + 1
     ending = encode_leaf(HeightEnd(height, view, present.epoch, time, following.membership_hash, 0))
     leaves = (change.leaf, *following.leaves(), ending)

@@ -1,7 +1,7 @@
-"""What a replica finds on its disk at boot: the pure fold of every record it ever persisted.
+"""A replica's durable state: the pure fold of every record that it has persisted.
 
-``Durable.apply`` is the meaning of a record. The simulator uses it as its disk; the LMDB store must load
-exactly what it gives (tests/node/test_store_fold.py).
+``Durable.apply`` defines what each record means. The simulator uses it as its disk, and a test checks that the LMDB
+store loads exactly the same state.
 """
 
 from __future__ import annotations
@@ -37,7 +37,7 @@ from glasslog.tiles import Edge
 
 @dataclass(frozen=True, slots=True)
 class Floor:
-    """The last finalized height: nothing is ever signed at or below its view (A5). ``time`` in ms."""
+    """The last finalized height. Nothing is signed at or below its view (A5). ``time`` is in milliseconds."""
 
     epoch: int
     view: int
@@ -48,9 +48,9 @@ class Floor:
 
 @dataclass(frozen=True, slots=True)
 class Epoch:
-    """Who the members are, and the version of the rules, from one change to the next (Y1).
+    """An epoch's members and version of the rules (Y1).
 
-    The log had ``size`` leaves under ``root`` when it began. The first epoch began with the log, and has neither.
+    ``size`` and ``root`` are the log's at the start of the epoch. The first epoch has neither.
     """
 
     members: Membership
@@ -61,12 +61,12 @@ class Epoch:
 
 @dataclass(slots=True)
 class Durable:
-    """All that outlives a crash, as a replica needs it; the leaves themselves stay in the store.
+    """The replica state that survives a crash. The leaves themselves stay in the store.
 
-    ``lost`` says that votes may have been signed which are not here; ``closed`` is the view up to which that was so,
-    and where nothing is signed any more (A10). ``epochs`` are all there were, the present one last; a store that names
-    none is in the first (Y15). ``closing`` is the own word that ends the present one (Y5), ``handover`` the notes over
-    the size at which it began, by the epoch that cosigned (Y11).
+    ``lost`` is True if votes may have been signed that are not recorded here. ``closed`` is the last view for which
+    that was so; nothing is signed up to it any more (A10). ``epochs`` lists all epochs, the current one last; a store
+    that names none is in the first (Y15). ``closing`` is this validator's closing statement (Y5). ``handover`` holds
+    the signed checkpoints at the start of the current epoch, by the epoch that cosigned them (Y11).
     """
 
     genesis: tuple[bytes, ...]
@@ -90,7 +90,7 @@ class Durable:
     handover: dict[int, bytes] = field(default_factory=dict[int, bytes])
 
     def __post_init__(self) -> None:
-        """Read the first epoch's members where nobody did."""
+        """Default ``epochs`` to the first epoch, read from the genesis leaves."""
         if not self.epochs:
             self.epochs = (Epoch(read_genesis(self.genesis)[1]),)
 
@@ -104,18 +104,18 @@ class Durable:
 
     @property
     def founded(self) -> Genesis:
-        """What the first leaf says."""
+        """The decoded genesis leaf."""
         genesis = decode_leaf(self.genesis[0])
-        assert isinstance(genesis, Genesis), "``read_genesis`` took it for one"
+        assert isinstance(genesis, Genesis), "``read_genesis`` has validated it"
         return genesis
 
     @property
     def epoch(self) -> Epoch:
-        """The present epoch."""
+        """The current epoch."""
         return self.epochs[-1]
 
     def apply(self, record: Record) -> None:  # noqa: C901, PLR0912 - one arm for each record
-        """Fold one record in."""
+        """Apply one persisted record to the state."""
         match record:
             case HeldBlock():
                 self.blocks[record.ref] = record
@@ -180,5 +180,5 @@ class Durable:
 
 
 def genesis_floor(membership: Membership, time: int) -> Floor:
-    """Return the floor before the first view of epoch 1: the genesis hash is its digest (A17)."""
+    """Return height 0, which counts as finalized and whose digest is the genesis hash (A17)."""
     return Floor(1, 0, 0, membership.genesis_hash, time)

@@ -1,10 +1,9 @@
-"""What goes into ``Replica.step`` and what comes out (specs/agreement.md, section "The seam").
+"""The events that ``Replica.step`` consumes and the effects that it returns (specs/consensus.md, "The seam").
 
-Contract for the shell: carry out the effects of all steps in the order in which they were returned, through
-ONE queue. Nothing that comes after a ``Persist`` may become visible outside the process, by message, HTTP
-answer or signature, before that ``Persist`` is on stable storage (A8). If persisting fails, stop: carry out
-no later effect. Several ``Persist`` may be made durable by one sync. Losing any suffix of the queue in a
-crash is safe.
+Contract for the I/O layer: carry out the effects of all steps in the order in which they were returned, through ONE
+queue. Nothing that comes after a ``Persist`` may become visible outside the process, by message, HTTP response or
+signature, before that ``Persist`` is on stable storage (A8). If persisting fails, stop: carry out no later effect. One
+sync may make several ``Persist`` durable. Losing any suffix of the queue in a crash is safe.
 """
 
 from __future__ import annotations
@@ -37,7 +36,7 @@ from glasslog.tiles import Edge, Tile
 
 @dataclass(frozen=True, slots=True)
 class Now:
-    """The shell's clocks at a step, in milliseconds: one that only goes forward, and the wall clock."""
+    """The monotonic clock and the wall clock at a step, in milliseconds."""
 
     mono: int
     wall: int
@@ -48,7 +47,7 @@ class Now:
 
 @dataclass(frozen=True, slots=True)
 class Received:
-    """A decoded message from an authenticated member; the replica's own name for its own author's blocks."""
+    """A decoded message from an authenticated member. For local blocks, ``peer`` is the replica's own name."""
 
     peer: str
     message: Message
@@ -63,14 +62,14 @@ class OwnBlock:
 
 @dataclass(frozen=True, slots=True)
 class PeerUp:
-    """A connection to this member now works."""
+    """A connection to this member was established."""
 
     peer: str
 
 
 @dataclass(frozen=True, slots=True)
 class PeerDown:
-    """The connection to this member is gone."""
+    """The connection to this member was lost."""
 
     peer: str
 
@@ -82,27 +81,27 @@ class Tick:
 
 @dataclass(frozen=True, slots=True)
 class Cosigned:
-    """The shell carried out a ``Cosign``."""
+    """The result of a ``Cosign`` effect."""
 
     cosignature: Cosignature
 
 
 @dataclass(frozen=True, slots=True)
 class RefusedAsTwin:
-    """The member is linked to another process with our keys, and so refuses a link to this one (A19)."""
+    """A peer refused the connection because it is connected to another process with this node's keys (A19)."""
 
     peer: str
 
 
-# What a person asks for (specs/epochs.md). None of it outlives a crash before it is done: the shell keeps the wish, and
-# steps with it again after each start. What cannot be done comes back as ``Refused``.
+# Operator requests (specs/epochs.md). The replica does not persist them: the I/O layer stores each one and repeats it
+# after every start. A request that cannot be carried out returns a ``RequestRefused`` effect.
 
 
 @dataclass(frozen=True, slots=True)
 class Drain:
-    """End the epoch here: append nothing more (Y4), and close once the log rests (Y5).
+    """A request to stop appending blocks (Y4), and to close the epoch once the log is idle (Y5).
 
-    ``token`` is the hash of what the shell keeps beside the mark (Y10).
+    ``token`` is the hash of the secret that is stored beside the rollback guard (Y10).
     """
 
     token: bytes
@@ -110,22 +109,23 @@ class Drain:
 
 @dataclass(frozen=True, slots=True)
 class Undrain:
-    """Take ``Drain`` back, as long as this validator has not closed."""
+    """A request to cancel ``Drain``, which is possible until this validator has closed the epoch."""
 
 
 @dataclass(frozen=True, slots=True)
 class CloseNow:
-    """Close at once, for a repair: refused while a quorum that votes is heard (Y5)."""
+    """A request to close the epoch at once for a repair; refused while a quorum is still voting (Y5)."""
 
     token: bytes
 
 
 @dataclass(frozen=True, slots=True)
 class ApplyChange:
-    """Apply a decided change; it waits until the tip is reached here (Y9).
+    """A request to apply an approved reconfiguration once the replica has reached the epoch's tip (Y9).
 
-    ``leaves`` are the next members', ``run`` the proposals up to the tip where it has no finalize certificate.
-    ``token`` is the kept token itself, where there is one: whoever lost its state votes again by it (Y10).
+    ``leaves`` are the next epoch's membership leaves. ``run`` holds the proposals up to the tip if the tip has no
+    finalize certificate. ``token`` is the stored secret, if any, which lets a validator that lost state vote again
+    (Y10).
     """
 
     decision: Decision
@@ -142,7 +142,7 @@ Event: TypeAlias = Received | OwnBlock | PeerUp | PeerDown | Tick | Cosigned | R
 
 @dataclass(frozen=True, slots=True)
 class HeldBlock:
-    """An author's block, admitted: header leaf and entry bundle, kept whole under ``ref``."""
+    """A verified, unfinalized block: its header leaf and entry bundle."""
 
     ref: Ref
     header: bytes
@@ -151,14 +151,14 @@ class HeldBlock:
 
 @dataclass(frozen=True, slots=True)
 class DroppedBlocks:
-    """Held blocks that can never be finalized any more: fork siblings of finalized ones."""
+    """Stored blocks that can never be finalized, because a conflicting block was."""
 
     refs: tuple[Ref, ...]
 
 
 @dataclass(frozen=True, slots=True)
 class OwnVote:
-    """A vote of this validator's own. Kept until its view is at or below the floor, and never rewritten."""
+    """A vote that this validator signed. It is kept unchanged until its view is finalized."""
 
     vote: Vote
 
@@ -172,14 +172,14 @@ class SavedProposal:
 
 @dataclass(frozen=True, slots=True)
 class SavedCertificate:
-    """A certificate formed or received. Archived for good: forensics need all of an epoch's."""
+    """A certificate that was formed or received. It is archived permanently, for forensics."""
 
     certificate: Certificate
 
 
 @dataclass(frozen=True, slots=True)
 class FinalHeight:
-    """One height became final: everything that moves with it, in one transaction (A8).
+    """A finalized height, with all of its state changes, to be written in one transaction (A8).
 
     The log grows from ``first_index`` by the leaves of ``blocks`` in order (each its entries, then its
     header) and then ``ending``. ``tips`` are the frontier entries that changed. ``tiles`` are the full tiles
@@ -200,7 +200,7 @@ class FinalHeight:
 
 @dataclass(frozen=True, slots=True)
 class CosignIntent:
-    """(size, root, time in seconds) that this validator is about to cosign: durable first, never smaller later."""
+    """A checkpoint that this validator is about to cosign, with the time in seconds. Persisted before signing."""
 
     size: int
     root: bytes
@@ -209,7 +209,7 @@ class CosignIntent:
 
 @dataclass(frozen=True, slots=True)
 class PublishedNote:
-    """The published checkpoint: a signed note with q distinct validators' lines. Never replaced by a smaller one."""
+    """The published checkpoint, signed by a quorum of validators. It is never replaced by a smaller one."""
 
     size: int
     note: bytes
@@ -217,14 +217,14 @@ class PublishedNote:
 
 @dataclass(frozen=True, slots=True)
 class EvidenceFound:
-    """Two signed statements that no honest key makes both (A14), as canonical evidence bytes."""
+    """Encoded evidence of equivocation: two conflicting messages signed by one key (A14)."""
 
     evidence: bytes
 
 
 @dataclass(frozen=True, slots=True)
 class StateLost:
-    """The validator was shown a vote of its own in this view that its store does not have (A20)."""
+    """A record that a peer showed this validator a vote of its own that its store lacks (A20)."""
 
     epoch: int
     view: int
@@ -232,27 +232,27 @@ class StateLost:
 
 @dataclass(frozen=True, slots=True)
 class StateRecovered:
-    """A member that had lost state votes again, above ``view``: what it can have signed lies up to there (A10)."""
+    """A record that a member has recovered from state loss, and may vote again above ``view`` (A10)."""
 
     view: int
 
 
 @dataclass(frozen=True, slots=True)
 class OwnClosing:
-    """The validator has closed its epoch, for good: it signs no vote and no proposal of it any more (Y5)."""
+    """A record that this validator has closed its epoch, and signs no more votes or proposals in it (Y5)."""
 
     statement: ClosingStatement
 
 
 @dataclass(frozen=True, slots=True)
 class EpochBegun:
-    """An epoch ended and the next one began: everything that moves with it, in one transaction (Y9).
+    """An epoch transition, with all of its state changes, to be written in one transaction (Y9).
 
-    First the heights in ``made_final`` become final, in order: those up to the tip that were not. Then the log grows
-    from ``first_index`` by ``leaves``: the change, the members' of the next epoch, and the seal. ``proposal`` is that
-    height's, which nobody signed, and ``digest`` its digest: the next epoch's floor is its view 0 with this digest.
-    All own votes and proposals, all pending blocks, and the own closing statement are deleted with it; the ended
-    epoch's certificates stay in the archive alone. ``is_state_found`` says that lost state is lost no more (Y10).
+    First the heights in ``made_final`` are finalized, in order, up to the tip. Then ``leaves`` are appended from
+    ``first_index``: the reconfiguration, the next members and the height-end leaf. ``proposal`` is that height's
+    unsigned proposal, and its ``digest`` becomes view 0 of the next epoch. All own votes, proposals, pending blocks and
+    the closing statement are deleted; the ended epoch's certificates remain only in the archive. ``is_state_found``
+    ends a recovery from state loss (Y10).
     """
 
     made_final: tuple[FinalHeight, ...]
@@ -269,9 +269,9 @@ class EpochBegun:
 
 @dataclass(frozen=True, slots=True)
 class HandoverNote:
-    """A note over the size at which the present epoch began, by a quorum of epoch ``by`` (Y11).
+    """The checkpoint at the start of the current epoch, signed by a quorum of epoch ``by`` (Y11).
 
-    ``by`` is the present epoch or the one before. A later one of the same side takes in more lines and replaces it.
+    ``by`` is the current or the previous epoch. A later record with more signatures replaces this one.
     """
 
     by: int
@@ -300,21 +300,21 @@ Record: TypeAlias = (
 
 @dataclass(frozen=True, slots=True)
 class Persist:
-    """Make these records durable, atomically, before carrying out any later effect."""
+    """An instruction to persist these records atomically before any later effect is carried out."""
 
     records: tuple[Record, ...]
 
 
 @dataclass(frozen=True, slots=True)
 class Send:
-    """Send to one member; may be lost."""
+    """An instruction to send a message to one member. Delivery is not guaranteed."""
 
     peer: str
     message: Message
 
 
 class Audience(Enum):
-    """Who a broadcast is for, always without the sender."""
+    """The recipients of a broadcast, always excluding the sender."""
 
     VALIDATORS = "validators"
     MEMBERS = "members"
@@ -322,7 +322,7 @@ class Audience(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Broadcast:
-    """Send to every connected member of the audience; may be lost to any of them."""
+    """An instruction to send a message to every connected member of the audience. Delivery is not guaranteed."""
 
     audience: Audience
     message: Message
@@ -330,14 +330,14 @@ class Broadcast:
 
 @dataclass(frozen=True, slots=True)
 class Gossip:
-    """Announce to the whole network; best effort, for members not connected directly."""
+    """An instruction to gossip a message, best effort, so that it reaches members without a direct connection."""
 
     message: Message
 
 
 @dataclass(frozen=True, slots=True)
 class Serve:
-    """Send ``peer`` what it asks for out of the store, if it is there: blocks and heights oldest first."""
+    """An instruction to answer ``peer``'s request for blocks or heights from the store, oldest first."""
 
     peer: str
     request: BlockRequest | RunRequest | ChainRequest
@@ -345,7 +345,7 @@ class Serve:
 
 @dataclass(frozen=True, slots=True)
 class Cosign:
-    """Sign this checkpoint with the 0x01, 0x04 and 0x06 keys of this epoch and step with ``Cosigned``."""
+    """An instruction to sign a checkpoint with this epoch's three keys and return the result as an event."""
 
     size: int
     root: bytes
@@ -355,7 +355,7 @@ class Cosign:
 
 @dataclass(frozen=True, slots=True)
 class Finalized:
-    """Tell readers: this height is final and durable here. Indices below ``size`` may be shown from now on."""
+    """A notice that a height is final and durable locally, so leaves below ``size`` may be served."""
 
     height: int
     size: int
@@ -366,7 +366,7 @@ class Finalized:
 
 @dataclass(frozen=True, slots=True)
 class CheckpointPublished:
-    """Tell readers: this checkpoint is published and durable here."""
+    """A notice that a checkpoint is published and durable locally."""
 
     size: int
     root: bytes
@@ -374,21 +374,21 @@ class CheckpointPublished:
 
 @dataclass(frozen=True, slots=True)
 class Report:
-    """Evidence against a member, durable by now, to be entered into the ledger (A14)."""
+    """An instruction to submit already persisted evidence of misbehaviour to the log (A14)."""
 
     evidence: bytes
 
 
 @dataclass(frozen=True, slots=True)
 class AuthorRecovered:
-    """n-f validators have said where this author's chain ends: sealing may go on after ``tip`` (A10)."""
+    """A notice that n - f validators have reported this author's tip, so it may sign blocks after ``tip`` (A10)."""
 
     tip: Tip
 
 
 @dataclass(frozen=True, slots=True)
 class Misbehaved:
-    """A peer's message broke a rule. Nothing of it was used."""
+    """A notice that a peer's message broke a rule and was discarded."""
 
     peer: str
     code: str
@@ -397,7 +397,7 @@ class Misbehaved:
 
 @dataclass(frozen=True, slots=True)
 class Halt:
-    """A contradiction that no correct network can produce. Stop voting, keep the state, tell a person."""
+    """A safety violation that a correct network cannot produce: stop voting, keep the state, alert the operator."""
 
     code: str
     fact: str
@@ -405,14 +405,14 @@ class Halt:
 
 @dataclass(frozen=True, slots=True)
 class Closed:
-    """Tell people: this validator has closed its epoch, with this statement. Said again at every start."""
+    """A notice that this validator has closed its epoch. It is repeated at every start."""
 
     statement: ClosingStatement
 
 
 @dataclass(frozen=True, slots=True)
 class Refused:
-    """What a person asked for is not done, and why."""
+    """A notice that an operator request was refused, with the reason."""
 
     code: str
     fact: str
@@ -420,14 +420,14 @@ class Refused:
 
 @dataclass(frozen=True, slots=True)
 class EpochEnded:
-    """The replica is finished: make the next one from what is durable, as after a crash (Y9). Its last effect."""
+    """A replica's last effect at the end of an epoch: start a new replica from the durable state (Y9)."""
 
     epoch: int
 
 
 @dataclass(frozen=True, slots=True)
 class Forgot:
-    """The replica is finished, for its store lacks an own vote of this view: make the next one from it (A20)."""
+    """A replica's last effect when its store lacks a vote that it signed: start a new replica, to recover (A20)."""
 
     epoch: int
     view: int
@@ -454,9 +454,9 @@ Effect: TypeAlias = (
 
 
 def find_last_line(effects: Sequence[Effect]) -> Cosign | None:
-    """Return what a step that ends an epoch cosigns for the hand-over, if it does (Y11).
+    """Return the epoch transition's ``Cosign`` effect if this step ends an epoch with one (Y11).
 
-    The shell keeps that line before the step's record: afterwards nothing says any more that it was to be made.
+    The I/O layer stores that cosignature before the step's record, because afterwards nothing shows that it was due.
     """
     last = effects[-2] if len(effects) > 1 and isinstance(effects[-1], EpochEnded) else None
     return last if isinstance(last, Cosign) else None

@@ -1,8 +1,9 @@
-"""How a replica leaves its epoch (specs/epochs.md, Y4 to Y10, Y13).
+"""End an epoch and move to the next one (specs/epochs.md, Y4 to Y10, Y13).
 
-A person asks it to drain. It appends nothing more, and closes once the log rests: then it signs nothing more in this
-epoch. Later it learns the change that a quorum of institutes approved, from a person or from a peer that has crossed.
-It makes the epoch's last height final, appends the change's, and is finished: the next epoch has a replica of its own.
+The operator asks the replica to drain. It stops appending blocks, and closes the epoch once the log is idle; after that
+it signs nothing more in the epoch. Later it learns the reconfiguration that a quorum approved, from the operator or
+from a peer in the next epoch. It finalizes the epoch's last height, appends the reconfiguration and stops. The next
+epoch has a new replica.
 """
 
 from __future__ import annotations
@@ -58,7 +59,7 @@ AT_REST = frozenset((Participation.DRAINS, Participation.CLOSED))
 
 
 def is_authored(message: Message, members: Membership, verify: Verify) -> bool:
-    """Say whether all blocks that a message is about are by authors among these members, as their epoch has them."""
+    """Return whether every block that a message refers to is by a valid author of this membership's epoch."""
     match message:
         case Have(refs):
             return all(members.author_key(ref.author) is not None for ref in refs)
@@ -76,16 +77,16 @@ def is_authored(message: Message, members: Membership, verify: Verify) -> bool:
     return True
 
 
-class _Rest(NamedTuple):
-    """Since when a quorum drains (ms, monotonic), and the view in which this was noticed here."""
+class _DrainQuorum(NamedTuple):
+    """The monotonic time and the view at which a quorum was first seen draining."""
 
     since: int
     view: int
 
 
 @dataclass(frozen=True, slots=True)
-class _Approved:
-    """A change whose approvals hold, and the members it leads to; those are None until somebody has told them."""
+class _ApprovedReconfiguration:
+    """A reconfiguration with verified approvals, and its membership, which is None until it has been received."""
 
     decision: Decision
     members: Membership | None = None
@@ -98,34 +99,34 @@ class _Approved:
 
 
 class Ending:
-    """Drains, closes, and crosses into the next epoch."""
+    """The replica component that drains and closes an epoch, and applies the reconfiguration."""
 
     def __init__(self, replica: Replica, closing: ClosingStatement | None) -> None:
         self._r = replica
         self.closing = closing
-        self.is_open = closing is None  # votes count here still
+        self.is_open = closing is None  # this replica still votes in the epoch
         self.is_draining = False
         self.is_over = False  # the replica is finished
-        self._token: bytes | None = None  # the hash of what the shell keeps
-        self._rest: _Rest | None = None
-        self._is_rested = False  # the empty height that is due once a quorum drains is final
-        self._closed: set[int] = set()  # who takes no part in this epoch any more
-        self._approved: _Approved | None = None
-        self._heard_from = 0  # from when on whoever votes has been heard (ms, monotonic)
-        self._is_forced = False  # to be closed as soon as it is known who votes
+        self._token: bytes | None = None  # the hash of the secret that the I/O layer stores
+        self._rest: _DrainQuorum | None = None
+        self._is_rested = False  # the empty height that is due once a quorum drains has been finalized
+        self._closed: set[int] = set()  # validators that have closed this epoch
+        self._approved: _ApprovedReconfiguration | None = None
+        self._heard_from = 0  # by this monotonic time, every voting validator has been heard
+        self._is_forced = False  # close as soon as it is known which validators vote
 
     def begin(self, wishes: Sequence[Wish]) -> None:
-        """Start: say again what was said last in this epoch, and take up what is not done yet."""
+        """Re-emit the closing statement after a start, and resume pending operator requests."""
         self._heard_from = self._r.now.mono + self._r.config.timing.inactive
         if self.closing is not None:
             self._r.emit(Closed(self.closing))
         for wish in wishes:
             self.ask(wish)
 
-    # --- what a person asks for -------------------------------------------------------------------------
+    # --- operator requests ------------------------------------------------------------------------
 
     def ask(self, wish: Wish) -> None:
-        """Take in a wish, or say why it is not done."""
+        """Carry out an operator request, or emit the reason for refusing it."""
         try:
             match wish:
                 case Drain(token):
@@ -147,7 +148,7 @@ class Ending:
 
     def _undrain(self) -> None:
         if self.closing is not None:
-            raise AdmissionError("CLOSING-03", f"epoch {self.closing.epoch} is closed here")
+            raise AdmissionError("CLOSING-03", f"this node has already closed epoch {self.closing.epoch}")
         self.is_draining, self._is_forced, self._token, self._rest = False, False, None, None
         self._r.broadcast(self._r.status(), Audience.MEMBERS)
 
@@ -164,13 +165,15 @@ class Ending:
             self._close(token)
 
     def _is_closed_with(self, token: bytes) -> bool:
-        """Whether this very wish is fulfilled already: the shell repeats it after each start."""
+        """Return whether the epoch is already closed with this token; requests are repeated after each start."""
         if self._r.index is None:
             raise AdmissionError("CLOSING-05", f"{self._r.config.name} does not vote")
         if self.closing is None:
             return False
         if self.closing.token != token:
-            raise AdmissionError("CLOSING-03", f"epoch {self.closing.epoch} is closed here, with another token")
+            raise AdmissionError(
+                "CLOSING-03", f"this node has already closed epoch {self.closing.epoch}, with another token"
+            )
         self._token = token
         return True
 
@@ -178,11 +181,14 @@ class Ending:
 
     @property
     def appends(self) -> bool:
-        """Whether the log grows by blocks here still."""
+        """Whether this replica still proposes and accepts heights with blocks."""
         return self.is_open and not self.is_draining
 
     def heard(self, index: int, *, is_closed: bool) -> bool:
-        """Note whether a validator has closed this epoch: it has, also while nothing is heard of it. False: no news."""
+        """Record whether a validator has closed this epoch, which outlasts its connection.
+
+        Return whether that is new.
+        """
         if is_closed == (index in self._closed):
             return False
         (self._closed.add if is_closed else self._closed.discard)(index)
@@ -190,30 +196,30 @@ class Ending:
 
     @property
     def is_height_due(self) -> bool:
-        """Whether one more empty height has to be final, so that the last one is newer than any recovery."""
+        """Whether one more empty height must be finalized, so that the last height is newer than any recovery."""
         return self.is_draining and self._rest is not None and not self._is_rested
 
     def finalized(self, proposal: Proposal) -> None:
-        """Note a height that became final while a quorum drains."""
+        """Record a height that was finalized while a quorum is draining."""
         if self._rest is not None:
             self._is_rested = not proposal.advance and proposal.view >= self._rest.view
 
-    def _look_around(self) -> None:
-        """Note whether a quorum drains."""
+    def _update_drain_quorum(self) -> None:
+        """Update whether a quorum is draining."""
         r = self._r
         validators = range(len(r.membership.validators))
         resting = sum(index in self._closed or r.presence.standing(index) in AT_REST for index in validators) + 1
         if resting < r.membership.quorum:
             self._rest = None
         elif self._rest is None:
-            self._rest, self._is_rested = _Rest(r.now.mono, r.view), False
+            self._rest, self._is_rested = _DrainQuorum(r.now.mono, r.view), False
         if len(self._closed) > r.membership.faults:
             self._is_rested = True  # one of them is honest, and saw that height
 
     # --- closing (Y5) -----------------------------------------------------------------------------------
 
     def close(self) -> bool:
-        """Close when the log rests, or has been given long enough to."""
+        """Close the epoch once the log is idle or the drain timeout has passed. Return whether there was progress."""
         r = self._r
         if self._is_forced and self.closing is None:
             r.wake_at(self._heard_from)
@@ -223,7 +229,7 @@ class Ending:
         if not self.is_draining:
             return False
         was_due = self.is_height_due
-        self._look_around()
+        self._update_drain_quorum()
         if self._rest is None:
             return False
         latest = self._rest.since + r.config.timing.drain_max
@@ -231,12 +237,12 @@ class Ending:
         if r.now.mono < latest and not (self._is_rested and is_published and not r.has_work()):
             r.wake_at(latest)
             return self.is_height_due and not was_due  # there is work now
-        assert self._token is not None, "who drains has a token"
+        assert self._token is not None, "a draining validator has a token"
         self._close(self._token)
         return True
 
     def _close(self, token: bytes) -> None:
-        """Say the last word of this epoch: durable first, and nothing is signed in it any more."""
+        """Sign and persist the closing statement, after which nothing more is signed in this epoch."""
         r = self._r
         published = r.checkpoints.catch_up()
         self.is_open, self.is_draining, self._token = False, False, token
@@ -246,8 +252,8 @@ class Ending:
         r.broadcast(r.status(), Audience.MEMBERS)
 
     def learnt(self, certificate: Certificate) -> None:
-        """State anew what is certified: votes that were under way at the closing may complete a certificate yet."""
-        self._look_above()
+        """Update the closing statement with a higher certificate, which votes in flight can still complete."""
+        self._halt_if_final_above_tip()
         known = self.closing
         if known is None or certificate.kind is VoteKind.NULLIFY:
             return
@@ -263,23 +269,23 @@ class Ending:
 
     @property
     def _has_kept(self) -> bool:
-        """Whether this validator kept its state, or regained it before a height that is final here (Y5)."""
+        """Whether this validator kept its state, or recovered it before a locally finalized height (Y5)."""
         r = self._r
         return r.recovery is None and (not r.closed or r.branches.floor.view > r.closed)
 
     def _highest(self) -> Certificate | None:
-        """Return the highest certificate of a height that is held here, whether or not its blocks are."""
+        """Return the highest known notarize or finalize certificate, even if its blocks are missing."""
         r = self._r
-        held = [c for round_ in r.tally.rounds.values() for c in round_.certificates.values()]
+        certificates = [c for round_ in r.tally.rounds.values() for c in round_.certificates.values()]
         if r.finalize_certificate is not None:
-            held.append(r.finalize_certificate)
-        heights = [certificate for certificate in held if certificate.kind is not VoteKind.NULLIFY]
+            certificates.append(r.finalize_certificate)
+        heights = [certificate for certificate in certificates if certificate.kind is not VoteKind.NULLIFY]
         return max(heights, key=lambda certificate: (certificate.view, certificate.kind), default=None)
 
-    # --- the change (Y8, Y9, Y13) -----------------------------------------------------------------------
+    # --- the reconfiguration (Y8, Y9, Y13) --------------------------------------------------------
 
     def _apply(self, wish: ApplyChange) -> None:
-        """Take in a change from a person."""
+        """Accept a reconfiguration from the operator."""
         decision, halted = wish.decision, self._r.halted
         if decision.change.ends < self._r.membership.epoch:
             return  # it is past already
@@ -288,28 +294,30 @@ class Ending:
         shown = None if wish.token is None else (self._r.config.name, sha256(wish.token).digest())
         self._check(decision, wish.run)
         following = self._read_members(decision, wish.leaves)
-        self._approve(_Approved(decision, following, shown in decision.change.tokens), wish.run)
+        self._approve(_ApprovedReconfiguration(decision, following, shown in decision.change.tokens), wish.run)
 
     def take_run(self, run: EndingRun) -> bool:
-        """Take in a run that ends this epoch, from a peer. False: nothing new.
+        """Accept a peer's run of heights that ends this epoch. Return whether it is new.
 
         Raises:
-            ProtocolError: it is no run, or its approvals do not hold.
+            ProtocolError: The run is malformed, or its approvals are invalid.
         """
         decision = run.decision
         if decision.change.ends != self._r.membership.epoch or not self._is_news(decision):
             return False
         if not run.proposals and decision.change.tip != self._r.branches.floor.digest:
-            raise AdmissionError("RUN-02", "the epoch's last height is missing")  # only a log without any has none
+            raise AdmissionError("RUN-02", "the epoch's last height is missing")  # only an empty log has none
         self._check(decision, run.proposals)
-        self._approve(_Approved(decision), run.proposals)
+        self._approve(_ApprovedReconfiguration(decision), run.proposals)
         return True
 
     def take_members(self, next_: NextMembers) -> bool:
-        """Take in the next epoch's members, whom an approved change names by their hash. False: nothing new.
+        """Accept the next epoch's members if the approved reconfiguration commits to them.
+
+        Return whether they are new.
 
         Raises:
-            ProtocolError: they are others.
+            ProtocolError: The members differ from the approved ones.
         """
         known = self._approved
         if known is None or known.members is not None or next_.epoch != self._r.membership.epoch + 1:
@@ -334,52 +342,54 @@ class Ending:
     def _check(self, decision: Decision, run: tuple[Proposal, ...]) -> None:
         change, present = decision.change, self._r.membership
         if (change.genesis_hash, change.members_before) != (present.genesis_hash, present.membership_hash):
-            raise AdmissionError("CHANGE-05", "it is of another network, or begins with other members")
+            raise AdmissionError("CHANGE-05", "it is for another network, or starts from other members")
         check_approvals(change, decision.approvals, present, self._r.config.verify)
         if run and check_links(run)[-1] != change.tip:
-            raise AdmissionError("RUN-02", "the change is not for the last height")
+            raise AdmissionError("RUN-02", "the reconfiguration is not for the last height")
 
-    def _approve(self, approved: _Approved, run: tuple[Proposal, ...]) -> None:
-        """Keep an approved change and the heights that it makes final. There is one in an epoch, ever (Y7)."""
+    def _approve(self, approved: _ApprovedReconfiguration, run: tuple[Proposal, ...]) -> None:
+        """Store an approved reconfiguration and the heights that it finalizes. An epoch has at most one (Y7)."""
         r, known = self._r, self._approved
         if known is not None and known.decision.change != approved.decision.change:
-            r.halt("AGREE-04", f"two changes that end epoch {r.membership.epoch} are approved")
+            r.halt("AGREE-04", f"two reconfigurations that end epoch {r.membership.epoch} are approved")
             return
         floor = r.branches.floor
         is_past = bool(run) and (run[-1].epoch, run[-1].view) <= (floor.epoch, floor.view)
         if is_past and approved.tip != floor.digest:
-            r.halt("AGREE-04", f"height {floor.height} is final, and the approved change leaves it out")
+            r.halt("AGREE-04", f"height {floor.height} is final, but the approved reconfiguration omits it")
             return
         for proposal in () if is_past else run:
             r.branches.add(proposal.digest, proposal)
         if known is not None:
             members = approved.members or known.members
-            approved = _Approved(known.decision, members, known.is_token_shown or approved.is_token_shown)
+            approved = _ApprovedReconfiguration(
+                known.decision, members, known.is_token_shown or approved.is_token_shown
+            )
         self._approved = approved
-        self.is_open = self.is_draining = False  # what institutes approved ends the epoch wherever it is heard of
-        self._look_above()
+        self.is_open = self.is_draining = False  # an approved reconfiguration ends the epoch on every node
+        self._halt_if_final_above_tip()
 
-    def _look_above(self) -> None:
-        """Halt where a height above the approved end is certified final: by copies it may be left out (Y6)."""
+    def _halt_if_final_above_tip(self) -> None:
+        """Halt if a height above the approved tip has a finalize certificate, as after a repair from copies (Y6)."""
         r, approved, final = self._r, self._approved, self._r.finalize_certificate
         if approved is None or final is None:
             return
         floor, tip = r.branches.floor, r.branches.proposals.get(approved.tip)
         view = floor.view if approved.tip == floor.digest else None if tip is None else tip.view
         if view is not None and final.view > view:
-            fact = f"view {final.view} is final, and the approved change ends the epoch at view {view}"
+            fact = f"view {final.view} is final, but the approved reconfiguration ends the epoch at view {view}"
             r.halt("AGREE-04", fact)
 
     def _path(self) -> list[bytes] | None:
-        """Return the heights above the floor that the change makes final; None while one of them is not here."""
+        """Return the unfinalized heights up to the approved tip, or None while one is missing."""
         return None if self._approved is None else self._r.branches.path_from_floor(self._approved.tip)
 
     def wanted(self) -> list[bytes]:
-        """Return the heights whose blocks the change waits for."""
+        """Return the heights whose blocks are needed before the reconfiguration can be applied."""
         return [] if self._approved is None or self._r.halted is not None else self._path() or []
 
-    def _waits_for_person(self, approved: _Approved, following: Membership) -> bool:
-        """Y10: who lost its state and has a token in the change crosses with it, as long as the others need that."""
+    def _waits_for_operator(self, approved: _ApprovedReconfiguration, following: Membership) -> bool:
+        """Return whether, after state loss, to wait for the operator's token: the next quorum needs this node (Y10)."""
         r = self._r
         if r.recovery is None or approved.is_token_shown or self._token is None:
             return False
@@ -392,11 +402,11 @@ class Ending:
         return is_held and len(there) < following.quorum
 
     def _may_vouch(self, change: Change) -> bool:
-        """Whether this validator can say where the epoch ended (Y11)."""
+        """Return whether this validator may cosign the epoch's last checkpoint (Y11)."""
         return self._has_kept and self._r.may_cosign and not change.by_copies
 
     def _waits_for_clocks(self, change: Change) -> bool:
-        """O7: who vouches states a time. After a start it first listens to other clocks, for a minute at most."""
+        """Return whether to wait, at most a minute after a start, for peers' clocks before cosigning (O7)."""
         r, latest = self._r, self._heard_from + self._r.config.timing.drain_max
         if r.now.mono >= latest or r.clocks.is_backed(r.now) or not self._may_vouch(change):
             return False
@@ -404,7 +414,7 @@ class Ending:
         return True
 
     def cross(self) -> bool:
-        """End the epoch here, once a change is approved and everything up to its tip is held."""
+        """Move to the next epoch once a reconfiguration is approved and all heights up to its tip are available."""
         r, approved = self._r, self._approved
         if approved is None or r.halted is not None:
             return False
@@ -413,22 +423,22 @@ class Ending:
             if path is None or (path and r.branches.evaluate(path[-1]) is None):
                 return False
         except AdmissionError as error:
-            r.halt("AGREE-04", f"the approved change leaves out what is final here, or is not admissible: {error}")
+            r.halt("AGREE-04", f"the approved reconfiguration omits a finalized height, or is invalid: {error}")
             return False
-        if approved.members is None or self._waits_for_person(approved, approved.members):
+        if approved.members is None or self._waits_for_operator(approved, approved.members):
             return False
         if self._waits_for_clocks(approved.decision.change):
             return False
         try:
             Rules.of(approved.decision.change.version)
         except AdmissionError as error:
-            r.halt(error.code, f"the network goes on by {error.fact}")
+            r.halt(error.code, f"the network has moved to {error.fact}")
             return False
         self._cross(approved, approved.members, path)
         return True
 
-    def _cross(self, approved: _Approved, following: Membership, path: list[bytes]) -> None:
-        """Y9: one record, and this replica is finished."""
+    def _cross(self, approved: _ApprovedReconfiguration, following: Membership, path: list[bytes]) -> None:
+        """Persist the epoch transition as one record, and stop this replica (Y9)."""
         r = self._r
         vouches = self._may_vouch(approved.decision.change) and r.clocks.is_backed(r.now)
         made_final: list[FinalHeight] = []
@@ -453,6 +463,6 @@ class Ending:
             r.emit(height)
         r.emit(Finalized(state.height, state.size, state.root, state.time, ()))
         if intent is not None:
-            r.checkpoints.sign(intent)  # the last thing that a validator cosigns in an epoch is how it ended (Y11)
+            r.checkpoints.sign(intent)  # a validator's last cosignature in an epoch is on its end (Y11)
         r.emit(EpochEnded(r.membership.epoch))
         self.is_over = True

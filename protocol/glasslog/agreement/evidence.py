@@ -1,7 +1,7 @@
-"""Evidence: two signed statements that no honest key makes both (specs/agreement.md, A14).
+"""Evidence of equivocation: two conflicting messages signed by one key (specs/consensus.md, A14).
 
-It holds signed bytes only, nothing that one node saw and another did not, so everybody judges it alike. It never
-expires, and it never acts: what follows from it is governance's decision, entered like any other statement.
+Evidence holds only signed bytes, so every node reaches the same verdict on it. It never expires and triggers no
+automatic penalty: it is logged like any other attestation, and the members decide what follows.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ EVIDENCE_DOMAIN = "glasslog/evidence/v1"
 
 
 class Fault(Enum):
-    """What the accused key did."""
+    """The kind of equivocation."""
 
     DOUBLE_NOTARIZE = "double-notarize"
     DOUBLE_FINALIZE = "double-finalize"
@@ -32,7 +32,7 @@ class Fault(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Evidence:
-    """The two statements, as canonical bytes in bytewise order: vote messages, or block header leaves."""
+    """Two conflicting signed messages, in bytewise order: encoded votes or block header leaves."""
 
     fault: Fault
     epoch: int
@@ -46,7 +46,7 @@ class Evidence:
 
 
 def decode_evidence(data: bytes) -> Evidence:
-    """Return the evidence these bytes encode; whether it convicts is ``verify_evidence``'s business."""
+    """Decode evidence, without verifying it."""
     reader = ArrayReader.parse(data, "evidence", size_max=LEAF_BYTES_MAX, domain=EVIDENCE_DOMAIN)
     fault = reader.text("fault", most=32)
     if fault not in {known.value for known in Fault}:
@@ -56,31 +56,31 @@ def decode_evidence(data: bytes) -> Evidence:
     second = reader.bytes("second", most=HEADER_LEAF_BYTES_MAX)
     reader.end()
     if first >= second:
-        raise DecodeError("EVIDENCE-03", "the two statements are the same, or not in bytewise order")
+        raise DecodeError("EVIDENCE-03", "the two messages are identical, or not in bytewise order")
     return Evidence(Fault(fault), epoch, accused, first, second)
 
 
-def of_votes(fault: Fault, accused: str, one: Vote, other: Vote) -> Evidence:
-    """Return the evidence that two votes of one validator make."""
-    first, second = sorted((encode_message(one), encode_message(other)))
-    return Evidence(fault, one.epoch, accused, first, second)
+def of_votes(fault: Fault, accused: str, vote: Vote, other: Vote) -> Evidence:
+    """Return the evidence formed by a validator's two conflicting votes."""
+    first, second = sorted((encode_message(vote), encode_message(other)))
+    return Evidence(fault, vote.epoch, accused, first, second)
 
 
-def of_headers(epoch: int, author: str, one: bytes, other: bytes) -> Evidence:
-    """Return the evidence that two header leaves of one author at one number make."""
-    first, second = sorted((one, other))
+def of_headers(epoch: int, author: str, header: bytes, other: bytes) -> Evidence:
+    """Return the evidence formed by an author's two block headers with the same sequence number."""
+    first, second = sorted((header, other))
     return Evidence(Fault.AUTHOR_FORK, epoch, author, first, second)
 
 
 def verify_evidence(evidence: Evidence, membership: Membership, verify: Verify) -> None:
-    """Convict or raise: anyone can repeat this from the ledger's leaves alone.
+    """Verify that the evidence proves misbehaviour. The log's own leaves are enough to repeat this check.
 
     Raises:
-        DecodeError: a statement is not what the fault is about.
-        SignatureError: a statement is not by the accused.
-        AdmissionError: an honest key could have signed both.
+        DecodeError: A message is of the wrong kind for the fault.
+        SignatureError: The accused did not sign a message.
+        AdmissionError: An honest key could have signed both.
     """
-    if evidence.epoch != membership.epoch:  # also of a fork, or one fork would be evidence under any epoch
+    if evidence.epoch != membership.epoch:  # for forks too, or one fork would be evidence in every epoch
         raise AdmissionError("EVIDENCE-04", "evidence of another epoch")
     if evidence.fault is Fault.AUTHOR_FORK:
         _verify_fork(evidence, membership, verify)
@@ -94,29 +94,31 @@ def verify_evidence(evidence: Evidence, membership: Membership, verify: Verify) 
         message = vote_bytes(membership.genesis_hash, vote.epoch, vote.view, vote.kind, vote.digest)
         if not verify(membership.vote_key(vote.voter), message, vote.signature):
             raise AdmissionError("EVIDENCE-06", "a vote that the accused did not sign")
-    one, other = votes
-    if one.view != other.view or fault_of(one, other) is not evidence.fault:
+    vote_a, vote_b = votes
+    if vote_a.view != vote_b.view or fault_of(vote_a, vote_b) is not evidence.fault:
         raise AdmissionError("EVIDENCE-07", f"an honest validator may sign both: no {evidence.fault.value}")
 
 
-def fault_of(one: Vote, other: Vote) -> Fault | None:
-    """Return the fault that two votes of one validator in one view are, or None."""
-    kinds = {one.kind, other.kind}
+def fault_of(vote: Vote, other: Vote) -> Fault | None:
+    """Return the fault that a validator's two votes in one view prove, or None."""
+    kinds = {vote.kind, other.kind}
     if kinds == {VoteKind.NULLIFY, VoteKind.FINALIZE}:
         return Fault.NULLIFY_AND_FINALIZE
-    if len(kinds) == 1 and one.digest != other.digest:
-        return {VoteKind.NOTARIZE: Fault.DOUBLE_NOTARIZE, VoteKind.FINALIZE: Fault.DOUBLE_FINALIZE}.get(one.kind)
+    if len(kinds) == 1 and vote.digest != other.digest:
+        return {VoteKind.NOTARIZE: Fault.DOUBLE_NOTARIZE, VoteKind.FINALIZE: Fault.DOUBLE_FINALIZE}.get(vote.kind)
     return None
 
 
 def _read_vote(data: bytes) -> Vote:
     message = decode_message(data)
     if not isinstance(message, Vote):
-        raise DecodeError("EVIDENCE-08", "the statement is not a vote")
+        raise DecodeError("EVIDENCE-08", "the message is not a vote")
     return message
 
 
 def _verify_fork(evidence: Evidence, membership: Membership, verify: Verify) -> None:
-    one, other = [membership.read_header(leaf, verify) for leaf in (evidence.first, evidence.second)]
-    if one == other or (one.author, one.seq) != (other.author, other.seq) or one.author != evidence.accused:
-        raise AdmissionError("EVIDENCE-09", "the headers are not two of the accused at one number")
+    header, other = [membership.read_header(leaf, verify) for leaf in (evidence.first, evidence.second)]
+    if header == other or (header.author, header.seq) != (other.author, other.seq) or header.author != evidence.accused:
+        raise AdmissionError(
+            "EVIDENCE-09", "the headers are not two different blocks of the accused with the same number"
+        )

@@ -1,8 +1,3 @@
-"""The hand-over: two notes over the size at which an epoch began, by its members and by those before (epochs.md, Y11).
-
-Whoever trusts the old members learns from them where their log ended, and from the new ones that they go on from there.
-"""
-
 from __future__ import annotations
 
 from dataclasses import replace
@@ -18,7 +13,11 @@ if TYPE_CHECKING:
 
 
 class Handover:
-    """Collects both notes. An epoch that began with the log has none."""
+    """The collector of the two signed checkpoints that prove an epoch transition (specs/epochs.md, Y11).
+
+    The previous and the current validators each sign the size at which the epoch began. A client that trusts the
+    previous validators can thus move its trust to the current ones. The first epoch has neither checkpoint.
+    """
 
     def __init__(self, replica: Replica, durable: Durable) -> None:
         self._r = replica
@@ -35,7 +34,7 @@ class Handover:
 
     @property
     def size(self) -> int:
-        """The size at which the present epoch began; 0 where the log began with it."""
+        """The log size at which the current epoch began; 0 in the first epoch."""
         return self._epoch.size
 
     @property
@@ -45,33 +44,33 @@ class Handover:
 
     @property
     def is_opened(self) -> bool:
-        """Whether the opening note is kept here, or none is needed."""
+        """Whether the current validators' opening checkpoint is stored locally, or none is needed."""
         side = self._sides.get(self._epoch.members.epoch)
         return side is None or side.published is not None
 
     def add(self, cosignature: Cosignature) -> bool:
-        """Count a line over the size. False: nothing new, or no business of the hand-over.
+        """Count a cosignature on the epoch's starting size. Return False if it is known or for another size.
 
         Raises:
-            SignatureError: it is not by the validator it names.
+            SignatureError: The named validator did not sign it.
         """
         side = self._sides.get(cosignature.epoch)
         return side is not None and cosignature.size == self.size and side.add(cosignature)
 
     def lines(self) -> list[Cosignature]:
-        """Return the own lines, and those of who is no member any more, for whoever comes later."""
+        """Return this validator's and former members' cosignatures, to send to peers that connect later."""
         found: list[Cosignature] = []
         for by, side in self._sides.items():
             for voter, line in side.pool.get(self.size, {}).items():
                 name = side.membership.validators[voter].name
                 if name == self._r.config.name or self._r.membership.member(name) is None:
-                    found.append(replace(line, epoch=by))  # one that was read from a note names none
+                    found.append(replace(line, epoch=by))  # one parsed from a signed checkpoint has no epoch
         return found
 
     def publish(self) -> None:
-        """Keep each note once a quorum is under it, and again with more lines."""
+        """Persist each checkpoint once a quorum has signed it, and again when more signatures arrive."""
         r, gather = self._r, self._r.config.timing.gather
-        if not self.is_opened:  # its lines may have come as a published note, and nobody says them again
+        if not self.is_opened:  # its signatures may have come in a published checkpoint, and are not sent again
             for line in r.publication.pool.get(self.size, {}).values():
                 self._sides[self._epoch.members.epoch].add(line, made_here=True)
         for by, side in self._sides.items():

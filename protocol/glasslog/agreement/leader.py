@@ -1,4 +1,4 @@
-"""What a leader proposes: on which parent, and which authors' blocks (specs/agreement.md, A9, A12)."""
+"""Choose the parent and the blocks of a leader's proposal (specs/consensus.md, A9, A12)."""
 
 from __future__ import annotations
 
@@ -17,30 +17,30 @@ from glasslog.membership import Membership
 
 @dataclass(slots=True)
 class Penalties:
-    """Authors whose blocks cost a view go to the back of the queue for 2^k views (A9)."""
+    """Backoff for authors whose missing blocks made a view fail: they are selected last for 2^k views (A9)."""
 
     _count: dict[str, int] = field(default_factory=dict[str, int])
     _until: dict[str, int] = field(default_factory=dict[str, int])
 
     def blame(self, author: str, view: int) -> None:
-        """The view was lost while this author's named blocks were missing."""
+        """Penalise an author whose proposed blocks were missing when the view was nullified."""
         self._count[author] = min(self._count.get(author, 0) + 1, 16)
         self._until[author] = view + 2 ** self._count[author]
 
     def forgive(self, author: str) -> None:
-        """A height with this author's blocks became final."""
+        """Clear an author's penalty, after a height with its blocks was finalized."""
         self._count.pop(author, None)
         self._until.pop(author, None)
 
     def is_back(self, author: str, view: int) -> bool:
-        """Say whether the author waits behind everybody else in *view*."""
+        """Return whether the author is selected last in *view*."""
         return self._until.get(author, 0) > view
 
 
 def parent_of(view: int, rounds: Mapping[int, Round], floor: Floor) -> tuple[int, bytes] | None:
-    """Return view and digest of the height to build on, or None while some view is in doubt.
+    """Return the view and digest of the parent to build on, or None while an earlier view has no certificate.
 
-    Every view between the parent and *view* has a nullify certificate here: the proof voters will ask for.
+    Every view between the parent and *view* has a nullify certificate, which voters will require.
     """
     for earlier in range(view - 1, floor.view, -1):
         found = rounds.get(earlier)
@@ -55,7 +55,7 @@ def parent_of(view: int, rounds: Mapping[int, Round], floor: Floor) -> tuple[int
 
 @dataclass(frozen=True, slots=True)
 class Selection:
-    """The references a leader may name now, their entries, and when waiting may allow more (ms, monotonic)."""
+    """The blocks that a leader may propose now, their entry count, and when waiting may allow more (monotonic ms)."""
 
     advance: tuple[Ref, ...]
     entries: int
@@ -68,9 +68,9 @@ NOTHING = Selection((), 0, None)
 def select(
     shelf: Shelf, membership: Membership, state: LedgerState, penalties: Penalties, view: int, now: int
 ) -> Selection:
-    """Return the references to name on top of *state*: each author up to its share, everybody up to the height's.
+    """Select the blocks to propose on top of *state*, within each author's quota and the height's limits.
 
-    The author to start with rotates with the view, so that a full height starves nobody for long.
+    The first author rotates with the view, so that full heights starve no author for long.
     """
     names = [name for name in shelf.authors() if membership.author_key(name) is not None]
     start = view % len(names) if names else 0
@@ -94,7 +94,7 @@ def select(
 
 
 def _fitting(blocks: list[Admitted], next_entry: int, entries: int, size: int) -> list[Admitted]:
-    """Return the longest start of *blocks* that continues the author's numbers and fits."""
+    """Return the longest prefix of *blocks* that continues the author's entry numbers and fits the limits."""
     taken: list[Admitted] = []
     for block in blocks:
         entries -= block.count

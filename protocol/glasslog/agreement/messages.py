@@ -1,4 +1,4 @@
-"""What replicas say to one another (specs/wire.md); ``wire`` has the bytes that it is said in."""
+"""The messages that consensus replicas exchange (specs/wire.md). ``wire`` encodes them."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ class VoteKind(IntEnum):
 
 @dataclass(frozen=True, slots=True)
 class Proposal:
-    """What a leader asks a view to agree on: where every author's chain now ends, and the tree after it.
+    """A leader's proposal for the next height: the authors' new tips, and the resulting Merkle tree.
 
     ``time`` is in milliseconds since 1970; ``size`` and ``root`` are the log's after this height.
     """
@@ -51,7 +51,7 @@ class Proposal:
         return codec.encode(self.to_value())
 
     def to_value(self) -> codec.Value:
-        """Return the nine fields as they are encoded."""
+        """Return the proposal as a CBOR array."""
         return [
             self.epoch,
             self.view,
@@ -70,14 +70,14 @@ class Proposal:
         return _digest_of(self)
 
 
-@lru_cache(1024)  # asked for at every step, encoded once
+@lru_cache(1024)  # needed at every step, so encode each proposal once
 def _digest_of(proposal: Proposal) -> bytes:
     return sha256(PROPOSAL_DOMAIN + proposal.encode()).digest()
 
 
 @dataclass(frozen=True, slots=True)
 class SignedProposal:
-    """A proposal under its leader's signature, which is the leader's notarize vote."""
+    """A proposal with its leader's signature, which is also the leader's notarize vote."""
 
     proposal: Proposal
     signature: bytes
@@ -85,7 +85,7 @@ class SignedProposal:
 
 @dataclass(frozen=True, slots=True)
 class Vote:
-    """One validator's word on one view. ``digest`` is empty for ``VoteKind.NULLIFY``."""
+    """A validator's signed vote in one view. ``digest`` is empty for ``VoteKind.NULLIFY``."""
 
     epoch: int
     view: int
@@ -97,7 +97,7 @@ class Vote:
 
 @dataclass(frozen=True, slots=True)
 class Certificate:
-    """A quorum of votes: distinct signers, ascending, each with its own signature (attributable)."""
+    """A quorum certificate: distinct signers in ascending order, each with its own attributable signature."""
 
     epoch: int
     view: int
@@ -109,14 +109,14 @@ class Certificate:
 
 @dataclass(frozen=True, slots=True)
 class Have:
-    """The sender's word that it durably holds these authors' chains, without a gap, up to here (A9)."""
+    """A claim that the sender durably stores these authors' chains, without gaps, up to these blocks (A9)."""
 
     refs: tuple[Ref, ...]
 
 
 @dataclass(frozen=True, slots=True)
 class BlockBody:
-    """A whole attestation block: its entries as an entry bundle, and its header leaf."""
+    """A complete block: its header leaf, and its entries as an entry bundle."""
 
     header: bytes
     entries: bytes
@@ -124,7 +124,7 @@ class BlockBody:
 
 @dataclass(frozen=True, slots=True)
 class BlockRequest:
-    """Asks for an author's blocks ``first_seq..last_seq``, on the chain that ends in ``last_hash``."""
+    """A request for an author's blocks ``first_seq..last_seq`` on the chain that ends in ``last_hash``."""
 
     author: str
     first_seq: int
@@ -134,7 +134,7 @@ class BlockRequest:
 
 @dataclass(frozen=True, slots=True)
 class CertificateRequest:
-    """Asks for every certificate, and the notarized proposal, of these views."""
+    """A request for the certificates and the notarized proposals of these views."""
 
     epoch: int
     views: tuple[int, ...]
@@ -142,7 +142,7 @@ class CertificateRequest:
 
 @dataclass(frozen=True, slots=True)
 class RunRequest:
-    """Asks for the finalized heights from ``height`` on."""
+    """A request for the finalized heights from ``height`` on."""
 
     height: int
 
@@ -157,7 +157,7 @@ class FinalizedRun:
 
 @dataclass(frozen=True, slots=True)
 class EndingRun:
-    """A run up to an epoch's last height: the decided change makes that one final (Y13). ``NextMembers`` follows it."""
+    """The heights up to an epoch's end, finalized by an approved reconfiguration (Y13). ``NextMembers`` follows."""
 
     proposals: tuple[Proposal, ...]
     decision: Decision
@@ -173,9 +173,9 @@ class NextMembers:
 
 @dataclass(frozen=True, slots=True)
 class ChainRequest:
-    """Asks for the final heights that end in the one with this digest, of which only a certificate is here (A18).
+    """A request for the finalized heights that end in this digest, of which the sender has only a certificate (A18).
 
-    ``view`` is that proposal's: heights are stored in the order of views, so it is found without an index of digests.
+    ``view`` is that proposal's. Heights are stored in view order, so no index of digests is needed.
     """
 
     epoch: int
@@ -185,14 +185,14 @@ class ChainRequest:
 
 @dataclass(frozen=True, slots=True)
 class Chain:
-    """Consecutive proposals, each the next one's parent. The last has the digest asked for, which proves them all."""
+    """Consecutive proposals that end in the requested digest, which authenticates them all."""
 
     proposals: tuple[Proposal, ...]
 
 
 @dataclass(frozen=True, slots=True)
 class Cosignature:
-    """One validator's lines on one checkpoint (specs/log.md, L9). ``time`` is in seconds."""
+    """A validator's three signatures on a checkpoint (specs/log.md, L9). ``time`` is in seconds."""
 
     size: int
     root: bytes
@@ -205,7 +205,7 @@ class Cosignature:
 
 
 class Participation(IntEnum):
-    """What a replica takes part in: only who votes counts towards a quorum that could still come about."""
+    """A replica's participation in consensus. Only voting replicas count towards a possible quorum."""
 
     VOTES = 0
     DRAINS = 1
@@ -215,9 +215,9 @@ class Participation(IntEnum):
 
 @dataclass(frozen=True, slots=True)
 class Status:
-    """Where a replica stands. Sent on connecting, every few seconds, and never trusted: it only prompts.
+    """A replica's progress, sent on connecting and every few seconds. Receivers treat it only as a hint.
 
-    ``clock`` is the sender's wall clock in milliseconds, None over link version 1, which does not carry it (O2).
+    ``clock`` is the sender's wall clock in milliseconds; it is None over link version 1, which lacks it (O2).
     """
 
     epoch: int
@@ -232,9 +232,9 @@ class Status:
 
 @dataclass(frozen=True, slots=True)
 class RecoveryRequest:
-    """A member that may have lost state asks what it must not contradict (A10). ``nonce``: this boot's.
+    """A request, by a member that may have lost state, for what it must not contradict (A10).
 
-    ``goal`` is the view it waits for, once it knows; 0 before.
+    ``nonce`` identifies this start. ``goal`` is the view that the member waits for, or 0 while that is unknown.
     """
 
     nonce: bytes
@@ -245,10 +245,10 @@ class RecoveryRequest:
 
 @dataclass(frozen=True, slots=True)
 class RecoveryReply:
-    """The answer, of things that can be checked: the asker must not have to believe anybody (A10).
+    """The reply to a recovery request, made of verifiable data so that no peer has to be trusted (A10).
 
-    ``certificate`` is the highest held, ``final`` the highest finalize certificate, ``tip`` the header leaf of the
-    asking author's last block that is held and not final here. ``own`` is read, and not used.
+    ``certificate`` is the sender's highest certificate, and ``final`` its highest finalize certificate. ``tip`` is the
+    header leaf of the requester's last unfinalized block that the sender stores. ``own`` is decoded but unused.
     """
 
     nonce: bytes
@@ -262,21 +262,21 @@ class RecoveryReply:
 
 @dataclass(frozen=True, slots=True)
 class Published:
-    """A published checkpoint, the whole signed note: q distinct validators' lines."""
+    """A published checkpoint with the signatures of a quorum of validators."""
 
     note: bytes
 
 
 @dataclass(frozen=True, slots=True)
 class NoteRequest:
-    """Asks for the published checkpoint, if it is larger than the one of ``size`` that the asker has."""
+    """A request for the published checkpoint, if it is larger than ``size``."""
 
     size: int
 
 
 @dataclass(frozen=True, slots=True)
 class Announcement:
-    """Gossip: header leaves of new blocks, so that whoever was not told directly may ask for the bodies."""
+    """Gossiped header leaves of new blocks, so that members without a direct connection can request the bodies."""
 
     headers: tuple[bytes, ...]
 
@@ -305,7 +305,7 @@ Message: TypeAlias = (
 )
 
 
-@lru_cache(64)  # all voters of a view sign the same
+@lru_cache(64)  # all voters in a view sign the same message
 def vote_bytes(genesis_hash: bytes, epoch: int, view: int, kind: VoteKind, digest: bytes) -> bytes:
     """Return the bytes a vote signs: domain, network, epoch, view, kind, digest (specs/agreement.md, A16)."""
     return codec.encode([VOTE_DOMAIN, genesis_hash, epoch, view, int(kind), digest])

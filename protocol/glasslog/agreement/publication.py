@@ -1,10 +1,8 @@
-"""From a final height to a published checkpoint (specs/log.md, L9, L10, L14 and L15).
+"""Cosign finalized heights and publish checkpoints (specs/log.md, L9, L10, L14 and L15).
 
-A vote is never a cosignature: a finalize vote can end on an abandoned view, a cosignature is irrevocable. So this
-starts only when a height is final and executed here, and every final height is cosigned, on no timer of its own:
-cosigners that each chose their own moments would miss one another and nothing would be published.
-
-``Publication`` counts cosignatures; ``Checkpoints`` says when to cosign and when to publish.
+A vote is never a cosignature: a finalize vote can be for a view that is later abandoned, but a cosignature is
+irrevocable. So a validator cosigns a height only after finalizing and executing it. It cosigns every such height, not
+on a timer, because validators that chose their own moments would sign different sizes and never form a quorum.
 """
 
 from __future__ import annotations
@@ -25,14 +23,14 @@ from glasslog.note import NOTE_LINES_MAX
 if TYPE_CHECKING:
     from glasslog.agreement.replica import Replica
 
-HELD_SIZES_MAX = 4_096  # sizes whose root is remembered: what cosignatures of slower or faster peers are about
+HELD_SIZES_MAX = 4_096  # recent sizes whose roots are kept, to check slower or faster peers' cosignatures
 AHEAD_MAX = 64  # cosignatures kept per validator for sizes not executed here yet
 WHOLE_MAX = NOTE_LINES_MAX // 3  # validators whose three lines all fit a note
 
 
 @dataclass(slots=True)
 class Publication:
-    """Cosignatures by size and validator, and the largest checkpoint published."""
+    """The collected cosignatures, by log size and validator, and the largest published checkpoint."""
 
     membership: Membership
     index: int | None
@@ -40,17 +38,17 @@ class Publication:
     intent: CosignIntent | None
     published: PublishedNote | None
     least: int = 0  # never cosign below this size: the network has published it (A10)
-    begun: int = 0  # the size at which the epoch began: everybody cosigns it, also who comes late (epochs.md, Y11)
+    begun: int = 0  # the epoch's starting size, which even late validators cosign (epochs.md, Y11)
     roots: dict[int, bytes] = field(default_factory=dict[int, bytes])
     pool: dict[int, dict[int, Cosignature]] = field(default_factory=dict[int, dict[int, Cosignature]])
     contradictions: list[Cosignature] = field(default_factory=list[Cosignature])
-    has_news: bool = True  # since ``publish`` looked last
-    _noted: dict[int, int] = field(default_factory=dict[int, int])  # the published lines' times, by validator
+    has_news: bool = True  # since the last ``publish``
+    _noted: dict[int, int] = field(default_factory=dict[int, int])  # the published cosignatures' times, by validator
     _published_at: int | None = None  # ms, monotonic; None: before this start
     _cosigning: int = 0  # the size whose cosignature is being made here
 
     def __post_init__(self) -> None:
-        """What a restart finds published still counts: no line of it is missing in the next note of its size."""
+        """Reload the published checkpoint's cosignatures after a restart, so that republishing it loses none."""
         if self.published is not None:
             lines = {line.voter: line for line in self.cosigners.read_note(self.published.note)}
             self.pool[self.published.size] = lines
@@ -62,7 +60,7 @@ class Publication:
         return 0 if self.published is None else self.published.size
 
     def executed(self, size: int, root: bytes) -> None:
-        """Note that this replica holds the log through *size* with this root."""
+        """Record the local Merkle root at *size*, and set aside cosignatures that contradict it."""
         self.roots[size], self.has_news = root, True
         if len(self.roots) > HELD_SIZES_MAX:
             del self.roots[next(iter(self.roots))]
@@ -72,9 +70,10 @@ class Publication:
                 del self.pool[size][cosignature.voter]
 
     def intend(self, size: int, root: bytes, block_time_ms: int, clock_ms: int) -> CosignIntent | None:
-        """Return what to make durable and then cosign, or None: never smaller, another root, or an earlier time.
+        """Return the intent to persist before cosigning, or None if this checkpoint must not be cosigned.
 
-        Who once cosigned with a clock that was fast stays silent until that time has come: it would state it again.
+        A validator never cosigns a smaller size, another root or an earlier time than before. After cosigning with a
+        fast clock it waits until that time has come, so as not to repeat the wrong time.
         """
         if self.index is None or size < self.least or (size < self.published_size and size != self.begun):
             return None
@@ -90,10 +89,10 @@ class Publication:
         return self.intent
 
     def add(self, cosignature: Cosignature, *, made_here: bool = False) -> bool:
-        """Count a cosignature once its three lines verify; one that a peer says is our own, too. False: nothing new.
+        """Verify and count a cosignature, and return whether it is new. Only ``made_here`` skips verification.
 
         Raises:
-            SignatureError: it is not by the validator it names.
+            SignatureError: The named validator did not sign it.
         """
         size, voter = cosignature.size, cosignature.voter
         self.has_news = True
@@ -122,9 +121,9 @@ class Publication:
         return size in self.roots or ahead < AHEAD_MAX
 
     def publish(self, now: int, gather: int) -> PublishedNote | None:
-        """Return the note to publish now: of the largest size held here that q distinct validators cosigned.
+        """Return the checkpoint to publish now, if any: the largest executed size that a quorum has cosigned.
 
-        ``now`` is monotonic, ``gather`` how long lines that come later wait for one another, both in ms.
+        ``now`` is the monotonic time, and ``gather`` the batching delay for late cosignatures, both in ms.
         """
         quorum, self.has_news = self.membership.quorum, False
         for size in sorted(self.pool, reverse=True):
@@ -142,7 +141,7 @@ class Publication:
         return None
 
     def joins_at(self, gather: int) -> int | None:
-        """Return when the published note takes in the lines that came after it; None where there are none (L15)."""
+        """Return when late cosignatures will be added to the published checkpoint, or None if there are none (L15)."""
         size = self.published_size
         lines = self._choose(self.pool.get(size, {}))
         if size not in self.roots or len(lines) < self.membership.quorum or lines.keys() <= self._noted.keys():
@@ -150,7 +149,7 @@ class Publication:
         return self.fuller_from(gather)
 
     def fuller_from(self, gather: int) -> int:
-        """Return from when the published note may be made again with more lines."""
+        """Return the earliest time at which the checkpoint may be republished with more cosignatures."""
         return 0 if self._published_at is None else self._published_at + gather
 
     def _is_fuller(self, size: int, now: int, gather: int) -> bool:
@@ -158,11 +157,11 @@ class Publication:
         return joins_at is not None and now >= joins_at
 
     def _is_own_due(self, size: int, lines: dict[int, Cosignature]) -> bool:
-        """L14: this validator's own lines are being made, and are here in a moment."""
+        """Return whether to wait for this validator's own cosignature, which is being made (L14)."""
         return self.published_size < size <= self._cosigning and self.index not in lines
 
     def _choose(self, lines: dict[int, Cosignature]) -> dict[int, Cosignature]:
-        """Return as many validators' lines as fit a note whole, or a quorum's: the own ones first, then those in it."""
+        """Return the cosignatures that fit a checkpoint, at least a quorum, preferring local and published ones."""
         room = max(self.membership.quorum, WHOLE_MAX)
         if len(lines) <= room:
             return lines
@@ -170,7 +169,7 @@ class Publication:
         return {voter: lines[voter] for voter in order[:room]}
 
     def _is_better(self, size: int, lines: dict[int, Cosignature]) -> bool:
-        """A larger size always; the same size when a whole quorum has signed anew: proof of life."""
+        """Return whether to publish: the size is larger, or a quorum has re-signed the same size as proof of life."""
         if size > self.published_size:
             return True
         renewed = sum(lines[voter].time > self._noted.get(voter, 0) for voter in lines)
@@ -178,45 +177,46 @@ class Publication:
 
 
 class Checkpoints:
-    """Cosigns every final height, and the last one again as proof of life; ``Publication`` counts cosignatures."""
+    """The replica component that cosigns every finalized height and publishes checkpoints."""
 
     def __init__(self, replica: Replica) -> None:
         self._r = replica
         self._cosigned_at: int | None = None
-        self._opens = replica.handover.size > 0  # the size at which the epoch began is still to be cosigned in it
-        self._is_held_back = False  # a larger size waits for the opening note
+        self._opens = replica.handover.size > 0  # the epoch's starting size is yet to be cosigned
+        self._is_held_back = False  # a larger size waits for the opening checkpoint
         self._missed: tuple[int, int] | None = None  # a size that others have published, and when to ask for it
         self._asked = 0
-        self._look_at: int | None = None  # when time alone may make a fuller note
-        self._spare: dict[int, Cosignature] = {}  # by validator: lines behind a quorum's, not verified yet
+        self._look_at: int | None = None  # when batched late cosignatures are due
+        self._spare: dict[int, Cosignature] = {}  # by validator: unverified cosignatures beyond a quorum
         self.deferred = Deferred(replica.config.timing)
 
     @property
     def _awaits_opening(self) -> bool:
-        """Y11: lines lie in memory until they are a note, and who has cosigned a larger size never makes its own again.
+        """Whether larger sizes must wait until the epoch's opening checkpoint is stored (Y11).
 
-        Where a larger size is published, an honest validator has kept the note.
+        Cosignatures are only in memory until then, and a validator that has cosigned a larger size cannot repeat its
+        own. If a larger size is published, an honest validator has stored the opening checkpoint.
         """
         r = self._r
         return not r.handover.is_opened and r.publication.published_size <= r.handover.size
 
     @property
     def _rests_until(self) -> int:
-        """When the last height may be cosigned (ms, monotonic).
+        """The monotonic time, in ms, from which the last finalized height may be cosigned.
 
-        After lost state it may have been cosigned before, with a later time than the clock has now.
+        After state loss, that height may already have been cosigned with a later time than the current clock.
         """
         r = self._r
         has_to = r.closed and r.branches.floor.view <= r.closed
         return r.recovered_at + r.config.timing.cosign_rest if has_to else 0
 
     def cosign(self, state: LedgerState, time: int) -> None:
-        """Cosign a final height, its intent durable first; before it the one that the epoch began on (Y11)."""
+        """Persist an intent and cosign a finalized height, preceded by the epoch's starting size if due (Y11)."""
         r = self._r
         if not r.may_cosign or r.now.mono < self._rests_until:
             return
         if not r.clocks.is_backed(r.now):
-            self._cosigned_at = None  # made good as soon as others are heard
+            self._cosigned_at = None  # retried as soon as peers report their clocks
             return
         self._cosigned_at = r.now.mono
         clock, begun = r.clocks.common(r.now), r.handover.size
@@ -231,14 +231,14 @@ class Checkpoints:
                 self.sign(intent)
 
     def sign(self, intent: CosignIntent) -> None:
-        """Have the shell make the lines of a durable intent, for this epoch."""
+        """Ask the I/O layer to cosign a persisted intent with this epoch's keys."""
         self._r.emit(Cosign(intent.size, intent.root, intent.time, self._r.membership.epoch))
 
     def prove_life(self) -> None:
-        """Cosign the same checkpoint again when idle, so that a stalled quorum shows.
+        """Cosign the same checkpoint again when idle, so that clients can detect a stalled quorum.
 
-        So does a validator that has just started: it may have crashed with its last height durable, or even the intent,
-        and the cosignature never made.
+        A validator also does so after a start, because it may have crashed between finalizing a height and cosigning
+        it.
         """
         r = self._r
         if not r.may_cosign or not r.branches.floor.height:
@@ -256,9 +256,9 @@ class Checkpoints:
         r.wake_at(self._cosigned_at + pause)
 
     def take(self, peer: str, line: Cosignature) -> bool:
-        """Take a peer's cosignature of this epoch; False: no rule goes by it yet. Raises as ``Publication.add``.
+        """Accept a peer's cosignature of this epoch, and return whether the rules must run again.
 
-        Lines are verified when they are to be in a note. Under load most never are (L15).
+        Cosignatures are verified only when a checkpoint needs them, which under load most never are (L15).
         """
         r = self._r
         is_first = not self.deferred
@@ -269,12 +269,12 @@ class Checkpoints:
 
     @property
     def _defers(self) -> bool:
-        """Whether a larger note can wait: many came lately, no own entry is in it, and the epoch goes on."""
+        """Whether publishing can wait: the rate limit is reached, no local entry waits, and the epoch is not ending."""
         r, deferred = self._r, self.deferred
         return r.now.mono < deferred.until and deferred.awaited <= r.publication.published_size and r.ending.appends
 
     def catch_up(self) -> int:
-        """Count the lines that were deferred, and return the size that is published with them."""
+        """Verify and count the deferred cosignatures, and return the published size."""
         r = self._r
         for line in self.deferred.take(r.publication.roots):
             peer = r.validator_name(line.voter)
@@ -283,7 +283,7 @@ class Checkpoints:
                     self._publish_due()
             except SignatureError as error:
                 r.emit(Misbehaved(peer, error.code, error.fact))
-            r.publication.has_news = True  # of a line that is spare now, and has to join later
+            r.publication.has_news = True  # a cosignature beyond the quorum has to be added later
         return r.publication.published_size
 
     def _count(self, peer: str, line: Cosignature) -> bool:
@@ -312,7 +312,7 @@ class Checkpoints:
         self._publish_due()
 
     def heard(self, peer: str, status: Status) -> bool:
-        """Compare what a peer has published; True where it is ahead, and that is news. Older software cannot ask."""
+        """Return whether a peer's status newly shows a larger checkpoint. Older peers cannot ask, so are sent ours."""
         r = self._r
         if status.clock is None:
             self.answer(peer, status.published)
@@ -322,13 +322,13 @@ class Checkpoints:
         return True
 
     def answer(self, peer: str, size: int) -> None:
-        """Send the published note to a peer that has one of this size, if it is larger."""
+        """Send the published checkpoint to a peer if it is larger than the peer's ``size``."""
         published = self._r.publication.published
         if published is not None and size < published.size:
             self._r.send(peer, Published(published.note))
 
     def ask_missed(self) -> None:
-        """Ask one peer, another each time, for a note whose lines have not come by themselves (wire.md, W6)."""
+        """Request a checkpoint whose cosignatures did not arrive, from a different peer each time (wire.md, W6)."""
         if self._missed is None:
             return
         r, (size, due) = self._r, self._missed
@@ -345,7 +345,7 @@ class Checkpoints:
             r.send(ahead[self._asked % len(ahead)], NoteRequest(own))
 
     def publish(self) -> None:
-        """Publish the largest size that a quorum has cosigned, if that is news, and a moment later who came after."""
+        """Publish the largest size that a quorum has cosigned, and add late cosignatures after a short delay."""
         r = self._r
         if self.deferred and self._defers:
             r.wake_at(self.deferred.until)
@@ -359,7 +359,11 @@ class Checkpoints:
         r.wake_at(self._look_at)
         for cosignature in r.publication.contradictions:
             name = r.validator_name(cosignature.voter)
-            r.emit(Misbehaved(name, "COSIGN-03", f"cosigned another root than ours at size {cosignature.size}"))
+            r.emit(
+                Misbehaved(
+                    name, "COSIGN-03", f"cosigned a root that differs from the local one at size {cosignature.size}"
+                )
+            )
         r.publication.contradictions.clear()
 
     def _publish_due(self) -> None:

@@ -1,8 +1,8 @@
-"""Lost state that the mark cannot show: a vote with this validator's key that it does not recall (A20, A21).
+"""Detect that a validator's disk was rolled back, from votes that its peers remember (A20, A21).
 
-A machine that was restored from an image has an old store and the mark that fits it. Only the others know better. So
-each keeps the highest vote of every validator, and shows it to its signer first when they connect. Who has just
-started listens for that before it signs anything.
+A machine restored from an image has an old store and a matching rollback guard, so only its peers can tell. Each peer
+keeps every validator's highest vote and sends it to that validator on connecting. A validator that has just started
+waits for these votes before it signs anything.
 """
 
 from __future__ import annotations
@@ -18,10 +18,10 @@ if TYPE_CHECKING:
 
 
 class Recall:
-    """What the others have signed last, and whether all that is shown of this validator's is in its store."""
+    """The replica component that keeps peers' highest votes and checks that its own votes are in its store."""
 
     def __init__(self, replica: Replica, voted_until: int) -> None:
-        """``voted_until`` is the highest view in which the store allows for an own vote."""
+        """Start with ``voted_until``, the highest view in which the store says this validator may have voted."""
         self._r = replica
         self._voted_until = voted_until
         self._highest: dict[int, Vote] = {}  # by voter
@@ -32,7 +32,7 @@ class Recall:
         self.is_over = False  # the replica is finished
 
     def begin(self) -> None:
-        """Start to listen, unless this member does not vote now anyway."""
+        """Start waiting for peers' reports, unless this member does not vote."""
         r = self._r
         self.is_listening = r.config.is_wary and r.may_sign
         self._listens_until = r.now.mono + r.config.timing.inactive
@@ -40,11 +40,11 @@ class Recall:
     # --- votes ------------------------------------------------------------------------------------
 
     def signed(self, vote: Vote) -> None:
-        """Note an own vote."""
+        """Record a vote that this validator has just signed."""
         self._voted_until = max(self._voted_until, vote.view)
 
     def note(self, vote: Vote) -> None:
-        """Note a verified vote of anybody."""
+        """Record any validator's verified vote."""
         if vote.voter == self._r.index:
             if self.is_unknown(vote):
                 self._forgotten = vote
@@ -54,35 +54,35 @@ class Recall:
             self._highest[vote.voter] = vote
 
     def note_all(self, certificate: Certificate) -> None:
-        """Note the votes of a verified certificate."""
+        """Record the votes of a verified certificate."""
         for vote in votes_of(certificate):
             self.note(vote)
 
     def is_unknown(self, vote: Vote) -> bool:
-        """Whether the store rules out that this validator signed the vote, which is of this epoch and in its name."""
+        """Return whether a vote of this epoch in this validator's name is missing from its store."""
         r = self._r
         if not r.config.is_wary or r.recovery is not None or vote.view <= r.closed:
             return False
         if vote.view <= r.tally.floor_view:
-            return vote.view > self._voted_until  # the floor has passed it since, and own votes go with that
+            return vote.view > self._voted_until  # own votes of finalized views are pruned
         round_ = r.tally.rounds.get(vote.view)
         own = None if round_ is None else round_.own.get(vote.kind)
         return own is None or own.digest != vote.digest
 
     def highest_of(self, voter: int) -> Vote | None:
-        """Return what to show a validator that connects."""
+        """Return the vote to send to a validator when it connects."""
         return self._highest.get(voter) if self._r.config.is_wary else None
 
     # --- rules ------------------------------------------------------------------------------------
 
     def heard(self, voter: int) -> bool:
-        """Note that a validator of this epoch has told its status, and so what it had to show. False: no news."""
+        """Record that a validator has sent its status, which follows its vote report. Return whether that is new."""
         is_news = self.is_listening and voter not in self._heard
         self._heard.add(voter)
         return is_news
 
     def stop_listening(self) -> bool:
-        """A21: vote once those are heard without whom nothing is certified anyway, or after a while."""
+        """Allow voting once a quorum has reported, or after a timeout (A21)."""
         r = self._r
         if not self.is_listening:
             return False
@@ -93,7 +93,7 @@ class Recall:
         return True
 
     def take_state_for_lost(self) -> bool:
-        """A20: say so in the store, and leave the rest to a replica that starts from it (A10)."""
+        """Persist a detected rollback and stop this replica (A20). The next replica recovers (A10)."""
         vote = self._forgotten
         if vote is None:
             return False

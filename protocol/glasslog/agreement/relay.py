@@ -1,7 +1,7 @@
-"""Passing certificates on, to those who may lack them (specs/agreement.md, A7).
+"""Forward certificates to validators that may lack them (specs/consensus.md, A7).
 
-Votes go to every validator, so each makes its certificates itself. They are passed on for the one that missed votes:
-a message delay later, and only to whoever has not shown by then that it needs them no more.
+Votes go to every validator, so each forms its own certificates. Forwarding only helps a validator that missed votes. It
+happens one message delay later, and only to validators that have not shown progress by then.
 """
 
 from __future__ import annotations
@@ -15,18 +15,18 @@ if TYPE_CHECKING:
 
 
 class Relay:
-    """The certificates that are new here, and what the other validators have shown of themselves."""
+    """The replica component that queues new certificates and forwards them to lagging validators."""
 
     def __init__(self, replica: Replica, floor_view: int) -> None:
         self._r = replica
         self._waiting: list[tuple[int, Certificate, int | None]] = []  # when due; the log's size, where it is known
-        self._sizes: dict[str, int] = {}  # by peer: what it has cosigned
-        self.settled_view = floor_view  # final for so long that whoever does not know has missed it
+        self._sizes: dict[str, int] = {}  # by peer: the size that it last cosigned
+        self.settled_view = floor_view  # final for so long that a peer that is behind it has missed it
 
     def learnt(self, certificate: Certificate) -> None:
-        """Take a new certificate. Members without a vote have no other way to it, and get a final one at once."""
+        """Queue a new certificate. Non-voting members get a finalize certificate at once, as they see no votes."""
         r = self._r
-        if certificate.kind is VoteKind.FINALIZE and self._is_herald(certificate.view):
+        if certificate.kind is VoteKind.FINALIZE and self._notifies_observers(certificate.view):
             for peer in sorted(r.connected):
                 if r.membership.index_of(peer) is None:
                     r.send(peer, certificate)
@@ -34,25 +34,25 @@ class Relay:
         due = r.now.mono + r.config.timing.delay
         self._waiting.append((due, certificate, None if proposal is None else proposal.size))
 
-    def _is_herald(self, view: int) -> bool:
-        """Whether this is one of f+1 validators from the view's leader on: one is honest, and one in any quorum."""
+    def _notifies_observers(self, view: int) -> bool:
+        """Return whether this is one of the f+1 validators from the view's leader on, of which one is honest."""
         r = self._r
         if r.index is None:
             return False
         return (r.index - r.membership.leader(view)) % len(r.membership.validators) <= r.membership.faults
 
     def cosigned(self, peer: str, size: int) -> None:
-        """Note a peer's word that it has executed the log up to this size. A lie costs only itself."""
+        """Record a peer's claim to have executed the log up to this size. A false claim harms only that peer."""
         self._sizes[peer] = size
 
     def forget(self, peer: str) -> None:
-        """A peer that connects anew may have lost what it had."""
+        """Forget a reconnecting peer's progress, because it may have lost state."""
         self._sizes.pop(peer, None)
 
     def pass_on(self) -> None:
-        """Send what is due. Of what is final only the last certificate matters: it proves all before it."""
+        """Send the certificates that are due. Only the last finalize certificate is sent, as it proves earlier ones."""
         r, floor = self._r, self._r.tally.floor_view
-        self._waiting = [one for one in self._waiting if one[1].kind is VoteKind.FINALIZE or one[1].view > floor]
+        self._waiting = [item for item in self._waiting if item[1].kind is VoteKind.FINALIZE or item[1].view > floor]
         final: tuple[Certificate, int | None] | None = None
         while self._waiting and self._waiting[0][0] <= r.now.mono:
             _, certificate, size = self._waiting.pop(0)
@@ -65,7 +65,7 @@ class Relay:
         r.wake_at(self._waiting[0][0] if self._waiting else None)
 
     def _have_passed(self, certificate: Certificate) -> set[str]:
-        """Who has voted to finalize what the certificate notarizes, or in the view after one that it nullifies."""
+        """Return the validators whose later votes show that they already have this certificate."""
         r, is_notarize = self._r, certificate.kind is VoteKind.NOTARIZE
         round_ = r.tally.rounds.get(certificate.view if is_notarize else certificate.view + 1)
         kinds = (VoteKind.FINALIZE,) if is_notarize else (VoteKind.NOTARIZE, VoteKind.NULLIFY)
@@ -74,8 +74,10 @@ class Relay:
     def _have_executed(self, view: int, size: int | None) -> set[str]:
         r = self._r
         statuses = r.catchup.statuses.items()
-        said = {peer for peer, status in statuses if status.epoch == r.membership.epoch and status.floor_view >= view}
-        return said | {peer for peer, cosigned in self._sizes.items() if size is not None and cosigned >= size}
+        reported = {
+            peer for peer, status in statuses if status.epoch == r.membership.epoch and status.floor_view >= view
+        }
+        return reported | {peer for peer, cosigned in self._sizes.items() if size is not None and cosigned >= size}
 
     def _send(self, certificate: Certificate, but: set[str]) -> None:
         r = self._r

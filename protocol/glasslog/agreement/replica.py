@@ -1,28 +1,28 @@
-"""One replica of the agreement, as a pure state machine: ``step(now, event) -> effects``.
+"""A consensus replica as a pure state machine: ``step(now, event) -> effects``.
 
-The protocol is Simplex (Chan & Pass 2023) by the rules A1 to A21 of specs/agreement.md. In each view one leader
+The protocol is Simplex (Chan & Pass 2023) by the rules A1 to A21 of specs/consensus.md. In each view one leader
 proposes the next height on top of a notarized parent. Upon the proposal, validators that hold its blocks and can
-recompute its root sign *notarize*. Upon q notarize votes, everybody enters the next view and signs *finalize*. Upon
-q finalize votes the height and all its ancestors are final. A validator whose timer ends first signs *nullify*;
-upon q of those, everybody enters the next view and a later parent may skip this one.
+recompute its root sign *notarize*. Upon q notarize votes, everybody enters the next view and signs *finalize*. Upon q
+finalize votes the height and all its ancestors are final. A validator whose timer ends first signs *nullify*; upon q of
+those, everybody enters the next view and a later parent may skip this one.
 
 Every step does the same two things, so that what a replica does depends on what it knows, not on the order in which it
 came to know it:
 
-1. ``_take_in`` each event. ``_take_message`` has an arm for each message: what is sent is verified, then learnt.
+1. ``_handle_event`` for each event. ``_handle_message`` has an arm for each message, which is verified before use.
 2. ``_drive``: act on the first rule that applies, until none does. In this order:
-   ``recall.take_state_for_lost`` when this validator was shown an own vote that it does not know (A20);
-   ``recall.stop_listening`` when it has heard since its start whether there is such a vote (A21);
+   ``rollback_detector.take_state_for_lost`` when a peer showed this validator an own vote that it lacks (A20);
+   ``rollback_detector.stop_listening`` when peers have reported since its start whether there is such a vote (A21);
    ``_enter_view`` when a certificate lets everybody leave the view (A6);
-   ``healing.end`` when this validator had lost its state, and may vote again (A10);
-   ``_execute`` what is final and held (A8, A18);
-   ``ending.cross`` into the next epoch, once a change is approved (epochs.md, Y9);
+   ``recovery_protocol.end`` when this validator had lost its state, and may vote again (A10);
+   ``_execute`` the heights that are final and whose blocks are stored (A8, A18);
+   ``transition.cross`` into the next epoch, once a reconfiguration is approved (epochs.md, Y9);
    ``_sign_finalize`` when a proposal is notarized (A3);
    ``_propose`` when it is this validator's turn and there is work (A9, A12, A17);
-   ``_sign_notarize`` when the leader's proposal is right in everything it claims (A2);
-   ``_sign_nullify`` when the timer ended, or the leader is not there (A4, A6);
-   ``ending.close`` when the epoch is to end here, and the log rests (epochs.md, Y5).
-   Then publish what a quorum cosigned (log.md, L9), ask for missing blocks (A9) and pass on what got lost (A7).
+   ``_sign_notarize`` when the leader's proposal is valid (A2);
+   ``_sign_nullify`` when the timer ended, or the leader is absent (A4, A6);
+   ``transition.close`` when the epoch is draining and the log is idle (epochs.md, Y5).
+   Then publish what a quorum cosigned (log.md, L9), request missing blocks (A9) and resend lost messages (A7).
 
 Validators vote; any other member runs the same code without a vote key and only follows.
 """
@@ -116,13 +116,13 @@ from glasslog.ledger import Admitted, HeightPlan, LedgerState, Place, extend
 from glasslog.limits import CLOCK_SKEW_MS_MAX, HAVES_MAX, REQUEST_BLOCKS_MAX, WAY_MS_MAX
 
 HAVES_KEPT = 10_000  # ms; every status repeats them
-PROPOSALS_PER_VIEW_MAX = 2  # a leader that signs more than one is evidence; two sides of it are enough
-VIEWS_GIVEN_UP_MAX = 64  # above the floor; then an empty height is due, so that nobody keeps certificates without end
-_EVERYDAY = (SignedProposal, Vote, Certificate, Have, BlockBody, Cosignature)
+PROPOSALS_PER_VIEW_MAX = 2  # a second proposal proves that the leader equivocated; more add nothing
+VIEWS_GIVEN_UP_MAX = 64  # unfinalized views after which an empty height is due, so that certificates can be pruned
+_ROUTINE_MESSAGES = (SignedProposal, Vote, Certificate, Have, BlockBody, Cosignature)
 
 
 class Replica:
-    """A member's view of the agreement. Not thread-safe; never raises for what a peer sent."""
+    """A member's consensus state machine. It is not thread-safe, and never raises because of a peer's message."""
 
     def __init__(self, config: ReplicaConfig, durable: Durable) -> None:
         self.config = config
@@ -145,7 +145,7 @@ class Replica:
         self.penalties = Penalties()
         self.recovery = Recovery(config.boot_nonce, quorum, self.membership.faults) if durable.lost else None
         self.closed = durable.closed
-        self.twin_at: set[str] = set()  # validators that are linked to another process with our keys
+        self.twin_at: set[str] = set()  # validators that are connected to another process with our keys
         self.halted: Halt | None = None
         self.connected: set[str] = set()
         self.presence = Presence(config.timing.inactive)
@@ -158,10 +158,10 @@ class Replica:
         self.recovered_at = 0
         self._resent_at = 0
         self._timer: int | None = None
-        self._given_up = 0  # views since the last final height that this validator gave up without waiting
+        self._given_up = 0  # views since the last finalized height that were nullified before their timeout
         self._deadline: int | None = None
         self._out: list[Effect] = []
-        self._said: dict[str, Ref] = {}  # by author: how far its chain is held, as the others were told
+        self._announced: dict[str, Ref] = {}  # by author: the last Have that was broadcast
         self._status_at = 0
         self._cosignature: Cosignature | None = None
         self._has_new_blocks = False
@@ -177,10 +177,10 @@ class Replica:
         self._restore(durable)
 
     def _restore(self, durable: Durable) -> None:
-        """Rebuild what is volatile from what is durable; own votes go back into the own pool (A8)."""
-        for held in durable.blocks.values():
-            header = self.read_header(held.header)
-            self.hold(verify_body(header, held.header, held.entries, rules=self.membership.term.rules))
+        """Rebuild the in-memory state from the durable state, counting own votes again (A8)."""
+        for stored in durable.blocks.values():
+            header = self.read_header(stored.header)
+            self.hold(verify_body(header, stored.header, stored.entries, rules=self.membership.term.rules))
         for digest, signed in durable.proposals.items():
             self.signatures[digest] = signed.signature
             self.branches.add(digest, signed.proposal)
@@ -197,14 +197,14 @@ class Replica:
         for data in durable.evidence:
             known = decode_evidence(data)
             self.accused.add((known.accused, known.fault.value, known.epoch))
-            self.emit(Report(data))  # the crash may have come before it was entered
+            self.emit(Report(data))  # the crash may have come before it was logged
 
-    # --- the seam ---------------------------------------------------------------------------------
+    # --- public interface -------------------------------------------------------------------------
 
     def start(self, now: Now, wishes: Sequence[Wish] = ()) -> list[Effect]:
-        """Return what to do first after a boot. Call once, before any ``step``.
+        """Return the first effects after a start. Call it once, before any ``step``.
 
-        ``wishes`` are what a person has asked for and is not done yet: they hold before anything is signed.
+        ``wishes`` are the pending operator requests, which take effect before anything is signed.
         """
         self.now = now
         self.recovered_at = now.mono
@@ -214,30 +214,30 @@ class Replica:
         self.recall.begin()
         self._note_haves()
         self._drive()
-        return self._take()
+        return self._flush_effects()
 
     def step(self, now: Now, event: Event) -> list[Effect]:
-        """Take in one event and return what the caller must now do, in order (effects.py has the contract)."""
+        """Process one event and return the effects to carry out, in order (effects.py has the contract)."""
         return self.step_all(now, (event,))
 
     def step_all(self, now: Now, events: Sequence[Event]) -> list[Effect]:
-        """As ``step``, for events that waited together: the rules are applied once after all everyday messages."""
+        """Process a batch of events like ``step``, but apply the rules only once after a run of routine messages."""
         self.now = now
         is_news = False
         for event in events:
-            if is_news and not (isinstance(event, Received) and isinstance(event.message, _EVERYDAY)):
-                self._drive()  # a question is answered by what is known now
+            if is_news and not (isinstance(event, Received) and isinstance(event.message, _ROUTINE_MESSAGES)):
+                self._drive()  # so that requests are answered from up-to-date state
                 is_news = False
             if self._is_over:
-                return self._take()  # the next replica takes it from here
-            is_news |= self._take_or_refuse(event)
+                return self._flush_effects()  # the next replica takes over
+            is_news |= self._handle_or_report(event)
         if is_news or (self._deadline is not None and now.mono >= self._deadline):
             self._drive()
-        return self._take()
+        return self._flush_effects()
 
-    def _take_or_refuse(self, event: Event) -> bool:
+    def _handle_or_report(self, event: Event) -> bool:
         try:
-            return self._take_in(event)
+            return self._handle_event(event)
         except ProtocolError as error:
             if not isinstance(event, Received):
                 self.emit(Misbehaved(self.config.name, error.code, error.fact))
@@ -247,7 +247,7 @@ class Replica:
 
     @property
     def deadline(self) -> int | None:
-        """When to step with ``Tick`` at the latest, in monotonic milliseconds; None: only on an event."""
+        """The monotonic time, in ms, by which to step with ``Tick``; None if no timer is pending."""
         return self._deadline
 
     @property
@@ -256,30 +256,30 @@ class Replica:
 
     @property
     def may_sign(self) -> bool:
-        """Whether this replica votes at all now: it may cosign, and its epoch is not over for it (epochs.md, Y5)."""
+        """Whether this replica may vote: it may cosign, and has not closed its epoch (epochs.md, Y5)."""
         return self.ending.is_open and self.may_cosign
 
     @property
     def may_cosign(self) -> bool:
-        """Whether its word counts at all now: a validator, not halted, not recovering (A10), and no twin."""
-        is_alone = len(self.twin_at) <= self.membership.faults  # one liar silences nobody
+        """Whether this replica may cosign: it is a validator, and not halted, recovering (A10) or duplicated."""
+        is_alone = len(self.twin_at) <= self.membership.faults  # f Byzantine peers cannot silence it
         return self.index is not None and self.halted is None and self.recovery is None and is_alone
 
     def _is_of_another_epoch(self, peer: str, message: Message) -> bool:
-        """Whether what breaks a rule here is right in another epoch: its sender is there, or was (epochs.md, Y13)."""
+        """Return whether an invalid message may be valid in the sender's epoch or an earlier one (epochs.md, Y13)."""
         status = self.catchup.statuses.get(peer)
         if status is not None and status.epoch != self.membership.epoch:
             return True
         return any(is_authored(message, earlier.members, self.config.verify) for earlier in self._earlier)
 
-    def _take(self) -> list[Effect]:
+    def _flush_effects(self) -> list[Effect]:
         out, self._out = self._out, []
         return out
 
     # --- for the parts ----------------------------------------------------------------------------
 
     def emit(self, effect: Effect) -> None:
-        """Append an effect to this step's."""
+        """Append an effect to the current step's output."""
         self._out.append(effect)
 
     def persist(self, *records: Record) -> None:
@@ -291,11 +291,11 @@ class Replica:
         self.emit(Send(peer, message))
 
     def broadcast(self, message: Message, audience: Audience = Audience.VALIDATORS) -> None:
-        """Send to all of an audience."""
+        """Send a message to all validators or all members."""
         self.emit(Broadcast(audience, message))
 
     def wake_at(self, mono: int | None) -> None:
-        """Be stepped again by then."""
+        """Request a step no later than this monotonic time."""
         if mono is not None and (self._deadline is None or mono < self._deadline):
             self._deadline = mono
 
@@ -304,18 +304,18 @@ class Replica:
         return self.membership.validators[index].name
 
     def halt(self, code: str, fact: str) -> None:
-        """Stop signing for good: a contradiction that more than f faulty validators made, or our own bug."""
+        """Stop signing permanently, after a safety violation caused by more than f faulty validators or by a bug."""
         if self.halted is None:
             self.halted = Halt(code, fact)
             self.emit(self.halted)
             self.broadcast(self.status(), Audience.MEMBERS)
 
     def hold(self, block: Block) -> None:
-        """Put a durable block on the shelf."""
+        """Add a persisted block to the block pool."""
         self.shelf.hold(Admitted.of(block))
 
     def accuse(self, evidence: Evidence) -> None:
-        """Keep and report evidence, once for each accused, fault and epoch: more would only fill the ledger (A14)."""
+        """Persist and report evidence, once per accused, fault and epoch, so that it cannot flood the log (A14)."""
         key = (evidence.accused, evidence.fault.value, evidence.epoch)
         if key in self.accused:
             return
@@ -324,51 +324,51 @@ class Replica:
         self.persist(EvidenceFound(data))
         self.emit(Report(data))
 
-    # --- what arrives: verified first, then used, so that what breaks a rule leaves nothing behind --
+    # --- events: verified before use, so that an invalid message changes no state -----------------
 
-    def _take_in(self, event: Event) -> bool:
-        """Take in one event; say whether anything changed that a rule goes by.
+    def _handle_event(self, event: Event) -> bool:
+        """Process one event, and return whether the rules must run again.
 
-        Most of what arrives changes none: a vote that completes nothing, Haves and statuses that come on time.
+        Most events need no run: a vote that completes no certificate, or routine Haves and statuses.
 
         Raises:
-            ProtocolError: the message in it breaks a rule; nothing of it was used.
+            ProtocolError: The event's message broke a rule, and was discarded.
         """
         match event:
             case Received(peer, message):
                 index = self.membership.index_of(peer)
                 if index is not None:
                     self.presence.heard(index, self.now.mono)
-                return self._take_message(peer, message)
+                return self._handle_message(peer, message)
             case OwnBlock(block):
-                return self._take_own_block(block)
+                return self._on_own_block(block)
             case PeerUp(peer):
                 self._greet(peer)
             case PeerDown(peer):
-                self._part(peer)
+                self._on_peer_down(peer)
             case RefusedAsTwin(peer):
                 if self.membership.index_of(peer) is not None:
                     self.twin_at.add(peer)
             case Cosigned(cosignature):
-                self._take_own_cosignature(cosignature)
+                self._on_own_cosignature(cosignature)
             case Tick():
                 pass
             case Drain() | Undrain() | CloseNow() | ApplyChange():
                 self.ending.ask(event)
         return True
 
-    def _take_message(self, peer: str, message: Message) -> bool:  # noqa: C901, PLR0911, PLR0912 - one arm for each message type
+    def _handle_message(self, peer: str, message: Message) -> bool:  # noqa: C901, PLR0911, PLR0912 - one arm for each message type
         match message:
             case SignedProposal():
-                return self._take_proposal(message)
+                return self._on_proposal(message)
             case Vote():
-                return self._take_vote(peer, message)
+                return self._on_vote(peer, message)
             case Certificate():
-                return self._take_certificate(peer, message)
+                return self._on_certificate(peer, message)
             case Have(refs):
-                return self._take_haves(peer, refs)
+                return self._on_haves(peer, refs)
             case BlockBody():
-                return self._take_block(message)
+                return self._on_block(message)
             case BlockRequest():
                 self._answer_blocks(peer, message)
             case CertificateRequest():
@@ -388,24 +388,24 @@ class Replica:
                 self.pursuit.take_chain(message)
                 return True
             case Cosignature():
-                return self._take_cosignature(peer, message)
+                return self._on_cosignature(peer, message)
             case Status():
-                return self._take_status(peer, message)
+                return self._on_status(peer, message)
             case RecoveryRequest():
                 return self.healing.answer(peer, message)
             case RecoveryReply():
                 return self.healing.take(peer, message)
             case Published(note):
-                return self._take_published(note)
+                return self._on_published(note)
             case NoteRequest(size):
                 self.checkpoints.answer(peer, size)
             case Announcement(headers):
-                return self._take_announcement(peer, headers)
+                return self._on_announcement(peer, headers)
         return False
 
-    # --- agreement ----------------------------------------------------------------------------------
+    # --- proposals, votes and certificates --------------------------------------------------------
 
-    def _take_proposal(self, signed: SignedProposal) -> bool:
+    def _on_proposal(self, signed: SignedProposal) -> bool:
         proposal = signed.proposal
         digest = proposal.digest
         leader = self.membership.leader(proposal.view)
@@ -420,11 +420,11 @@ class Replica:
         self.count_vote(vote)
         return True
 
-    def _take_vote(self, peer: str, vote: Vote) -> bool:
+    def _on_vote(self, peer: str, vote: Vote) -> bool:
         if vote.epoch == self.membership.epoch and vote.voter == self.index:
-            return self._take_own_vote(vote)
+            return self._on_own_vote(vote)
         if vote.epoch == self.membership.epoch and vote.view <= self.tally.floor_view:
-            is_stale = vote.view <= self.relay.settled_view  # else it is merely later than a quorum's
+            is_stale = vote.view <= self.relay.settled_view  # otherwise it merely arrived after the quorum
             if is_stale and self.finalize_certificate and self.catchup.may_answer_stale(peer, self.now.mono):
                 self.send(peer, self.finalize_certificate)
             return False
@@ -433,18 +433,18 @@ class Replica:
         self.tally.verify_vote(vote)
         return self.count_vote(vote) or vote.kind is VoteKind.NULLIFY
 
-    def _take_own_vote(self, vote: Vote) -> bool:
-        """An own vote counts from the store alone; one that is shown tells whether the store is whole (A20)."""
+    def _on_own_vote(self, vote: Vote) -> bool:
+        """Check a vote in this validator's name for a rollback (A20). Own votes are counted only from the store."""
         if not self.recall.is_unknown(vote):
             return False
         self.tally.verify_vote(vote)
         self.recall.note(vote)
         return True
 
-    def _take_certificate(self, peer: str, certificate: Certificate) -> bool:
+    def _on_certificate(self, peer: str, certificate: Certificate) -> bool:
         if certificate.epoch != self.membership.epoch or certificate.view <= self.tally.floor_view:
             return False
-        round_ = self.tally.rounds.get(certificate.view)  # not made before the signatures are checked: views are free
+        round_ = self.tally.rounds.get(certificate.view)  # not created before the signatures are verified
         known = None if round_ is None else round_.certificates.get(certificate.kind)
         if known is not None and known.digest == certificate.digest:
             return False
@@ -473,7 +473,7 @@ class Replica:
 
     # --- blocks -------------------------------------------------------------------------------------
 
-    def _take_block(self, body: BlockBody) -> bool:
+    def _on_block(self, body: BlockBody) -> bool:
         header = self.read_header(body.header)
         ref = ref_of(header, body.header)
         tip = self.branches.tip(ref.author)
@@ -483,8 +483,8 @@ class Replica:
             return False
         return self._admit(verify_body(header, body.header, body.entries, rules=self.membership.term.rules))
 
-    def _take_own_block(self, block: Block) -> bool:
-        """Its entries were checked when they were submitted, and hashed just now."""
+    def _on_own_block(self, block: Block) -> bool:
+        """Accept a local block without verification: its entries were checked on submission."""
         ref = block.ref
         self._accuse_fork(ref, block.leaf)
         return self.shelf.may_hold(ref, self.branches.tip(ref.author), named=False) and self._admit(block)
@@ -493,16 +493,16 @@ class Replica:
         ref, body = block.ref, BlockBody(block.leaf, block.entries)
         member = self.membership.author(ref.author)
         if block.header.count > member.quota_entries or block.body_bytes > member.quota_bytes:
-            raise AdmissionError("BLOCK-08", f"block {ref.seq} of {ref.author} is over its quota a height")
+            raise AdmissionError("BLOCK-08", f"block {ref.seq} of {ref.author} exceeds the author's quota per height")
         if block.ref.author == self.config.name:
-            self._hand_out(block.ref, body)  # durable since it was closed (storage.md, S11)
+            self._broadcast_block(block.ref, body)  # durable since it was built (storage.md, S11)
         self.persist(HeldBlock(block.ref, body.header, body.entries))
         self.hold(block)
         self._has_new_blocks = True
         return True
 
-    def _hand_out(self, ref: Ref, body: BlockBody) -> None:
-        """Send an own block to the validators; those that have no link to here hear of it by gossip (wire.md, W6)."""
+    def _broadcast_block(self, ref: Ref, body: BlockBody) -> None:
+        """Send a local block to the validators, and announce it by gossip if some are not connected (wire.md, W6)."""
         others = {validator.name for validator in self.membership.validators} - {self.config.name}
         self.broadcast(body)
         self.given.note(ref.seq, others & self.connected, self.now.mono)
@@ -512,9 +512,9 @@ class Replica:
     def _answer_blocks(self, peer: str, request: BlockRequest) -> None:
         if not 0 <= request.last_seq - request.first_seq < REQUEST_BLOCKS_MAX:
             return
-        wanted = self.given.trim(peer, request, self.now.mono) if request.author == self.config.name else request
-        if wanted is not None:
-            self.emit(Serve(peer, wanted))
+        remaining = self.given.trim(peer, request, self.now.mono) if request.author == self.config.name else request
+        if remaining is not None:
+            self.emit(Serve(peer, remaining))
 
     def read_header(self, leaf: bytes) -> Header:
         """Return an admitted author's block header; raises as ``block.verify_header``."""
@@ -525,25 +525,27 @@ class Replica:
             self.accuse(of_headers(self.membership.epoch, ref.author, other, header))
 
     def _note_haves(self) -> None:
-        """Say how far every author's chain is now held without a gap, where that has grown (A9)."""
+        """Broadcast a Have for each author whose gapless chain of stored blocks has grown (A9)."""
         self._has_new_blocks = False
         grown: list[Ref] = []
-        for author in sorted({*self.shelf.authors(), *self._said}):
+        for author in sorted({*self.shelf.authors(), *self._announced}):
             chain = self.shelf.forward(author, self.branches.tip(author))
             if not chain:
-                self._said.pop(author, None)  # final, or lost to another side of a fork
-            elif self._said.get(author) != chain[-1].ref:
-                self._said[author] = chain[-1].ref
+                self._announced.pop(author, None)  # finalized, or lost to a conflicting block
+            elif self._announced.get(author) != chain[-1].ref:
+                self._announced[author] = chain[-1].ref
                 grown.append(chain[-1].ref)
                 if self.index is not None:
                     self.shelf.have(self.index, chain[-1].ref, self.now.mono)
-        if grown and self.index is not None:  # another member's word counts for nothing; its status repeats it
+        if (
+            grown and self.index is not None
+        ):  # only validators' Haves count; other members send theirs with their status
             self.broadcast(Have(tuple(grown[:HAVES_MAX])))
 
     def _own_haves(self) -> tuple[Ref, ...]:
-        return tuple(self._said[author] for author in sorted(self._said))
+        return tuple(self._announced[author] for author in sorted(self._announced))
 
-    def _take_haves(self, peer: str, refs: tuple[Ref, ...]) -> bool:
+    def _on_haves(self, peer: str, refs: tuple[Ref, ...]) -> bool:
         is_news = False
         index = self.membership.index_of(peer)
         for ref in refs:
@@ -555,7 +557,7 @@ class Replica:
                 is_news |= self.wants.hint(ref, peer)
         return is_news
 
-    def _take_announcement(self, peer: str, headers: tuple[bytes, ...]) -> bool:
+    def _on_announcement(self, peer: str, headers: tuple[bytes, ...]) -> bool:
         is_news = False
         for leaf in headers:
             ref = ref_of(self.read_header(leaf), leaf)
@@ -563,10 +565,10 @@ class Replica:
             is_news |= self.wants.hint(ref, peer)
         return is_news
 
-    # --- standing -----------------------------------------------------------------------------------
+    # --- peers and status -------------------------------------------------------------------------
 
     def status(self) -> Status:
-        """Return where this replica stands."""
+        """Return this replica's status message."""
         floor, state = self.branches.floor, self.branches.state
         return Status(
             self.membership.epoch, self.view, floor.view, floor.height, state.size, self.publication.published_size,
@@ -590,7 +592,7 @@ class Replica:
             self.presence.heard(index, self.now.mono)
             self.shelf.forget_haves(index)
             if (vote := self.recall.highest_of(index)) is not None:
-                self.send(peer, vote)  # before the status, which ends its listening (A21)
+                self.send(peer, vote)  # before the status, which ends the peer's rollback check (A21)
         self.send(peer, self.status())
         for cosignature in self.handover.lines():
             self.send(peer, cosignature)
@@ -606,20 +608,20 @@ class Replica:
                 for message in self.unfinished():
                     self.send(peer, message)
 
-    def _part(self, peer: str) -> None:
+    def _on_peer_down(self, peer: str) -> None:
         self.connected.discard(peer)
         self.catchup.lost(peer)
         index = self.membership.index_of(peer)
         if index is not None:
             self.presence.lost(index, self.now.mono)
 
-    def _take_status(self, peer: str, status: Status) -> bool:
+    def _on_status(self, peer: str, status: Status) -> bool:
         epoch, before = self.membership.epoch, self.catchup.statuses.get(peer)
         is_news = before is None or status.height > self.branches.floor.height
         self.catchup.heard(peer, status)
         index = self.membership.index_of(peer)
         if index is not None:
-            standing = status.standing if status.epoch == epoch else Participation.CLOSED  # it votes elsewhere
+            standing = status.standing if status.epoch == epoch else Participation.CLOSED  # it votes in another epoch
             is_closed = standing is Participation.CLOSED and status.epoch >= epoch
             self.clocks.heard(index, status.clock, self.now)
             is_news |= self.presence.says(index, standing) | self.ending.heard(index, is_closed=is_closed)
@@ -628,7 +630,7 @@ class Replica:
         if index is not None:
             is_news |= self.recall.heard(index)
         if epoch > 1 and (before is None or before.epoch != epoch):
-            self._greet(peer)  # what it was told before it took for another epoch's (epochs.md, Y13)
+            self._greet(peer)  # it ignored the earlier greeting, which was for another epoch (epochs.md, Y13)
         if status.floor_view < self.relay.settled_view and self.finalize_certificate is not None:
             self.send(peer, self.finalize_certificate)
         is_news |= self.checkpoints.heard(peer, status)
@@ -638,14 +640,14 @@ class Replica:
                     self.send(peer, certificate)
         return is_news
 
-    def _take_published(self, note: bytes) -> bool:
-        """A whole published note counts as its validators' cosignatures, each verified like any other."""
+    def _on_published(self, note: bytes) -> bool:
+        """Verify and count the cosignatures of a peer's published checkpoint."""
         is_news = False
         for cosignature in self.config.cosigners.read_note(note):
             is_news |= self.publication.add(cosignature)
         return is_news
 
-    def _take_cosignature(self, peer: str, cosignature: Cosignature) -> bool:
+    def _on_cosignature(self, peer: str, cosignature: Cosignature) -> bool:
         if cosignature.epoch == self.membership.epoch:
             self.relay.cosigned(peer, cosignature.size)
         is_news = self.handover.add(cosignature)
@@ -653,17 +655,17 @@ class Replica:
             return is_news
         return self.checkpoints.take(peer, cosignature) or is_news
 
-    def _take_own_cosignature(self, cosignature: Cosignature) -> None:
+    def _on_own_cosignature(self, cosignature: Cosignature) -> None:
         self.handover.add(cosignature)
         if cosignature.epoch == self.membership.epoch:
             self._cosignature = cosignature
             self.publication.add(cosignature, made_here=True)
         self.broadcast(cosignature, Audience.MEMBERS)
 
-    # --- on its own initiative ------------------------------------------------------------------------
+    # --- periodic work ----------------------------------------------------------------------------
 
-    def _keep_in_touch(self) -> None:
-        """Status, catch-up and proof of life, each at its time."""
+    def _send_periodic(self) -> None:
+        """Send status messages, sync requests and proofs of life when they are due."""
         now, timing = self.now.mono, self.config.timing
         if now >= self._status_at:
             self._status_at = now + timing.status
@@ -684,10 +686,10 @@ class Replica:
         if self.recovery is not None:
             self.healing.tell_tip()
 
-    # --- facts ------------------------------------------------------------------------------------
+    # --- recording verified data ------------------------------------------------------------------
 
     def count_vote(self, vote: Vote) -> bool:
-        """Count a verified or own vote and learn what it completes. False: it completes nothing."""
+        """Count a verified or own vote, and return whether it completes a certificate."""
         self.recall.note(vote)
         certificate, evidence = self.tally.add_vote(vote)
         if evidence is not None:
@@ -697,7 +699,7 @@ class Replica:
         return certificate is not None
 
     def learn_certificate(self, certificate: Certificate) -> None:
-        """Keep a verified certificate; the first time, make it durable and pass it on (A7)."""
+        """Record a verified certificate; if it is new, persist and forward it (A7)."""
         is_final = certificate.kind is VoteKind.FINALIZE
         if certificate.view <= self.tally.floor_view:
             return
@@ -720,7 +722,7 @@ class Replica:
         self.relay.learnt(certificate)
 
     def learn_proposal(self, digest: bytes, signed: SignedProposal) -> None:
-        """Keep a proposal with its leader's verified signature."""
+        """Record a proposal with its leader's verified signature."""
         self.signatures[digest] = signed.signature
         self.branches.add(digest, signed.proposal)
         self.tally.round(signed.proposal.view).proposals.append(signed)
@@ -729,14 +731,14 @@ class Replica:
             self._save_proposal(digest)
 
     def _save_proposal(self, digest: bytes) -> None:
-        """A certified proposal outlives a crash of everybody: without it the next leader could not build on it."""
+        """Persist a certified proposal, so that the next leader can build on it even if all validators crash."""
         proposal = self.branches.proposals.get(digest)
         if proposal is not None and digest in self.signatures and digest not in self._saved:
             self._saved.add(digest)
             self.persist(SavedProposal(SignedProposal(proposal, self.signatures[digest])))
 
     def _blame_authors(self, view: int) -> None:
-        """The view is lost; authors whose blocks were named and missing here go to the back (A9)."""
+        """Penalise the authors whose proposed blocks were missing in a nullified view (A9)."""
         for signed in self.tally.round(view).proposals:
             for ref in signed.proposal.advance:
                 tip = self.branches.tip(ref.author)
@@ -765,11 +767,11 @@ class Replica:
                     return
             self.checkpoints.publish()
             self.handover.publish()
-        self.relay.pass_on()  # also what made it halt
+        self.relay.pass_on()  # including the certificate that caused a halt
         if self.halted is None:
             self.wants.collect()
             self._resend()
-            self._keep_in_touch()
+            self._send_periodic()
 
     def _vote(self) -> bool:
         if self.index is None:
@@ -777,7 +779,7 @@ class Replica:
         return self._sign_finalize() or self._propose() or self._sign_notarize() or self._sign_nullify()
 
     def _enter_view(self) -> bool:
-        """A6: enter the view after the highest one with a certificate."""
+        """Enter the view after the highest one with a certificate (A6)."""
         view = self.tally.highest_left + 1
         if view <= self.view:
             return False
@@ -787,13 +789,16 @@ class Replica:
         return True
 
     def _sign(self, kind: VoteKind, view: int, digest: bytes) -> Vote:
-        """Sign one vote: the only place that does. The rules were judged; here they are asserted (A1-A5, A10)."""
+        """Sign a vote, asserting the voting rules that the callers checked (A1-A5, A10).
+
+        No other method signs votes.
+        """
         assert self.may_sign
         assert self.index is not None
         assert self.config.sign_vote is not None
         round_ = self.tally.round(view)  # asserts A5
-        assert view > self.closed, "it may have signed there what it has forgotten (A10)"
-        assert kind not in round_.own, "signed already: resend, never sign anew"
+        assert view > self.closed, "it may have voted in this view before it lost its state (A10)"
+        assert kind not in round_.own, "signed already: resend, never sign again"
         assert kind is not VoteKind.NOTARIZE or round_.may_notarize(digest)
         assert kind is not VoteKind.FINALIZE or round_.may_finalize()
         assert kind is not VoteKind.NULLIFY or round_.may_nullify()
@@ -811,7 +816,7 @@ class Replica:
         self.count_vote(vote)
 
     def _sign_finalize(self) -> bool:
-        """A3: finalize with the notarize certificate in hand and no own nullify. An own notarize is not required."""
+        """Vote to finalize a notarized view that this validator has not nullified (A3). It need not have notarized."""
         if not self.may_sign:
             return False
         for view, round_ in sorted(self.tally.rounds.items()):
@@ -823,7 +828,7 @@ class Replica:
         return False
 
     def _sign_notarize(self) -> bool:
-        """A2: notarize the first proposal of the current view that is right in everything it claims."""
+        """Vote to notarize the first valid proposal of the current view (A2)."""
         round_ = self.tally.round(self.view)
         if not self.may_sign or VoteKind.NOTARIZE in round_.own:
             return False
@@ -832,10 +837,10 @@ class Replica:
             if digest in round_.refused or not round_.may_notarize(digest):
                 continue
             if signed.proposal.advance and not self.ending.appends:
-                round_.expired = True  # nobody is accused: its leader may not drain yet (epochs.md, Y4)
+                round_.expired = True  # not misbehaviour: the leader may not be draining yet (epochs.md, Y4)
                 continue
             try:
-                plan = self._judge(digest, signed.proposal)
+                plan = self._validate(digest, signed.proposal)
             except AdmissionError as error:
                 self._refuse(round_, digest, error)
                 continue
@@ -846,45 +851,45 @@ class Replica:
         return False
 
     def _refuse(self, round_: Round, digest: bytes, error: AdmissionError) -> None:
-        """A proposal that nobody may accept: name its leader and do not wait for the timer."""
+        """Reject an invalid proposal: report its leader, and expire the view without waiting for the timer."""
         round_.refused.add(digest)
         round_.expired = True
         leader = self.validator_name(self.membership.leader(round_.view))
         self.emit(Misbehaved(leader, error.code, error.fact))
 
-    def _judge(self, digest: bytes, proposal: Proposal) -> HeightPlan | None:
-        """Return what the proposal appends if it may be notarized, or None while something is missing (A2).
+    def _validate(self, digest: bytes, proposal: Proposal) -> HeightPlan | None:
+        """Return the proposal's execution result if it may be notarized, or None while data is missing (A2).
 
         Raises:
-            AdmissionError: it breaks a rule whatever else arrives.
+            AdmissionError: The proposal is invalid, whatever else arrives.
         """
         if not self._is_justified(proposal):
             return None
         clock = self.clocks.common(self.now)
         if self.branches.is_ahead(proposal, clock):
-            return None  # a wrong clock, theirs or ours, costs a view, never more
+            return None  # a wrong clock on either side costs one view at most
         if proposal.time < clock - CLOCK_SKEW_MS_MAX - min(self._view_time(), WAY_MS_MAX):
             round_ = self.tally.round(proposal.view)
             round_.refused.add(digest)
-            round_.expired = True  # it can only grow older; nobody is accused, for it may have been long on its way
+            round_.expired = True  # too old, but not misbehaviour: it may have been delayed in transit
             return None
         return self.branches.evaluate(digest)
 
     def _is_justified(self, proposal: Proposal) -> bool:
-        """Whether the parent has a certificate with that very digest and every skipped view is nullified (A2)."""
+        """Return whether the proposal's parent is certified and every skipped view is nullified (A2)."""
         floor = self.branches.floor
         parent = proposal.parent_view
         if parent < floor.view:
             raise AdmissionError("PROPOSAL-06", f"the parent is below the final view {floor.view}")
         if parent == floor.view and proposal.parent_digest != floor.digest:
-            raise AdmissionError("PROPOSAL-07", "the parent is not what is final in its view")
+            raise AdmissionError("PROPOSAL-07", "the parent is not the finalized proposal of its view")
         lacking: list[int] = []
         if parent > floor.view:
             certificate = self.tally.round(parent).parent_certificate
             if certificate is None:
                 lacking.append(parent)
             elif certificate.digest != proposal.parent_digest:
-                raise AdmissionError("PROPOSAL-07", "the parent is not what is certified in its view")
+                raise AdmissionError("PROPOSAL-07", "the parent is not the certified proposal of its view")
         skipped = range(parent + 1, proposal.view)
         lacking += [view for view in skipped if VoteKind.NULLIFY not in self.tally.round(view).certificates]
         self.pursuit.ask_views(lacking, self.validator_name(self.membership.leader(proposal.view)))
@@ -893,7 +898,7 @@ class Replica:
     # --- leading ----------------------------------------------------------------------------------
 
     def _propose(self) -> bool:
-        """The leader's proposal, whose signature is its notarize vote (A17). Empty only to finish a notarized tail."""
+        """Propose a height if this validator leads the view; its signature is its notarize vote (A17)."""
         round_ = self.tally.round(self.view)
         if not self.may_sign or self.membership.leader(self.view) != self.index:
             return False
@@ -907,7 +912,7 @@ class Replica:
         try:
             parent = self.branches.parent(view, digest)
         except AdmissionError as error:
-            self.halt("AGREE-03", f"what a quorum notarized in view {view} is not admissible: {error}")
+            self.halt("AGREE-03", f"a quorum notarized an invalid proposal in view {view}: {error}")
             return False
         if parent is None:
             return False
@@ -920,7 +925,7 @@ class Replica:
             self.wake_at(selection.wake)
             if view == floor.view and not self._is_height_due():
                 return False  # no work, no height
-            earliest = self._entered_at + 2 * timing.delay  # the tail's finalize votes are usually under way (A12)
+            earliest = self._entered_at + 2 * timing.delay  # the parent's finalize votes are usually in flight (A12)
         if now < earliest:
             self.wake_at(earliest)
             return False
@@ -933,7 +938,7 @@ class Replica:
         self, place: Place, parent_view: int, parent_digest: bytes, state: LedgerState, advance: tuple[Ref, ...]
     ) -> None:
         plan = extend(state, self.membership, place, advance, self.shelf.chain_of)
-        assert plan is not None, "a leader names only what it holds (A9)"
+        assert plan is not None, "a leader proposes only blocks that it stores (A9)"
         proposal = Proposal(
             place.epoch, place.view, place.height, parent_view, parent_digest,
             place.time, advance, plan.state.size, plan.state.root,
@@ -951,31 +956,28 @@ class Replica:
     # --- timers -----------------------------------------------------------------------------------
 
     def has_work(self) -> bool:
-        """A12: something to make final, f+1 nullify votes in this view, or a validator that waits for it to pass."""
+        """Return whether to run the view timer: for pending heights, f+1 nullify votes or a recovering peer (A12)."""
         if self._has_heights_to_finish() or self.healing.is_awaited:
             return True
         nullify = self.tally.round(self.view).votes[VoteKind.NULLIFY]
         return len(nullify) > self.membership.faults
 
     def _has_heights_to_finish(self) -> bool:
-        """A12: blocks that f+1 hold, or an unfinalized notarization. At an epoch's end Haves ask for nothing (Y4)."""
+        """Return whether f+1 validators store new blocks (unless draining, Y4) or a view is unfinished (A12)."""
         if any(round_.is_unfinished for round_ in self.tally.rounds.values()):
             return True
         return self.shelf.has_work(self.branches.state.frontier) if self.ending.appends else self.ending.is_height_due
 
     def _is_height_due(self) -> bool:
-        """A12: so many views were given up since the last height that an empty one has to move the floor.
-
-        Another one is the last of an epoch (epochs.md, Y4).
-        """
+        """Return whether an empty height is due: after many nullified views (A12), or to end the epoch (Y4)."""
         return self.view > self.branches.floor.view + VIEWS_GIVEN_UP_MAX or self.ending.is_height_due
 
     def _view_time(self) -> int:
-        """A6: how long the timer of the current view is."""
+        """Return the current view's timeout (A6)."""
         return self.config.timing.timeout_at(self.view - self.branches.floor.view - 1 - self._given_up)
 
     def _sign_nullify(self) -> bool:
-        """A4, A6: give the view up when its timer ends, its leader gives up, or its leader is not there."""
+        """Vote to nullify the view if its timer has ended, or its leader has nullified it or is absent (A4, A6)."""
         round_ = self.tally.round(self.view)
         if not self.may_sign or VoteKind.NULLIFY in round_.own or not round_.may_nullify():
             return False
@@ -1000,7 +1002,7 @@ class Replica:
     # --- finality ---------------------------------------------------------------------------------
 
     def _execute(self) -> bool:
-        """Append every height that is final and leads on from the floor, as far as its blocks are here."""
+        """Append the finalized heights that extend the local log, as far as their blocks are available."""
         try:
             path = self.final_path()
             moved = False
@@ -1011,14 +1013,14 @@ class Replica:
                 self._finalize(digest)
                 moved = True
         except AdmissionError as error:
-            self.halt("AGREE-02", f"what a quorum made final is not admissible: {error}")
+            self.halt("AGREE-02", f"a quorum finalized an invalid proposal: {error}")
             return False
         if moved:
             self.catchup.ask_again_soon()
         return moved
 
     def final_path(self) -> list[bytes]:
-        """Return the digests above the floor, up to the highest final one whose whole chain is here (A18)."""
+        """Return the digests of the unexecuted final heights, up to the highest whose ancestors are all known (A18)."""
         bridged, best = self.pursuit.bridge.wanted, self.finalize_certificate
         if bridged is None and (best is None or best.view <= self.tally.floor_view):
             return []
@@ -1026,7 +1028,7 @@ class Replica:
         return self.branches.first_path([*finals, *([bridged.digest] if bridged else [])])
 
     def final_height(self, digest: bytes) -> tuple[FinalHeight, HeightPlan]:
-        """Make a child of the floor the new floor, and return everything that moves with it, in one record (A8)."""
+        """Finalize the next height, and return its state changes as one record (A8)."""
         proposal, first = self.branches.proposals[digest], self.branches.state.size
         plan = self.branches.move_floor(digest)
         blocks = tuple(block.ref for block in plan.blocks)
@@ -1063,7 +1065,7 @@ class Replica:
     # --- resending ----------------------------------------------------------------------------------
 
     def _resend(self) -> None:
-        """A7: on standstill, everything unfinished again, to everybody."""
+        """Rebroadcast all unfinalized messages after a standstill (A7)."""
         if self.index is None or not self.has_work():
             self._resent_at = self.now.mono
             return
@@ -1078,6 +1080,6 @@ class Replica:
         self.wake_at(self.now.mono + timing.standstill)
 
     def unfinished(self) -> list[Message]:
-        """Return the latest finalize certificate and every proposal, certificate and own vote above the floor."""
+        """Return the latest finalize certificate and the proposals, certificates and own votes of unfinalized views."""
         latest: list[Message] = [] if self.finalize_certificate is None else [self.finalize_certificate]
         return latest + [message for _, round_ in sorted(self.tally.rounds.items()) for message in round_.to_resend()]

@@ -1,7 +1,7 @@
-"""The blocks a replica holds that are not final yet, and who else holds them (specs/agreement.md, A9; T3).
+"""The pool of unfinalized blocks, and which validators store them (specs/consensus.md, A9; T3).
 
-The shelf answers three questions: which chain of blocks leads from an author's tip to a reference, how far
-may a leader move an author, and what is missing. It holds no bodies.
+The pool finds the chain of blocks from an author's tip to a reference, the blocks that a leader may propose, and the
+blocks that are missing. It holds headers and hashes, not bodies.
 """
 
 from __future__ import annotations
@@ -15,23 +15,23 @@ from glasslog.errors import AdmissionError
 from glasslog.ledger import Admitted, Tip
 from glasslog.limits import FORK_SIBLINGS_MAX, PENDING_BLOCKS_PER_AUTHOR_MAX, REQUEST_BLOCKS_MAX
 
-FINAL_HEADERS_MAX = 64  # of an author, kept so that a late fork of a final block is evidence still
+FINAL_HEADERS_MAX = 64  # per author, so that a late fork of a finalized block still yields evidence
 
 
 @dataclass(slots=True)
 class _Author:
-    """One author's held blocks by hash, in order of arrival, each validator's last Have, and the last final headers."""
+    """One author's pending blocks in arrival order, each validator's last Have, and recent finalized headers."""
 
     blocks: dict[bytes, Admitted] = field(default_factory=dict[bytes, Admitted])
     haves: dict[int, Ref] = field(default_factory=dict[int, Ref])
-    said_at: dict[int, int] = field(default_factory=dict[int, int])
+    announced_at: dict[int, int] = field(default_factory=dict[int, int])
     supported_since: dict[bytes, int] = field(default_factory=dict[bytes, int])
     final: dict[int, tuple[bytes, bytes]] = field(default_factory=dict[int, tuple[bytes, bytes]])  # seq: hash, header
 
 
 @dataclass(slots=True)
 class Support:
-    """How many Haves make a block nameable: ``quorum`` at once, ``some`` after ``wait_ms`` (A9)."""
+    """The Haves needed to propose a block: ``quorum`` at once, or ``some`` after ``wait_ms`` (A9)."""
 
     quorum: int
     some: int
@@ -39,12 +39,12 @@ class Support:
 
 
 class Shelf:
-    """Held blocks above the finalized frontier, and Haves."""
+    """The unfinalized blocks and the validators' Haves, by author."""
 
     def __init__(self, support: Support) -> None:
         self._support = support
         self._authors: dict[str, _Author] = {}
-        self._active: dict[str, _Author] = {}  # those with a held block or a Have: most of a network's authors rest
+        self._active: dict[str, _Author] = {}  # authors with a pending block or a Have; most are idle
 
     def __contains__(self, ref: object) -> bool:
         return isinstance(ref, Ref) and ref.hash in self._author(ref.author).blocks
@@ -56,27 +56,27 @@ class Shelf:
         return found
 
     def authors(self) -> Iterator[str]:
-        """Yield every author with a held block or a Have, by name."""
+        """Yield every author with a pending block or a Have, sorted by name."""
         return iter(sorted(self._active))
 
     def siblings(self, ref: Ref) -> list[Admitted]:
-        """Return the held blocks with the same author and number but another hash: a fork's other side."""
-        held = self._author(ref.author).blocks.values()
-        return [block for block in held if block.ref.seq == ref.seq and block.ref.hash != ref.hash]
+        """Return the pending blocks that conflict with *ref*: same author and number, another hash."""
+        pending = self._author(ref.author).blocks.values()
+        return [block for block in pending if block.ref.seq == ref.seq and block.ref.hash != ref.hash]
 
     def other_sides(self, ref: Ref) -> list[bytes]:
-        """Return the header leaves held, or final lately, that fork from *ref*: same author and number (A14)."""
+        """Return the header leaves of pending or recently finalized blocks that conflict with *ref* (A14)."""
         final = self._author(ref.author).final.get(ref.seq, (ref.hash, b""))
         return [block.leaf for block in self.siblings(ref)] + ([] if final[0] == ref.hash else [final[1]])
 
     def may_hold(self, ref: Ref, tip: Tip, *, named: bool) -> bool:
-        """Say whether a verified block is to be kept: new, in the window, and no third side of a fork (A9)."""
+        """Return whether to store a verified block: it is new, within the window, and not a third fork (A9)."""
         if not tip.seq < ref.seq <= tip.seq + PENDING_BLOCKS_PER_AUTHOR_MAX or ref in self:
             return False
         return named or len(self.siblings(ref)) < FORK_SIBLINGS_MAX
 
     def hold(self, block: Admitted) -> None:
-        """Put a durably held block on the shelf."""
+        """Add a persisted block to the pool."""
         author = self._active[block.ref.author] = self._author(block.ref.author)
         author.blocks[block.ref.hash] = block
 
@@ -96,35 +96,36 @@ class Shelf:
         return chain[::-1]
 
     def _walk_back(self, tip: Tip, ref: Ref) -> list[Admitted]:
-        """Return held blocks from *ref* backwards as far as they are linked and above *tip*, newest first."""
+        """Return the linked pending blocks from *ref* back towards *tip*, newest first."""
         blocks = self._author(ref.author).blocks
         chain: list[Admitted] = []
-        wanted, seq = ref.hash, ref.seq
+        next_hash, seq = ref.hash, ref.seq
         while seq > tip.seq:
-            block = blocks.get(wanted)
+            block = blocks.get(next_hash)
             if block is None:
                 break
             if block.ref.seq != seq:
                 raise AdmissionError("HEIGHT-09", f"{ref.author} block {seq} is linked to one numbered {block.ref.seq}")
             chain.append(block)
-            wanted, seq = block.prev, seq - 1
+            next_hash, seq = block.prev, seq - 1
         return chain
 
     def missing(self, tip: Tip, ref: Ref) -> BlockRequest | None:
-        """Return what to ask for so that *ref* can be reached from *tip*, or None when nothing is missing."""
+        """Return the request for the blocks missing between *tip* and *ref*, or None if none is missing."""
         chain = self._walk_back(tip, ref)
         seq = ref.seq - len(chain)
         if seq <= tip.seq:
             return None
         last_hash = chain[-1].prev if chain else ref.hash
-        held = tip.seq + len(self.forward(ref.author, tip))
-        first = (held if held < seq else tip.seq) + 1  # else what is held is another side of a fork
+        pending = tip.seq + len(self.forward(ref.author, tip))
+        first = (pending if pending < seq else tip.seq) + 1  # otherwise the stored blocks are on another fork
         return BlockRequest(ref.author, max(first, seq - REQUEST_BLOCKS_MAX + 1), seq, last_hash)
 
     def forward(self, author: str, tip: Tip) -> list[Admitted]:
-        """Return the chain held above *tip* whose numbers follow; where an author forked, the side that came first.
+        """Return the author's pending chain after *tip*; at a fork, follow the block that arrived first.
 
-        A block whose numbers do not follow can never be final. Counting it as held would be work that never ends.
+        A block with non-consecutive entry numbers can never be finalized. It is excluded, or it would count as work
+        forever.
         """
         children: dict[Tip, Admitted] = {}
         for block in self._author(author).blocks.values():
@@ -136,15 +137,15 @@ class Shelf:
         return chain
 
     def finalize(self, author: str, tip: Tip) -> tuple[Ref, ...]:
-        """Forget everything at or below an author's new tip; return the held blocks that lost to it."""
+        """Drop the blocks up to an author's new tip, and return those that conflict with it."""
         state = self._author(author)
         final: set[bytes] = set()
-        wanted = tip.hash
-        while wanted in state.blocks and wanted not in final:
-            final.add(wanted)
-            block = state.blocks[wanted]
-            state.final[block.ref.seq] = wanted, block.leaf
-            wanted = block.prev
+        next_hash = tip.hash
+        while next_hash in state.blocks and next_hash not in final:
+            final.add(next_hash)
+            block = state.blocks[next_hash]
+            state.final[block.ref.seq] = next_hash, block.leaf
+            next_hash = block.prev
         for seq in sorted(state.final)[:-FINAL_HEADERS_MAX]:
             del state.final[seq]
         lost: list[Ref] = []
@@ -158,21 +159,21 @@ class Shelf:
         state.blocks = above
         state.supported_since = {hash_: at for hash_, at in state.supported_since.items() if hash_ in above}
         state.haves = {voter: ref for voter, ref in state.haves.items() if ref.seq > tip.seq}
-        self._note_resting()
+        self._prune_idle_authors()
         return tuple(lost)
 
-    def _note_resting(self) -> None:
+    def _prune_idle_authors(self) -> None:
         self._active = {name: author for name, author in self._active.items() if author.blocks or author.haves}
 
     # --- Haves ------------------------------------------------------------------------------------
 
     def have(self, voter: int, ref: Ref, now: int) -> bool:
-        """Note a validator's word that it holds *ref* and everything before it. False: no rule goes by it yet."""
+        """Record that a validator stores *ref* and its ancestors. Return whether the rules must run again."""
         author = self._active[ref.author] = self._author(ref.author)
         known = author.haves.get(voter)
         if known is not None and ref.seq < known.seq:
             return False
-        author.haves[voter], author.said_at[voter] = ref, now
+        author.haves[voter], author.announced_at[voter] = ref, now
         if known is not None and ref.seq != known.seq + 1:
             return ref != known
         beside = [other.hash == ref.hash for other in author.haves.values() if other.seq >= ref.seq]
@@ -180,23 +181,23 @@ class Shelf:
         return not is_plain or len(beside) in (self._support.some, self._support.quorum)
 
     def forget_unrepeated(self, since: int) -> None:
-        """Forget each Have that was not repeated *since*: its block is final, or lost to another side of a fork."""
+        """Drop the Haves not repeated *since* then: their blocks are final, or lost to a conflicting block."""
         for author in self._active.values():
-            author.haves = {voter: ref for voter, ref in author.haves.items() if author.said_at[voter] >= since}
-        self._note_resting()
+            author.haves = {voter: ref for voter, ref in author.haves.items() if author.announced_at[voter] >= since}
+        self._prune_idle_authors()
 
     def forget_haves(self, voter: int) -> None:
-        """A validator that restarted may have lost what it held."""
+        """Drop a reconnecting validator's Haves, because it may have lost its blocks."""
         for author in self._authors.values():
             author.haves.pop(voter, None)
 
     def holders(self, author: str, above: int) -> list[int]:
-        """Return the validators whose Have of this author lies above block number *above*."""
+        """Return the validators that store a block of this author with a number greater than *above*."""
         haves = self._author(author).haves
         return sorted(voter for voter, ref in haves.items() if ref.seq > above)
 
     def has_work(self, tips: Mapping[str, Tip]) -> bool:
-        """Say whether f+1 validators hold blocks of one author above the finalized frontier (A12)."""
+        """Return whether f+1 validators hold blocks of one author above the finalized frontier (A12)."""
         for name, author in self._active.items():
             tip = tips.get(name)
             above = 0 if tip is None else tip.seq
@@ -205,7 +206,7 @@ class Shelf:
         return False
 
     def wanted(self, author: str, tip: Tip) -> Ref | None:
-        """Return the highest block that f+1 validators hold, if there is one; it may be held here too, or a part."""
+        """Return the author's highest unfinalized block that f+1 validators store, or None."""
         haves = [ref for ref in self._author(author).haves.values() if ref.seq > tip.seq]
         if len(haves) < self._support.some:
             return None
@@ -213,7 +214,7 @@ class Shelf:
         return haves[self._support.some - 1]
 
     def nameable(self, author: str, tip: Tip, now: int) -> tuple[list[Admitted], int | None]:
-        """Return the blocks above *tip* that a leader may name now, and when that may grow by waiting (A9)."""
+        """Return the blocks after *tip* that a leader may propose now, and when waiting may allow more (A9)."""
         state = self._author(author)
         chain = self.forward(author, tip)
         if not chain:

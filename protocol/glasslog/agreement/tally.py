@@ -1,8 +1,8 @@
-"""Votes, certificates and proposals of every view above the floor, and the only place that decides what may be signed.
+"""Count votes into certificates for each unfinalized view, and decide what a validator may sign.
 
-Every rule on one's own votes lives in ``Round.may_*`` (specs/agreement.md, A1, A3, A4), judged on the durable own votes
-alone, so that a rebroadcast or a restart can never sign what a first pass would not have. Others' votes are verified
-before they count (A14, A15).
+The rules on a validator's own votes are all in ``Round.may_*`` (specs/consensus.md, A1, A3, A4). They depend only on
+its persisted votes, so a rebroadcast or restart can never sign what the first pass would not. Other validators' votes
+are verified before they count (A14, A15).
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ from glasslog.membership import Membership
 
 @dataclass(slots=True)
 class Round:
-    """What is known of one view above the finalized floor."""
+    """The votes, certificates and proposals of one unfinalized view."""
 
     view: int
     own: dict[VoteKind, Vote] = field(default_factory=dict[VoteKind, Vote])
@@ -30,24 +30,24 @@ class Round:
     expired: bool = False
 
     def may_notarize(self, digest: bytes) -> bool:
-        """A1: one notarize digest per view; A2: none after an own nullify."""
+        """Return whether notarizing is allowed: one digest per view (A1), and none after an own nullify (A2)."""
         if VoteKind.NULLIFY in self.own:
             return False
         own = self.own.get(VoteKind.NOTARIZE)
         return own is None or own.digest == digest
 
     def may_finalize(self) -> bool:
-        """A3: with the notarize certificate in hand and no own nullify."""
+        """Return whether finalizing is allowed: with a notarize certificate and no own nullify vote (A3)."""
         return VoteKind.NOTARIZE in self.certificates and VoteKind.NULLIFY not in self.own
 
     def may_nullify(self) -> bool:
-        """A4: never after an own finalize."""
+        """Return whether nullifying is allowed: never after an own finalize vote (A4)."""
         return VoteKind.FINALIZE not in self.own
 
     def add_vote(self, vote: Vote) -> Vote | None:
         """Count a verified vote; return the voter's earlier vote of this kind when it was for another digest.
 
-        The first vote stands: counting the second would let one faulty key help two quorums.
+        Only the first vote counts: counting the second would let one faulty key help two quorums.
         """
         first = self.votes[vote.kind].setdefault(vote.voter, vote)
         return first if first.digest != vote.digest else None
@@ -64,15 +64,15 @@ class Round:
 
     @property
     def is_unfinished(self) -> bool:
-        """A12: notarized and not final, or voted for by oneself; a nullified view's own vote asks for nothing more."""
+        """Whether the view is notarized, or has this validator's notarize vote and no nullify certificate (A12)."""
         is_open = VoteKind.NOTARIZE in self.own and VoteKind.NULLIFY not in self.certificates
         return is_open or VoteKind.NOTARIZE in self.certificates
 
     def to_resend(self) -> list[SignedProposal | Certificate | Vote]:
         """Return the proposals certified or voted for, the certificates and the own votes of this view (A7)."""
-        wanted = {certificate.digest for certificate in self.certificates.values()}
-        wanted |= {vote.digest for vote in self.own.values()}
-        proposals = [signed for signed in self.proposals if signed.proposal.digest in wanted]
+        digests = {certificate.digest for certificate in self.certificates.values()}
+        digests |= {vote.digest for vote in self.own.values()}
+        proposals = [signed for signed in self.proposals if signed.proposal.digest in digests]
         return [*proposals, *self.certificates.values(), *(vote for _, vote in sorted(self.own.items()))]
 
 
@@ -88,7 +88,7 @@ VIEWS_AHEAD_MAX = 128  # single votes further ahead are not kept; a certificate 
 
 
 class Tally:
-    """The rounds above the floor."""
+    """The vote tally of all unfinalized views. ``floor_view`` is the last finalized view."""
 
     def __init__(self, membership: Membership, verify: Verify, floor_view: int) -> None:
         self._membership = membership
@@ -97,8 +97,8 @@ class Tally:
         self.rounds: dict[int, Round] = {}
 
     def round(self, view: int) -> Round:
-        """Return the round of a view above the floor."""
-        assert view > self.floor_view, "nothing is decided at or below the floor (A5)"
+        """Return the round of an unfinalized view, creating it if necessary."""
+        assert view > self.floor_view, "nothing is decided at or below the last finalized view (A5)"
         found = self.rounds.get(view)
         if found is None:
             found = self.rounds[view] = Round(view)
@@ -106,31 +106,31 @@ class Tally:
 
     @property
     def highest_left(self) -> int:
-        """The highest view that a certificate lets replicas leave; the floor when there is none (A6)."""
+        """The highest view with a certificate, or the last finalized view if there is none (A6)."""
         return max((view for view, round_ in self.rounds.items() if round_.certificates), default=self.floor_view)
 
     def finals(self) -> Iterator[Certificate]:
-        """Yield the finalize certificates above the floor, the highest view first."""
+        """Yield the finalize certificates of views not yet executed, highest first."""
         for _, round_ in sorted(self.rounds.items(), reverse=True):
             if VoteKind.FINALIZE in round_.certificates:
                 yield round_.certificates[VoteKind.FINALIZE]
 
     def prune(self, floor_view: int) -> None:
-        """Forget everything at or below a new floor: no rule will ever look there again (A5)."""
+        """Drop all rounds up to a newly finalized view, which no rule reads again (A5)."""
         self.floor_view = floor_view
         self.rounds = {view: round_ for view, round_ in self.rounds.items() if view > floor_view}
 
     # --- votes ------------------------------------------------------------------------------------
 
     def is_relevant(self, vote: Vote, view: int) -> bool:
-        """Say whether a vote is of this epoch, above the floor and not absurdly far ahead of *view*."""
+        """Return whether a vote is of this epoch, for an unfinalized view, and not too far ahead of *view*."""
         return vote.epoch == self._membership.epoch and self.floor_view < vote.view <= view + VIEWS_AHEAD_MAX
 
     def verify_vote(self, vote: Vote) -> None:
         """Check a vote's signature.
 
         Raises:
-            SignatureError: it is not by the validator it names.
+            SignatureError: The named validator did not sign it.
         """
         if vote.voter >= len(self._membership.validators):
             raise SignatureError("VOTE-01", f"no validator {vote.voter}")
@@ -140,7 +140,7 @@ class Tally:
             raise SignatureError("VOTE-02", f"{name} did not sign this {vote.kind.name.lower()} vote")
 
     def is_known(self, vote: Vote) -> bool:
-        """Say whether this very vote is counted already: most repeats end here, before any signature check."""
+        """Return whether this exact vote is already counted, so that duplicates skip the signature check."""
         found = self.rounds.get(vote.view)
         return found is not None and found.votes[vote.kind].get(vote.voter) == vote
 
@@ -150,7 +150,7 @@ class Tally:
         evidence = self._find_evidence(round_, vote)
         if round_.votes[vote.kind][vote.voter].digest != vote.digest or vote.kind in round_.certificates:
             return None, evidence
-        votes = {voter: one for voter, one in round_.votes[vote.kind].items() if one.digest == vote.digest}
+        votes = {voter: counted for voter, counted in round_.votes[vote.kind].items() if counted.digest == vote.digest}
         quorum = self._membership.quorum
         if len(votes) < quorum:
             return None, evidence
@@ -189,7 +189,7 @@ class Tally:
         return True, _contradiction(round_.certificates)
 
     def evidence_in(self, certificate: Certificate) -> list[Evidence]:
-        """Return the evidence that a certificate's votes make against votes known here."""
+        """Return the evidence of equivocation between a certificate's votes and those already counted."""
         round_ = self.rounds.get(certificate.view)
         if round_ is None:
             return []

@@ -1,4 +1,4 @@
-"""Blocks that are missing: which they are, whom to ask and when, which are on their way (specs/agreement.md, A9)."""
+"""Fetch missing blocks from peers, avoiding requests for blocks in flight (specs/consensus.md, A9)."""
 
 from __future__ import annotations
 
@@ -16,36 +16,36 @@ if TYPE_CHECKING:
     from glasslog.agreement.replica import Replica
 
 LOOKAHEAD = 4  # heights whose blocks are fetched while the first of them is executed
-HINTS_PER_AUTHOR_MAX = 8  # the newest: what leads up to them is fetched with them
+HINTS_PER_AUTHOR_MAX = 8  # only the newest: their ancestors are fetched with them
 
 
 @dataclass(slots=True)
-class _Want:
+class _PendingRequest:
     request: BlockRequest
     sources: tuple[str, ...]
     ask_at: int
-    flow: int  # ms after a block of the author came in which this one is taken to follow
-    latest: int  # asked by then at the latest, whatever else comes from the author
+    flow: int  # ms after the author's last block during which this one is assumed in flight
+    latest: int  # the deadline for the first request, whatever else arrives from the author
     asked: int = 0
 
 
 class Fetcher:
-    """The requests outstanding, each retried at the next source until nobody wants its block any more."""
+    """The outstanding block requests, each retried at the next source until the block is no longer needed."""
 
     def __init__(self, timing: Timing) -> None:
         self._timing = timing
-        self._wants: dict[tuple[str, bytes], _Want] = {}
+        self._wants: dict[tuple[str, bytes], _PendingRequest] = {}
         self._fresh: set[tuple[str, bytes]] = set()
         self._named: set[str] = set()
         self._arrived: dict[str, tuple[int, int]] = {}  # by author: the latest block's number, and when it came
 
     def begin(self) -> None:
-        """Start a new round of wants: what is not wanted again before ``due`` is given up."""
+        """Start a new pass. Requests that are not renewed before ``due`` are dropped."""
         self._fresh.clear()
         self._named.clear()
 
     def want(self, request: BlockRequest, sources: Sequence[str], now: int, *, grace: int, named: bool) -> None:
-        """Want these blocks; the first source is asked after *grace* ms, for they may be on their way already."""
+        """Add or renew a request. It is first sent after *grace* ms, because the blocks may be in flight."""
         key = (request.author, request.last_hash)
         self._fresh.add(key)
         if named:
@@ -54,7 +54,7 @@ class Fetcher:
         if known is None:
             timing = self._timing
             flow, patience = (timing.flow, timing.fetch) if named else (timing.have_flow, timing.have_patience)
-            self._wants[key] = _Want(request, tuple(sources), now + grace, flow, now + patience)
+            self._wants[key] = _PendingRequest(request, tuple(sources), now + grace, flow, now + patience)
             return
         known.request, known.sources = request, tuple(sources)
         if named and known.flow != self._timing.flow:
@@ -63,14 +63,14 @@ class Fetcher:
             known.ask_at = min(known.ask_at, now + grace)
 
     def is_named(self, author: str) -> bool:
-        """Say whether a proposal or certificate waits for blocks of this author: then no fork limit applies."""
+        """Return whether a proposal or certificate needs this author's blocks, which lifts the limit on forks."""
         return author in self._named
 
     def arrived(self, author: str, seq: int, now: int) -> None:
-        """A block of this author came: what follows it is probably behind it, so do not ask elsewhere yet.
+        """Record a block's arrival, and delay requests for the blocks that probably follow it.
 
-        Bodies are large: under load, asking for one that is on its way already costs more than waiting for it. But an
-        author's newest blocks come all the time: they say nothing of older ones, which a lagging replica needs.
+        Bodies are large, so under load a duplicate costs more than waiting. Requests for older blocks, which a lagging
+        replica needs, are not delayed.
         """
         self._arrived[author] = seq, now
         for (name, _), want in self._wants.items():
@@ -99,24 +99,24 @@ class Fetcher:
 
 
 class Given:
-    """Which of its own blocks an author has sent to whom lately. A link loses nothing while it lasts."""
+    """The local blocks recently sent to each peer, which need no resending while the connection lasts."""
 
     def __init__(self, timing: Timing) -> None:
         self._once = timing.once
         self._sent: dict[int, tuple[int, set[str]]] = {}  # by block number: when, and to whom
 
     def note(self, seq: int, peers: Iterable[str], now: int) -> None:
-        """An own block goes to these peers."""
+        """Record that a local block was sent to these peers."""
         self._sent = {number: sent for number, sent in self._sent.items() if now < sent[0] + self._once}
         self._sent[seq] = now, set(peers)
 
     def forget(self, peer: str) -> None:
-        """A link has ended, and what was on its way with it."""
+        """Forget what was sent to a peer whose connection ended."""
         for _, peers in self._sent.values():
             peers.discard(peer)
 
     def trim(self, peer: str, request: BlockRequest, now: int) -> BlockRequest | None:
-        """Return the request for own blocks without those that are on their way; None where all are."""
+        """Return the request without the local blocks already in flight, or None if all are."""
         for seq in range(request.first_seq, request.last_seq + 1):
             at, peers = self._sent.get(seq, (0, ()))
             if peer not in peers or now >= at + self._once:
@@ -125,18 +125,15 @@ class Given:
 
 
 class Wants:
-    """The blocks wanted, from which sources."""
+    """The replica component that finds missing blocks and chooses the peers to request them from."""
 
     def __init__(self, replica: Replica) -> None:
         self._r = replica
-        self._hints: dict[str, dict[Ref, str]] = {}  # by author: nobody's promises crowd out another's
+        self._hints: dict[str, dict[Ref, str]] = {}  # per author, so that one author's hints cannot evict another's
         self.fetcher = Fetcher(replica.config.timing)
 
     def hint(self, ref: Ref, peer: str) -> bool:
-        """Note that *peer*, the author or a gossiped header says there is a block. False: not news, or not followed.
-
-        Only validators go by it.
-        """
+        """Record a peer's hint that a block exists, and return whether it is new. Only validators follow hints."""
         r = self._r
         tip = r.branches.tip(ref.author)
         if r.index is None or not tip.seq < ref.seq <= tip.seq + PENDING_BLOCKS_PER_AUTHOR_MAX:
@@ -150,11 +147,11 @@ class Wants:
         return True
 
     def collect(self) -> None:
-        """Want every block that is named and missing, and send the requests that are due."""
+        """Queue a request for every needed block that is missing, and send the requests that are due."""
         r = self._r
         timing = r.config.timing
         self.fetcher.begin()
-        for digest in self._interesting():
+        for digest in self._needed_proposals():
             self._want_proposal(r.branches.proposals[digest])
         for author in r.shelf.authors():
             tip = r.branches.tip(author)
@@ -166,14 +163,14 @@ class Wants:
                 if not self.want(ref, timing.have_wait, named=False, first=peer):
                     del hints[ref]
         shown = None if r.recovery is None else r.recovery.tip
-        if shown is not None:  # an author that lost state goes on only after it (A10)
+        if shown is not None:  # an author that lost state must have this block before it continues (A10)
             self.want(shown[1], 0, named=True, first=r.validator_name(shown[0]))
         requests, wake = self.fetcher.due(r.now.mono, r.connected)
         for peer, request in requests:
             r.send(peer, request)
         r.wake_at(wake)
 
-    def _interesting(self) -> list[bytes]:
+    def _needed_proposals(self) -> list[bytes]:
         """Return the proposals whose blocks are needed: certified, on the way to finality, or of this view."""
         r = self._r
         digests = [*r.final_path()[:LOOKAHEAD], *r.ending.wanted()]
@@ -192,9 +189,9 @@ class Wants:
             self.want(ref, r.config.timing.fetch_grace, named=True, first=leader)
 
     def want(self, ref: Ref, grace: int, *, named: bool, first: str | None = None) -> bool:
-        """Want what is missing on the way to *ref*, from *first*, whoever said Have, the author, or anybody.
+        """Queue a request for the blocks missing up to *ref*, and return whether any is missing.
 
-        Holding *ref* is not enough: a block before it may be missing. False when nothing is.
+        The sources are tried in order: *first*, validators that sent a Have, the author, and then any peer.
         """
         r = self._r
         tip = r.branches.tip(ref.author)
@@ -203,7 +200,7 @@ class Wants:
         try:
             request = r.shelf.missing(tip, ref)
         except AdmissionError:
-            return False  # never linkable: judged where it is used
+            return False  # can never link; rejected where it is used
         if request is None:
             return False
         holders = [r.validator_name(index) for index in r.shelf.holders(ref.author, request.last_seq - 1)]

@@ -1,11 +1,11 @@
-"""The bytes that messages are said in (specs/wire.md, W4; specs/wire.cddl).
+"""Encode and decode consensus messages (specs/wire.md, W4; specs/wire.cddl).
 
-Every message is one deterministic-CBOR array whose first element is its type. ``encode_message`` and
-``decode_message`` are each other's inverse; ``decode_message`` refuses everything else with
-``DecodeError``. Signatures are *not* checked here: ``Replica.step`` does that, against an epoch.
+Every message is one deterministic-CBOR array whose first element is its type. ``decode_message`` is the exact inverse
+of ``encode_message``, and raises ``DecodeError`` for anything else. Signatures are *not* checked here: ``Replica.step``
+checks them against an epoch.
 
-Two members speak the newest version of the link that both know (W2). Version 1 has fewer fields in four messages, and
-no chains; ``has_form`` says what it can carry.
+Two members use the newest link version that both know (W2). Version 1 has fewer fields in four messages, and no chains;
+``has_form`` says what it can carry.
 """
 
 from __future__ import annotations
@@ -64,7 +64,7 @@ def _vote_value(vote: Vote) -> list[codec.Value]:
 
 
 def certificate_value(certificate: Certificate) -> codec.Value:
-    """Return the six fields as they are encoded."""
+    """Return a certificate as a CBOR array."""
     return [
         certificate.epoch,
         certificate.view,
@@ -80,7 +80,7 @@ def _refs_value(refs: tuple[Ref, ...]) -> codec.Value:
 
 
 def has_form(message: Message, link: int) -> bool:
-    """Say whether this version of the link can carry the message: version 1 knows no chains, and only epoch 1."""
+    """Return whether this version of the link can carry the message: version 1 knows no chains, and only epoch 1."""
     match message:
         case ChainRequest() | Chain() | EndingRun() | NextMembers() | NoteRequest():
             return link > 1
@@ -90,7 +90,7 @@ def has_form(message: Message, link: int) -> bool:
             return True
 
 
-# Which of version 2's fields version 1 of the link has, behind the message's type, where it has not all.
+# The fields that link version 1 carries, after the type, for the messages that have more in version 2.
 _LINK_1_FIELDS: dict[type[Message], slice] = {
     Cosignature: slice(2, None),
     Status: slice(1, 7),
@@ -153,7 +153,7 @@ def _message_value(message: Message) -> list[codec.Value]:  # noqa: C901, PLR091
         case RecoveryRequest():
             return [12, message.epoch, message.nonce, message.author, message.goal]
         case RecoveryReply(nonce, certificate, final, published, tip, epoch, own):
-            values = [None if each is None else certificate_value(each) for each in (certificate, final)]
+            values = [None if item is None else certificate_value(item) for item in (certificate, final)]
             return [13, epoch, nonce, *values, published, tip, None if own is None else _vote_value(own)]
         case Published(note):
             return [14, note]
@@ -164,7 +164,7 @@ def _message_value(message: Message) -> list[codec.Value]:  # noqa: C901, PLR091
 
 
 def decode_message(data: bytes, link: int = LINK_VERSION) -> Message:
-    """Return the message these bytes are the canonical encoding of in this version of the link, and in no other.
+    """Decode a canonically encoded message of this link version.
 
     Raises:
         DecodeError: over MESSAGE_BYTES_MAX, not canonical CBOR, or not one of the messages.
@@ -246,7 +246,7 @@ def _read_vote(r: ArrayReader) -> Vote:
 
 def _read_own(r: ArrayReader) -> Vote:
     if r.uint("type") != 2:
-        raise DecodeError("WIRE-02", "the asker's own vote is no vote")
+        raise DecodeError("WIRE-02", "the requester's own vote is not a vote message")
     vote = _read_vote(r)
     r.end()
     return vote
@@ -258,7 +258,7 @@ def _read_proposals(r: ArrayReader) -> tuple[Proposal, ...]:
 
 
 def _read_run(proposals: tuple[Proposal, ...], proof: ArrayReader, link: int) -> FinalizedRun | EndingRun:
-    """Read what makes a run's last height final: a decided change has two fields, a certificate six."""
+    """Read a run with its finality proof: an approved reconfiguration has two fields, and a certificate six."""
     if link > 1 and proof.left == 2:
         return EndingRun(proposals, read_decision(proof))
     return FinalizedRun(proposals, read_certificate(proof))

@@ -1,4 +1,4 @@
-"""Audits: a replica, whatever it is kept in, derived again from its leaves and signatures (specs/auditing.md)."""
+"""Audit a copy of the log by recomputing everything from its leaves and signatures (specs/auditing.md)."""
 
 import sys
 from types import ModuleType
@@ -20,7 +20,7 @@ __all__ = [
 
 
 class _CallablePackage(ModuleType):
-    """Keeps ``glasslog.audit(...)`` working after Python has bound that name to this package."""
+    """A module type that keeps ``glasslog.audit(...)`` callable after Python binds that name to this package."""
 
     def __call__(self, *arguments: object, **options: object) -> object:
         return vars(glasslog)["__getattr__"]("audit")(*arguments, **options)

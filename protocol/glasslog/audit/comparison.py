@@ -1,4 +1,4 @@
-"""Two replicas, or checkpoints, of one log: one history or two, and who signed both (specs/auditing.md)."""
+"""Compare two copies or checkpoints of a log to detect a fork, and find who signed both (specs/auditing.md)."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ Earlier: TypeAlias = Callable[[int], Sequence[Bft]]
 
 
 class Relation(Enum):
-    """What two published checkpoints are to one another."""
+    """The relation between two published checkpoints."""
 
     SAME = "same"
     PREFIX = "prefix"
@@ -31,7 +31,7 @@ class Relation(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Side:
-    """A signed note, and the replica it was published by; ``source`` is None for a note that came alone."""
+    """One side of a comparison: a signed checkpoint and, if available, the copy of the log that published it."""
 
     label: str
     note: bytes | None
@@ -40,11 +40,11 @@ class Side:
 
 @dataclass(slots=True)
 class Comparison:
-    """What comparing ``first`` and ``second`` came to; ``fact`` says it in a clause.
+    """The result of comparing ``first`` and ``second``, which ``fact`` states in one clause.
 
-    ``undecided`` says why nothing can be said, and is empty where it can. ``differing_leaf`` is the first leaf whose
-    hashes differ in the two replicas, published or not. ``signers`` are the policy's members under each checkpoint, by
-    name; ``least`` is how many of them two quorums share: f + 1, or 0 where each is of another epoch.
+    ``undecided`` is the reason why there is no verdict, or empty. ``differing_leaf`` is the first leaf, published or
+    not, whose hashes differ. ``signers`` are the trust policy's validators that signed each checkpoint. ``least`` is
+    how many validators two quorums share: f + 1, or 0 if the checkpoints are of different epochs.
     """
 
     first: Side
@@ -61,16 +61,16 @@ class Comparison:
 
     @property
     def is_fork(self) -> bool:
-        """Whether a quorum stands under each of two checkpoints that no one log has both."""
+        """Whether quorums signed two inconsistent checkpoints."""
         return self.relation is Relation.FORK and not self.undecided
 
     @property
     def contradicts(self) -> bool:
-        """Whether quorums signed what excludes one another: checkpoints or certificates."""
+        """Whether quorums signed conflicting checkpoints or certificates."""
         return self.is_fork or bool(self.votes.contradictions)
 
     def to_value(self) -> dict[str, object]:
-        """Return the JSON object of a report, with what anybody needs to check it."""
+        """Return the comparison as a JSON object, with the data needed to verify it."""
         fork = None
         if self.fork is not None:
             fork = {
@@ -98,7 +98,7 @@ class Comparison:
 
 
 def collect_culprits(comparisons: Sequence[Comparison]) -> list[Culprit]:
-    """Return the culprits of all comparisons, each offence once, by name."""
+    """Return the equivocating members of all comparisons, sorted by name, with each offence once."""
     found: dict[tuple[str, str], Culprit] = {}
     for comparison in comparisons:
         for culprit in comparison.culprits:
@@ -109,33 +109,36 @@ def collect_culprits(comparisons: Sequence[Comparison]) -> list[Culprit]:
 def compare(
     first: Side, second: Side, bft: Bft, others: Sequence[Source] = (), earlier: Earlier = lambda _: ()
 ) -> Comparison:
-    """Compare two sides under an auditor's policy. What a side states wrongly is said, never raised.
+    """Compare two sides under the auditor's trust policy. Invalid data is reported in the result, never raised.
 
-    ``others`` are logs of third sides, which may have what leads from one note to the other; none is believed.
-    ``earlier`` has the validators of earlier epochs who may have signed a size (``find_earlier``).
+    ``others`` are further untrusted copies that may supply the consistency proof. ``earlier`` returns the validators of
+    earlier epochs who may have signed a given size (``find_earlier``).
     """
     comparison = Comparison(first, second)
     read = [_read(side, bft, earlier, comparison) for side in (first, second)]
-    signed = [None if one is None else one[0] for one in read]
-    comparison.least = _count_shared([one[1] for one in read if one is not None] or [bft])
+    signed = [None if result is None else result[0] for result in read]
+    comparison.least = _count_shared([result[1] for result in read if result is not None] or [bft])
     comparison.signers = (_names(signed[0]), _names(signed[1]))
     if signed[0] is not None and signed[1] is not None:
         _relate(comparison, signed[0], signed[1], others)
         if comparison.fork is not None:
-            comparison.culprits += _convict(comparison.fork, [bft, *earlier(signed[0].checkpoint.size)])
+            comparison.culprits += _find_in_any_epoch(comparison.fork, [bft, *earlier(signed[0].checkpoint.size)])
         _require_quorums(comparison, signed[0], signed[1])
     if first.source is not None and second.source is not None:
         comparison.differing_leaf = find_difference(first.source, second.source)
         if comparison.differing_leaf is not None:
             pairs = (first.source, signed[0]), (second.source, signed[1])
             comparison.culprits += find_author_forks(*pairs, comparison.differing_leaf)
-        voters = [read_voters(source, one) for source, one in zip((first.source, second.source), signed, strict=True)]
+        voters = [
+            read_voters(source, checkpoint)
+            for source, checkpoint in zip((first.source, second.source), signed, strict=True)
+        ]
         _add_votes(comparison, voters)
     return comparison
 
 
 def find_earlier(sides: Sequence[Side], bft: Bft) -> Earlier:
-    """Return who signed in earlier epochs, where a quorum of the policy vouches for a log that names them."""
+    """Return a lookup of earlier epochs' validators, from the first log that a quorum of the policy vouches for."""
     for side in sides:
         if side.source is None or side.note is None or not suppose_tenures(side.source):
             continue
@@ -148,12 +151,12 @@ def find_earlier(sides: Sequence[Side], bft: Bft) -> Earlier:
 
 
 def _list_earlier(bft: Bft, tenures: Tenures, size: int) -> list[Bft]:
-    signing = [tenure for tenure in list_signing(tenures, size) if tenure is not tenures[-1]]
-    return [make_policy(bft.origin, bft.network, tenure.members).bft() for tenure in signing]
+    epochs = [tenure for tenure in list_signing(tenures, size) if tenure is not tenures[-1]]
+    return [make_policy(bft.origin, bft.network, tenure.members).bft() for tenure in epochs]
 
 
-def _convict(fork: Fork, known: Sequence[Bft]) -> list[Culprit]:
-    """Return who cosigned both checkpoints, each once, by whichever epoch's keys."""
+def _find_in_any_epoch(fork: Fork, known: Sequence[Bft]) -> list[Culprit]:
+    """Return the validators that cosigned both checkpoints, with the keys of any epoch."""
     found: dict[str, Culprit] = {}
     for bft in known:
         for culprit in convict(fork, bft):
@@ -162,20 +165,20 @@ def _convict(fork: Fork, known: Sequence[Bft]) -> list[Culprit]:
 
 
 def _count_shared(signing: Sequence[Bft]) -> int:
-    """Return how many validators any two quorums of these share; 0 where they are of two epochs, and may share none."""
+    """Return how many validators two quorums must share; 0 if they are of different epochs."""
     first, last = signing[0], signing[-1]
     return len(first.members) - first.quorum + 1 if first == last else 0
 
 
 def _read(side: Side, bft: Bft, earlier: Earlier, comparison: Comparison) -> tuple[SignedCheckpoint, Bft] | None:
-    """Return what a side has signed, and whose quorum that is: the policy's, unless it is an earlier epoch's."""
+    """Return a side's signed checkpoint and the validator set, current or earlier, whose quorum signed it."""
     if side.note is None:
         comparison.undecided = comparison.undecided or f"{side.label} has no published checkpoint"
         return None
     try:
         signed = read_signed(side.note, bft)
-        by_others = [(read_signed(side.note, each), each) for each in earlier(signed.checkpoint.size)]
-        return next((one for one in ((signed, bft), *by_others) if one[0].has_quorum), (signed, bft))
+        by_others = [(read_signed(side.note, validators), validators) for validators in earlier(signed.checkpoint.size)]
+        return next((candidate for candidate in ((signed, bft), *by_others) if candidate[0].has_quorum), (signed, bft))
     except ProtocolError as error:
         comparison.undecided = comparison.undecided or f"the checkpoint of {side.label}: {error}"
         return None
@@ -185,23 +188,25 @@ def _names(signed: SignedCheckpoint | None) -> tuple[str, ...]:
     return () if signed is None else tuple(sorted(signed.signers))
 
 
-def _relate(comparison: Comparison, one: SignedCheckpoint, other: SignedCheckpoint, others: Sequence[Source]) -> None:
-    """Find out whether one log has both checkpoints; where it has not, keep what shows it."""
-    sides = [(comparison.first, one), (comparison.second, other)]
-    sides.sort(key=lambda each: (each[1].checkpoint.size, each[1].checkpoint.root))
+def _relate(
+    comparison: Comparison, first: SignedCheckpoint, second: SignedCheckpoint, others: Sequence[Source]
+) -> None:
+    """Determine whether the two checkpoints are consistent, and keep the proof of the fork if they are not."""
+    sides = [(comparison.first, first), (comparison.second, second)]
+    sides.sort(key=lambda side: (side[1].checkpoint.size, side[1].checkpoint.root))
     (low_side, low), (high_side, high) = sides
     size, whole = low.checkpoint.size, high.checkpoint.size
     notes = (low_side.note or b"", high_side.note or b"")
     if size == whole:
         if low.checkpoint.root == high.checkpoint.root:
-            comparison.relation, comparison.fact = Relation.SAME, f"both state one root at size {size}"
+            comparison.relation, comparison.fact = Relation.SAME, f"both have the same root at size {size}"
         else:
             comparison.relation = Relation.FORK
             comparison.fork = Fork(*notes, high.checkpoint.root)
-            comparison.fact = f"they state different roots at size {size}"
+            comparison.fact = f"they have different roots at size {size}"
         return
     if size == 0:
-        comparison.relation, comparison.fact = Relation.PREFIX, "an empty log begins every other"
+        comparison.relation, comparison.fact = Relation.PREFIX, "an empty log is a prefix of every log"
         return
     for source in (high_side.source, low_side.source, *others):
         if source is None or source.size < whole:
@@ -216,20 +221,20 @@ def _relate(comparison: Comparison, one: SignedCheckpoint, other: SignedCheckpoi
         else:
             comparison.relation = Relation.FORK
             comparison.fork = Fork(*notes, prefix, proof)
-            comparison.fact = f"the log that {high_side.label} states at size {whole} has another root at size {size}"
+            comparison.fact = f"the log of {high_side.label} at size {whole} has another root at size {size}"
         return
-    comparison.undecided = f"nobody here has the log that {high_side.label} states at size {whole}"
+    comparison.undecided = f"no given copy has the log of {high_side.label} at size {whole}"
 
 
-def _require_quorums(comparison: Comparison, one: SignedCheckpoint, other: SignedCheckpoint) -> None:
-    for side, signed in ((comparison.first, one), (comparison.second, other)):
+def _require_quorums(comparison: Comparison, first: SignedCheckpoint, second: SignedCheckpoint) -> None:
+    for side, signed in ((comparison.first, first), (comparison.second, second)):
         if not signed.has_quorum and not comparison.undecided:
             count = f"{len(signed.signers)} of the policy's validators cosigned it, {signed.quorum} needed"
-            comparison.undecided = f"no quorum stands under the checkpoint of {side.label}: {count}"
+            comparison.undecided = f"the checkpoint of {side.label} has no quorum: {count}"
 
 
 def _add_votes(comparison: Comparison, voters: Sequence[Voters | None]) -> None:
-    one, other = voters
-    if one is not None and other is not None:
-        comparison.votes = compare_votes(one, other)
+    first, second = voters
+    if first is not None and second is not None:
+        comparison.votes = compare_votes(first, second)
         comparison.culprits += comparison.votes.culprits

@@ -1,9 +1,9 @@
-"""Two checkpoints of one log that no one history holds, and who signed both (specs/auditing.md, AUDIT-22; T1, L10).
+"""Prove that two signed checkpoints are a fork, and name who signed both (specs/auditing.md, AUDIT-22; T1, L10).
 
-A cosignature says that the signer holds every leaf below a size, under this root, and it never takes one back (L9). So
-whoever signed two roots that cannot be of one growing log broke the rules, or its key did. Names come from an
-auditor's policy alone: a genesis that a stranger made up could name anybody. Only cosignatures (0x04 and 0x06) count,
-as they do for a quorum; a log line (0x01) accuses nobody.
+A cosignature irrevocably states that the signer stores every leaf below a size under this root (L9). So a validator
+that signed two inconsistent roots misbehaved, or its key was stolen. Names come only from the auditor's trust policy,
+because a forged genesis could name anybody. As for a quorum, only cosignatures (0x04 and 0x06) count, and log
+signatures (0x01) do not.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ TWO_ROOTS = "two-roots"
 
 @dataclass(frozen=True, slots=True)
 class SignedLine:
-    """A cosignature that holds: the key, and the line as it stands in the note."""
+    """A verified cosignature: its key and its signature line."""
 
     key: VerifierKey
     line: NoteLine
@@ -39,7 +39,7 @@ class SignedLine:
 
 @dataclass(frozen=True, slots=True)
 class SignedCheckpoint:
-    """A checkpoint and, by the name of each policy member that cosigned it, the lines that hold."""
+    """A checkpoint with its verified cosignatures, by validator name."""
 
     note: Note
     checkpoint: Checkpoint
@@ -54,10 +54,10 @@ class SignedCheckpoint:
 
 @dataclass(frozen=True, slots=True)
 class Fork:
-    """What convicts: two notes, and the proof that the log of ``larger`` does not begin with that of ``smaller``.
+    """A proof of a fork: two signed checkpoints, of which ``larger`` does not extend ``smaller``.
 
-    ``prefix_root`` is the root of the larger log at the smaller size, and ``proof`` the RFC 9162 consistency proof from
-    it to the larger root; empty where both are of one size.
+    ``prefix_root`` is the root of the larger log at the smaller size. ``proof`` is the RFC 9162 consistency proof from
+    it to the larger root, and is empty if the sizes are equal.
     """
 
     smaller: bytes
@@ -68,10 +68,10 @@ class Fork:
 
 @dataclass(frozen=True, slots=True)
 class Culprit:
-    """A member whose key stands under two statements that no honest key makes both.
+    """A member whose key signed two conflicting messages.
 
-    ``offence`` is ``two-roots``, with ``first`` and ``second`` the lines under the two notes, or the name of a fault
-    (A14) with the two votes, in hexadecimal. ``place`` says where: a size or a view.
+    ``offence`` is ``two-roots``, with the two cosignatures in ``first`` and ``second``, or the name of a fault (A14),
+    with the two votes in hexadecimal. ``place`` is the log size or the view.
     """
 
     name: str
@@ -91,11 +91,11 @@ class Culprit:
 
 
 def read_signed(data: bytes, bft: Bft) -> SignedCheckpoint:
-    """Return a note's checkpoint and who cosigned it. Lines that do not hold, or by nobody known, count for nothing.
+    """Parse a signed checkpoint and find its cosigners, ignoring invalid and unknown signatures.
 
     Raises:
         DecodeError: NOTE-nn or CHECKPOINT-nn.
-        ProofError: CONFLICT-01, it is of another log than the policy.
+        ProofError: CONFLICT-01 if the trust policy is for another log.
     """
     note = Note.parse(data)
     checkpoint = Checkpoint.parse(note.text)
@@ -109,8 +109,8 @@ def read_signed(data: bytes, bft: Bft) -> SignedCheckpoint:
             continue
         if check_line(key, note.text, line.signature):
             signers.setdefault(name, {})[key] = SignedLine(key, line)
-    held = {name: tuple(lines.values()) for name, lines in signers.items()}
-    return SignedCheckpoint(note, checkpoint, held, bft.quorum)
+    verified = {name: tuple(lines.values()) for name, lines in signers.items()}
+    return SignedCheckpoint(note, checkpoint, verified, bft.quorum)
 
 
 def _cosigning_keys(bft: Bft) -> list[tuple[PolicyMember, VerifierKey]]:
@@ -119,31 +119,31 @@ def _cosigning_keys(bft: Bft) -> list[tuple[PolicyMember, VerifierKey]]:
 
 
 def check_fork(fork: Fork, bft: Bft) -> tuple[SignedCheckpoint, SignedCheckpoint]:
-    """Return the smaller and the larger of two checkpoints that no one log has both, or raise.
+    """Verify a proof of a fork, and return its smaller and its larger checkpoint.
 
     Raises:
-        ProtocolError: NOTE-nn, CHECKPOINT-nn; CONFLICT-01 another log; CONFLICT-02 one log may have both;
-            PROOF-01 to PROOF-03, the proof does not lead from ``prefix_root`` to the larger root.
+        ProtocolError: NOTE-nn or CHECKPOINT-nn; CONFLICT-01 for another log; CONFLICT-02 if the checkpoints may be
+            consistent; PROOF-01 to PROOF-03 if the consistency proof is invalid.
     """
     smaller, larger = read_signed(fork.smaller, bft), read_signed(fork.larger, bft)
     low, high = smaller.checkpoint, larger.checkpoint
     if low.size == 0 or fork.prefix_root == low.root:
-        raise ProofError("CONFLICT-02", f"one log may have both: they agree at size {low.size}")
+        raise ProofError("CONFLICT-02", f"the checkpoints may be consistent: they agree at size {low.size}")
     merkle.verify_consistency(low.size, high.size, fork.proof, fork.prefix_root, high.root)
     return smaller, larger
 
 
 def convict(fork: Fork, bft: Bft) -> tuple[Culprit, ...]:
-    """Return every member that cosigned both checkpoints, in the policy's order: anyone can repeat this offline.
+    """Return every validator that cosigned both checkpoints of a fork, in the policy's order. This works offline.
 
-    Where a quorum stands under each, they are at least 2q - n >= f + 1 (A15). Raises what ``check_fork`` raises.
+    If both checkpoints have a quorum, there are at least 2q - n >= f + 1 (A15). Raises as ``check_fork``.
     """
     smaller, larger = check_fork(fork, bft)
     culprits: list[Culprit] = []
     for member in bft.members:
-        one, other = smaller.signers.get(member.name), larger.signers.get(member.name)
-        if one and other:
-            first, second = _best_pair(one, other)
+        in_smaller, in_larger = smaller.signers.get(member.name), larger.signers.get(member.name)
+        if in_smaller and in_larger:
+            first, second = _best_pair(in_smaller, in_larger)
             sizes = {smaller.checkpoint.size, larger.checkpoint.size}
             place = "size " + " and ".join(map(str, sorted(sizes)))
             lines = (first.to_value(), second.to_value())
@@ -151,32 +151,31 @@ def convict(fork: Fork, bft: Bft) -> tuple[Culprit, ...]:
     return tuple(culprits)
 
 
-def _best_pair(one: Sequence[SignedLine], other: Sequence[SignedLine]) -> tuple[SignedLine, SignedLine]:
-    """Two lines by one key say more than lines by two keys of one member."""
-    same = [(first, second) for first in one for second in other if first.key == second.key]
-    return same[0] if same else (one[0], other[0])
+def _best_pair(in_smaller: Sequence[SignedLine], in_larger: Sequence[SignedLine]) -> tuple[SignedLine, SignedLine]:
+    """Choose one cosignature from each checkpoint, preferably by the same key, which is stronger evidence."""
+    same = [(first, second) for first in in_smaller for second in in_larger if first.key == second.key]
+    return same[0] if same else (in_smaller[0], in_larger[0])
 
 
-# --- how two trees relate ---------------------------------------------------------------------------
-#
-# Proofs are made from a replica's tiles, a few of them, and believed only where they lead to a signed root; where the
-# tiles do not, the leaves are hashed instead.
+# --- consistency of two trees ---------------------------------------------------------------------
 
 
 def read_tiles(source: Source) -> HashReader:
-    """Return a reader of subtree hashes out of a replica's tiles; a missing tile is one of the wrong length."""
+    """Return a reader of subtree hashes from a copy's tiles. A missing tile raises as one of the wrong length."""
     return HashReader(source.size, lambda level, index, width: source.tile(level, index, width) or b"")
 
 
 def prove_prefix(source: Source, size: int, whole: int, root: bytes) -> tuple[bytes, tuple[bytes, ...]]:
-    """Return the root of the log's first ``size`` >= 1 leaves, and the proof from it to ``root`` at ``whole``.
+    """Return the root of the first ``size`` >= 1 leaves, and its consistency proof to ``root`` at ``whole``.
+
+    The proof is built from stored tiles or, if they do not lead to ``root``, by hashing the leaves.
 
     Raises:
-        ProtocolError: TILE-nn or PROOF-nn; neither tiles nor leaves make that root.
+        ProtocolError: TILE-nn or PROOF-nn if neither the tiles nor the leaves give that root.
     """
     try:
         return _prove(read_tiles(source).subtree_hash, size, whole, root)
-    except (ProtocolError, ValueError):  # a reader asked beyond its size: the leaves say whether they are there
+    except (ProtocolError, ValueError):  # ValueError: the copy is shorter than it has to be
         return _prove(_hash_subtrees(source, size, whole), size, whole, root)
 
 
@@ -187,10 +186,7 @@ def _prove(subtree: SubtreeHash, size: int, whole: int, root: bytes) -> tuple[by
 
 
 def _hash_subtrees(source: Source, size: int, whole: int) -> SubtreeHash:
-    """Hash, in one pass over the leaves, the few subtrees that a proof from ``size`` to ``whole`` asks for.
-
-    Runs that leave something out make other roots, which lead nowhere.
-    """
+    """Hash, in one pass over the leaves, the subtrees that a consistency proof from ``size`` to ``whole`` needs."""
     asked: list[tuple[int, int]] = [(0, size)]
 
     def ask(start: int, end: int) -> bytes:
@@ -212,24 +208,24 @@ def _hash_subtrees(source: Source, size: int, whole: int) -> SubtreeHash:
     return lambda start, end: edges[start, end].root()
 
 
-def first_difference(one: SubtreeHash, other: SubtreeHash, size: int) -> int | None:
+def first_difference(ours: SubtreeHash, theirs: SubtreeHash, size: int) -> int | None:
     """Return the first of ``size`` leaves whose hashes differ, or None; asks each for about log2(size) hashes."""
-    if size == 0 or one(0, size) == other(0, size):
+    if size == 0 or ours(0, size) == theirs(0, size):
         return None
     low, high = 0, size
     while high - low > 1:
         middle = low + (1 << (high - low - 1).bit_length() - 1)
-        if one(low, middle) != other(low, middle):
+        if ours(low, middle) != theirs(low, middle):
             high = middle
         else:
             low = middle
     return low
 
 
-def find_difference(one: Source, other: Source) -> int | None:
-    """Return the first leaf at which the two trees part, by their tiles; None where they do not, or cannot say."""
+def find_difference(ours: Source, theirs: Source) -> int | None:
+    """Return the first leaf at which two copies' tiles differ; None if they agree or cannot be read."""
     try:
-        readers = read_tiles(one).subtree_hash, read_tiles(other).subtree_hash
-        return first_difference(*readers, min(one.size, other.size))
-    except (ProtocolError, ValueError):  # the audit of that replica says what is wrong with its tiles
+        readers = read_tiles(ours).subtree_hash, read_tiles(theirs).subtree_hash
+        return first_difference(*readers, min(ours.size, theirs.size))
+    except (ProtocolError, ValueError):  # that copy's own audit reports its broken tiles
         return None

@@ -1,9 +1,3 @@
-"""On which height a change stands, out of the leaves alone (specs/epochs.md, Y8; specs/agreement.md, A17).
-
-A change names its tip by the digest of a proposal, and that names its parent's. The leaves make every proposal but for
-its parent, so whoever follows them from the first height on needs no archive. Only a log that was changed is followed.
-"""
-
 from __future__ import annotations
 
 from collections.abc import Sequence
@@ -20,22 +14,27 @@ Heard: TypeAlias = Sequence[ClosedHeight | Tenure]
 
 
 class Heights(Listener):
-    """Keeps what a stretch of a log adds, for a ``Descent`` to take when it has come there."""
+    """An audit listener that records a range's heights and epochs, for ``ProposalChain`` to replay later."""
 
     def __init__(self) -> None:
-        self.heard: list[ClosedHeight | Tenure] = []
+        self.events: list[ClosedHeight | Tenure] = []
 
     def close_height(self, closed: ClosedHeight) -> None:
         """Keep a height."""
-        self.heard.append(closed)
+        self.events.append(closed)
 
     def enter_epoch(self, tenure: Tenure) -> None:
         """Keep an epoch."""
-        self.heard.append(tenure)
+        self.events.append(tenure)
 
 
 class Descent(Listener):
-    """Follows the heights of a whole log. ``final`` are view and digest of the last one's proposal, as far as known."""
+    """An audit listener that checks that each reconfiguration extends the height before it (Y8; A17).
+
+    A reconfiguration names its tip by a proposal digest. The leaves determine each proposal except for its parent, so
+    the digests can be rebuilt from the first height on, without an archive. Only reconfigured logs need this. ``final``
+    is the view and digest of the last height's proposal, if known.
+    """
 
     def __init__(self, findings: Findings) -> None:
         self.final: tuple[int, bytes] | None = None
@@ -43,12 +42,12 @@ class Descent(Listener):
         self._findings = findings
 
     def founded(self, genesis: Genesis, membership: Membership) -> None:
-        """Begin with the genesis, which stands for height 0."""
+        """Start from the genesis, which counts as height 0."""
         del genesis
         self.final = (0, membership.genesis_hash)
 
     def close_height(self, closed: ClosedHeight) -> None:
-        """Make the proposal of a height."""
+        """Rebuild a height's proposal and its digest."""
         self._before, ending = self.final, closed.ending
         if ending is None or self.final is None:
             self.final = None
@@ -58,18 +57,18 @@ class Descent(Listener):
         self.final = ending.view, proposal.digest
 
     def enter_epoch(self, tenure: Tenure) -> None:
-        """Check that the change which ended last stands on the height before it."""
+        """Check that the reconfiguration that was just read extends the height before it."""
         assert tenure.change is not None, "only the first epoch begins without one"
         if self._before is not None and self._before[1] != tenure.change.tip:
-            fact = "the change was approved on another height than the one before it"
+            fact = "the reconfiguration was approved for another height than the one before it"
             self._findings.at_leaf("AUDIT-25", tenure.begins - 1 - len(tenure.leaves), fact)
-            self.final = None  # or every later change would stand on another height too
+            self.final = None  # avoids reporting every later reconfiguration too
         self.final = None if self.final is None else (0, self.final[1])
 
-    def join(self, heard: Heard) -> None:
-        """Take the next stretch."""
-        for each in heard:
-            if isinstance(each, Tenure):
-                self.enter_epoch(each)
+    def join(self, events: Heard) -> None:
+        """Replay the events of the next range."""
+        for event in events:
+            if isinstance(event, Tenure):
+                self.enter_epoch(event)
             else:
-                self.close_height(each)
+                self.close_height(event)

@@ -1,8 +1,8 @@
-"""Certificates of two replicas that contradict one another, and who voted for both (specs/auditing.md, AUDIT-23; A14).
+"""Find conflicting certificates in two nodes' archives, and who voted for both (specs/auditing.md, AUDIT-23; A14).
 
-Votes are signed by keys that a log's own founding leaves name, so those leaves need someone to vouch for them: a
-member is named only where its own cosignature, by a key of the auditor's policy, stands under a root over these leaves.
-Otherwise whoever controls a quorum could found a log with invented vote keys under honest names.
+Vote keys come from a log's own membership leaves, which are not trusted by themselves. A validator is named only if it
+cosigned a root over those leaves with a key of the auditor's trust policy. Otherwise an attacker who controls a quorum
+could create a log with invented vote keys under honest names.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ from glasslog.merkle import hash_leaves
 
 @dataclass(frozen=True, slots=True)
 class Voters:
-    """A replica's archive, its epochs, and who cosigned a root over the leaves that name their members."""
+    """A node's archive, its epochs, and the validators that cosigned a root over their membership leaves."""
 
     label: str
     archive: Archive
@@ -38,7 +38,7 @@ class Voters:
 
 @dataclass(slots=True)
 class VoteConflict:
-    """What two archives come to: who voted for both sides, and which certificates of a quorum cannot both be."""
+    """The result of comparing two archives: validators that voted twice, and conflicting certificates."""
 
     culprits: list[Culprit] = field(default_factory=list[Culprit])
     unvouched: set[str] = field(default_factory=set[str])
@@ -46,9 +46,9 @@ class VoteConflict:
 
 
 def read_voters(source: Source, signed: SignedCheckpoint | None) -> Voters | None:
-    """Return who votes in a replica's log; None where it has no archive, or its founding leaves cannot be read.
+    """Return a copy's archive and validators; None if it has no archive or its genesis is unreadable.
 
-    ``signed`` is its checkpoint, which vouches for members where the leaves that name them are proven to be below it.
+    ``signed`` is its checkpoint, which vouches for the membership leaves that are proven to be included in it.
     """
     archive = source.archive()
     if archive is None:
@@ -59,12 +59,12 @@ def read_voters(source: Source, signed: SignedCheckpoint | None) -> Voters | Non
     try:
         founded = Tenure(read_genesis(read_founding(source))[1])
     except (ProtocolError, IndexError):
-        return None  # the audit of that replica says why
+        return None  # that copy's own audit reports the reason
     return Voters(source.label, archive, suppose_tenures(source) or (founded,), frozenset())
 
 
 def read_vouched_tenures(source: Source, signed: SignedCheckpoint) -> Tenures:
-    """Return the epochs of a log, up to the first whose members are not proven to be under a signed root."""
+    """Return a log's epochs, stopping at the first whose members are not proven against the signed checkpoint."""
     leaves = read_founding(source)
     if not leaves or not begins_with(source, signed, leaves):
         return ()
@@ -76,7 +76,7 @@ def read_vouched_tenures(source: Source, signed: SignedCheckpoint) -> Tenures:
 
 
 def _is_under(source: Source, signed: SignedCheckpoint, tenure: Tenure) -> bool:
-    """Say whether the leaves by which an epoch began are proven to be under a signed root; the first one's are."""
+    """Return whether an epoch's membership leaves are included in the checkpoint; True for the first epoch."""
     checkpoint, reader, leaves = signed.checkpoint, read_tiles(source), tenure.leaves
     try:
         for index, leaf in enumerate(leaves, tenure.begins - 1 - len(leaves)):
@@ -87,7 +87,7 @@ def _is_under(source: Source, signed: SignedCheckpoint, tenure: Tenure) -> bool:
 
 
 def begins_with(source: Source, signed: SignedCheckpoint, leaves: Sequence[bytes]) -> bool:
-    """Say whether a signed root is proven to be over these first leaves."""
+    """Return whether the signed checkpoint's tree provably begins with these leaves."""
     checkpoint = signed.checkpoint
     if checkpoint.size < len(leaves):
         return False
@@ -98,47 +98,47 @@ def begins_with(source: Source, signed: SignedCheckpoint, leaves: Sequence[bytes
     return prefix == merkle.root(hash_leaves(leaves))
 
 
-def compare_votes(one: Voters, other: Voters) -> VoteConflict:
-    """Compare what two archives keep from the view of the last height on that both have.
+def compare_votes(first: Voters, second: Voters) -> VoteConflict:
+    """Compare two archives' certificates, from the view of their last common height on.
 
-    A vote of one epoch says nothing in another, nor in another network (A16): each epoch is compared by itself, where
-    both have the same members.
+    A vote is valid only in its own epoch and network (A16), so each epoch is compared separately, and only if both
+    archives have the same members in it.
     """
     found = VoteConflict()
-    shared = [mine for mine, theirs in zip(one.tenures, other.tenures, strict=False) if _is_same(mine, theirs)]
+    shared = [ours for ours, theirs in zip(first.tenures, second.tenures, strict=False) if _is_same(ours, theirs)]
     if not shared:
         return found
-    height = _last_common(one.archive, other.archive)
-    last = None if height == 0 else _read_proposal(one.archive, height)
+    height = _last_common(first.archive, second.archive)
+    last = None if height == 0 else _read_proposal(first.archive, height)
     tallies = {tenure.epoch: Tally(tenure.members, verify_ed25519, -1) for tenure in shared}
-    vouched = one.vouched | other.vouched
+    vouched = first.vouched | second.vouched
     convicted: dict[tuple[str, str], Culprit] = {}
     for tenure in shared:
         if last is None or tenure.epoch >= last.epoch:
             start = last.view if last is not None and last.epoch == tenure.epoch else 0
-            views = _gather(one, other, tenure.epoch, start)
+            views = _gather(first, second, tenure.epoch, start)
             _compare_views(found, convicted, views, tenure.members, tallies[tenure.epoch], vouched)
     found.culprits += convicted.values()
-    if all(_is_final_above(side, height, tallies) for side in (one, other)):
+    if all(_is_final_above(side, height, tallies) for side in (first, second)):
         found.contradictions.append(f"two heights {height + 1} are final by certificate")
     epoch = shared[0].epoch if last is None else min(last.epoch, shared[-1].epoch)
     if len(vouched) < shared[epoch - 1].members.quorum:
-        found.contradictions.clear()  # whoever made up these vote keys made up the certificates
+        found.contradictions.clear()  # the vote keys, and so the certificates, may be forged
     return found
 
 
-def _is_same(one: Tenure, other: Tenure) -> bool:
-    ours, theirs = one.members, other.members
+def _is_same(first: Tenure, second: Tenure) -> bool:
+    ours, theirs = first.members, second.members
     return (ours.genesis_hash, ours.leaves()) == (theirs.genesis_hash, theirs.leaves())
 
 
 _Views: TypeAlias = dict[int, list[tuple[str, Certificate]]]
 
 
-def _gather(one: Voters, other: Voters, epoch: int, start: int) -> _Views:
-    """Return the certificates of an epoch by their views, each once, with the label of who has it."""
+def _gather(first: Voters, second: Voters, epoch: int, start: int) -> _Views:
+    """Return an epoch's distinct certificates by view, each with the label of the copy that has it."""
     views: _Views = {}
-    for side in (one, other):
+    for side in (first, second):
         for certificate in _certificates(side, epoch, start):
             kept = views.setdefault(certificate.view, [])
             if all(certificate != known for _, known in kept):
@@ -151,8 +151,8 @@ def _compare_views(
     vouched: frozenset[str],
 ) -> None:  # fmt: skip
     for _, kept in sorted(views.items()):
-        said = False
-        kept.sort(key=lambda each: -each[1].kind)  # of what a view contradicts, finalize certificates weigh most
+        is_reported = False
+        kept.sort(key=lambda item: -item[1].kind)  # report conflicts of finalize certificates first
         for (label, first), (second_label, second) in combinations(kept, 2):
             for evidence in _find_evidence(membership, first, second):
                 if evidence.accused in vouched:
@@ -160,8 +160,8 @@ def _compare_views(
                     convicted.setdefault((culprit.name, culprit.offence), culprit)
                 else:
                     found.unvouched.add(evidence.accused)
-            if not said and _contradict(first, second) and _hold(tally, first, second):
-                said = True
+            if not is_reported and _contradict(first, second) and _are_valid(tally, first, second):
+                is_reported = True
                 found.contradictions.append(
                     f"{_name_view(membership, first.view)} has a {first.kind.name.lower()} certificate in {label} "
                     f"and a {second.kind.name.lower()} certificate in {second_label} that exclude one another"
@@ -180,46 +180,46 @@ def _certificates(side: Voters, epoch: int, start: int) -> Iterator[Certificate]
         try:
             certificate = decode_certificate(encoded)
         except ProtocolError:
-            continue  # the audit of that replica says so
+            continue  # that copy's own audit reports it
         if certificate.epoch == epoch and certificate.view >= start:
             yield certificate
 
 
 def _read_proposal(archive: Archive, height: int) -> Proposal:
-    """Return the proposal of a height, whose digest is the one beside it.
+    """Return a height's archived proposal, after checking it against its stored digest.
 
     Raises:
-        DecodeError: there is none, or it cannot be read.
+        DecodeError: The proposal is missing or malformed.
     """
     stored = archive.proposal(height)
     if stored is None:
         raise DecodeError("CONFLICT-04", f"no proposal of height {height}")
     proposal = decode_proposal(stored[1])
     if proposal.digest != stored[0] or proposal.height != height:
-        raise DecodeError("CONFLICT-04", f"the proposal of height {height} is not the one that is stated")
+        raise DecodeError("CONFLICT-04", f"the proposal of height {height} does not match its stored digest")
     return proposal
 
 
-def _last_common(one: Archive, other: Archive) -> int:
-    """Return the last height at which both archives have one proposal, 0 for none: digests chain (A17)."""
+def _last_common(first: Archive, second: Archive) -> int:
+    """Return the last height at which both archives have the same proposal, or 0, by binary search (A17)."""
     low, high = 0, 1
-    while _is_common(one, other, high):
+    while _is_common(first, second, high):
         low, high = high, 2 * high
     while high - low > 1:
         middle = (low + high) // 2
-        low, high = (middle, high) if _is_common(one, other, middle) else (low, middle)
+        low, high = (middle, high) if _is_common(first, second, middle) else (low, middle)
     return low
 
 
-def _is_common(one: Archive, other: Archive, height: int) -> bool:
+def _is_common(first: Archive, second: Archive, height: int) -> bool:
     try:
-        return _read_proposal(one, height).digest == _read_proposal(other, height).digest
+        return _read_proposal(first, height).digest == _read_proposal(second, height).digest
     except ProtocolError:
         return False
 
 
 def _is_final_above(side: Voters, height: int, tallies: Mapping[int, Tally]) -> bool:
-    """Tell whether the height after a common one is final: by its own certificate, or a descendant's (A18)."""
+    """Return whether the height after a common one is finalized by its own or a descendant's certificate (A18)."""
     parent = b"" if height == 0 else _read_proposal(side.archive, height).digest
     parent = parent or side.tenures[0].members.genesis_hash
     while True:
@@ -251,15 +251,15 @@ def _makes_final(encoded: bytes, proposal: Proposal, tally: Tally) -> bool:
 # --- votes --------------------------------------------------------------------------------------------
 
 
-def _contradict(one: Certificate, other: Certificate) -> bool:
-    """Tell whether no two honest quorums make both (I2, I3). N and Z of one view may coexist (A7)."""
-    kinds = {one.kind, other.kind}
+def _contradict(first: Certificate, second: Certificate) -> bool:
+    """Return whether two certificates of one view conflict (I2, I3). Notarize and nullify may coexist (A7)."""
+    kinds = {first.kind, second.kind}
     if VoteKind.NULLIFY in kinds:
         return VoteKind.FINALIZE in kinds
-    return one.digest != other.digest
+    return first.digest != second.digest
 
 
-def _hold(tally: Tally, *certificates: Certificate) -> bool:
+def _are_valid(tally: Tally, *certificates: Certificate) -> bool:
     try:
         for certificate in certificates:
             tally.verify_certificate(certificate)
@@ -268,10 +268,10 @@ def _hold(tally: Tally, *certificates: Certificate) -> bool:
     return True
 
 
-def _find_evidence(membership: Membership, one: Certificate, other: Certificate) -> Iterator[Evidence]:
-    """Yield what convicts (A14): both votes verified, so that a forged signature in a certificate names nobody."""
-    votes = {vote.voter: vote for vote in votes_of(one)}
-    for second in votes_of(other):
+def _find_evidence(membership: Membership, ours: Certificate, theirs: Certificate) -> Iterator[Evidence]:
+    """Yield verified evidence of double votes (A14), so that a forged signature implicates nobody."""
+    votes = {vote.voter: vote for vote in votes_of(ours)}
+    for second in votes_of(theirs):
         first = votes.get(second.voter)
         if first is None or second.voter >= len(membership.validators):
             continue
@@ -290,8 +290,8 @@ def _accuse(evidence: Evidence, view: int, membership: Membership) -> Culprit:
     member = membership.member(evidence.accused)
     index = membership.index_of(evidence.accused)
     if member is None or index is None:
-        raise RuntimeError("evidence that was verified against this membership accuses one of it")
+        raise RuntimeError("verified evidence accuses a validator that is not in the membership")
     first, second = {"vote": evidence.first.hex()}, {"vote": evidence.second.hex()}
     key = membership.vote_key(index).hex()
-    said = (evidence.fault.value, _name_view(membership, view), key, first, second, evidence.encode())
-    return Culprit(member.name, member.jurisdiction, *said)
+    details = (evidence.fault.value, _name_view(membership, view), key, first, second, evidence.encode())
+    return Culprit(member.name, member.jurisdiction, *details)

@@ -1,4 +1,4 @@
-"""The audit: everything derived again from leaves and signatures, trusting a policy and nothing else (T8)."""
+"""Run an audit: recompute a log from its leaves and signatures, trusting only the trust policy (T8)."""
 
 from __future__ import annotations
 
@@ -42,31 +42,31 @@ def audit(
     progress: Callable[[int], None] | None = None,
     ahead: Ahead | None = None,
 ) -> Report:
-    """Audit one moment of a replica; ``progress`` is told how many leaves are done, after every run.
+    """Audit a snapshot of a log, and report its faults instead of raising them.
 
-    With somebody ``ahead`` the report is the same, and ``listener`` has to be ``Divisible``. What the replica states is
-    reported, never raised. Raises what ``source`` raises where it cannot be read, and
+    ``progress`` is called with the number of audited leaves. ``ahead`` supplies ranges that were audited in parallel or
+    earlier; the report is the same, but ``listener`` must then be splittable. Read errors of ``source`` propagate.
 
     Raises:
-        ProofError: POLICY-10 or POLICY-11, the policy is not of the shape that glasslog writes.
+        ProofError: POLICY-10 or POLICY-11 if the trust policy is not in the layout that glasslog writes.
     """
     if policy is not None:
         policy.bft()
-    course = _Course(source, policy, listener, progress)
+    run = _AuditRun(source, policy, listener, progress)
     try:
         if ahead is not None:
-            course.follow(ahead)
-        course.feed(runs_from(source, course.walk.index))
-        course.walk.finish(source.size)
+            run.follow(ahead)
+        run.feed(runs_from(source, run.walk.index))
+        run.walk.finish(source.size)
     except TrackLostError as lost:
-        course.report.unchecked.append(f"what follows leaf {course.walk.index}: {lost}")
+        run.report.unchecked.append(f"what follows leaf {run.walk.index}: {lost}")
     else:
-        course.finish()
-    return course.conclude()
+        run.finish()
+    return run.conclude()
 
 
-class _Course:
-    """One audit under way: the walk over the leaves, and all that listen to it."""
+class _AuditRun:
+    """An audit in progress: the scan over the leaves and its listeners."""
 
     def __init__(
         self, source: Source, policy: Policy | None, listener: Listener | None, progress: Callable[[int], None] | None
@@ -83,58 +83,58 @@ class _Course:
         self.archive = source.archive()
         self.finality = None if self.archive is None else Finality(self.archive, self.report)
         self.walk.subscribe(self.published, self.clocks)
-        self.walk.subscribe(*[each for each in (self.finality, self.descent, listener) if each is not None])
+        self.walk.subscribe(*[optional for optional in (self.finality, self.descent, listener) if optional is not None])
 
     def feed(self, runs: Iterable[LeafRun]) -> None:
-        """Walk these leaves."""
+        """Scan these leaves."""
         for run in runs:
             self.walk.feed(run)
             if self._progress is not None:
                 self._progress(self.walk.index)
 
     def follow(self, ahead: Ahead) -> None:
-        """Take over what others have walked, and walk the rest, as long as nothing is wrong."""
+        """Adopt pre-audited ranges that fit, and scan the others, until the first finding."""
         founding = read_founding(self.source)
         try:
             _, founders = read_genesis(founding)
         except (ProtocolError, IndexError):
-            return  # it is walked from the first leaf on, and said what is wrong with it
+            return  # the sequential scan reports what is wrong
         listener = None if self._listener is None else cast("Divisible", self._listener).part()
         checkpoint = self.published.checkpoint
         marked = 0 if checkpoint is None else checkpoint.size
-        marks = list_marks(self.tenures or (Tenure(founders),))
+        membership_hashes = list_marks(self.tenures or (Tenure(founders),))
         errand = Errand(founding, marked, listener, self.tenures)
-        stretches = ahead.stretches(errand)  # walked while signatures are verified here
+        stretches = ahead.stretches(errand)  # audited while signatures are verified here
         self.feed([LeafRun(0, join_entries(founding))])
         self.walk.conclude_founding()
-        founded = self._stand()
+        founded = self._current_state()
         assert founded is not None, "its leaves have just been read"
         for last, stretch in stretches:
             if last <= self.walk.index:
-                continue  # the height before went as far
-            if stretch is not None and self._goes_on(stretch):
-                self._take_over(stretch)
+                continue  # the previous height already reached that far
+            if stretch is not None and self._continues(stretch):
+                self._adopt(stretch)
             else:
-                self.feed(runs_until(self.source, self.walk.index, last, marks))
+                self.feed(runs_until(self.source, self.walk.index, last, membership_hashes))
             if self.report.findings.count:
                 return
-            here = self._stand()
-            if here is not None and here.edge.size <= marked:
-                walked = sum_up(founded, here, self.walk, self.report, self.clocks.behind(), here.closed)
-                ahead.keep(walked if self.descent is None else replace(walked, tip=self.descent.final))
+            state = self._current_state()
+            if state is not None and state.edge.size <= marked:
+                audited = sum_up(founded, state, self.walk, self.report, self.clocks.snapshot(), state.closed)
+                ahead.keep(audited if self.descent is None else replace(audited, tip=self.descent.final))
 
-    def _stand(self) -> Reached | None:
-        return self.walk.stand(None if self.finality is None else self.finality.final)
+    def _current_state(self) -> Reached | None:
+        return self.walk.current_state(None if self.finality is None else self.finality.final)
 
-    def _goes_on(self, stretch: Stretch) -> bool:
-        """Say whether a stretch begins as the audit stands here, every author's chain included."""
+    def _continues(self, stretch: Stretch) -> bool:
+        """Return whether a range's assumed start state, authors' tips included, equals the audit's current state."""
         assert self.walk.membership is not None, "founded"
         unbegun = Tip(0, self.walk.membership.genesis_hash, 0)
         tips = [(self.walk.frontier.get(author, unbegun), tip) for author, tip in stretch.supposed.items()]
-        return self._stand() == stretch.start and all(here == supposed for here, supposed in tips)
+        return self._current_state() == stretch.start and all(here == supposed for here, supposed in tips)
 
-    def _take_over(self, stretch: Stretch) -> None:
-        """Stand where a stretch ends, and tell everybody here what was heard on the way."""
+    def _adopt(self, stretch: Stretch) -> None:
+        """Advance to the end of a pre-audited range, and pass its results to the listeners."""
         self.walk.skip(stretch.end, stretch.tenures, stretch.tips, stretch.blocks, stretch.entries)
         self.walk.keep_evidence(stretch.evidence)
         self.walk.evidence_left += stretch.evidence_left
@@ -142,8 +142,8 @@ class _Course:
         if stretch.certified[0]:
             self.report.certified, self.report.certified_height = stretch.certified
         for tenure in stretch.tenures:
-            for told in filter(None, (self.finality, self._listener)):
-                told.enter_epoch(tenure)
+            for listener in filter(None, (self.finality, self._listener)):
+                listener.enter_epoch(tenure)
         if self.finality is not None and stretch.end.final is not None:
             self.finality.final = stretch.end.final
         if self.descent is not None:
@@ -158,14 +158,14 @@ class _Course:
             self._progress(self.walk.index)
 
     def finish(self) -> None:
-        """Judge what is about the whole log."""
+        """Run the checks that need the whole log."""
         self.tree.finish()
         self.published.finish(self.walk.index)
         if self.finality is not None:
             self.finality.finish()
 
     def conclude(self) -> Report:
-        """Return the report."""
+        """Complete and return the report."""
         if self.archive is not None and self.walk.membership is not None and not self.walk.is_unread:
             _compare_tips(self.archive, self.walk, self.report)
         judge_epochs(self.report, self.source, self.walk.tenures)
@@ -173,14 +173,14 @@ class _Course:
         _fill(self.report, self.walk, self.tree)
         self.report.followers = self.clocks.followers
         note_clocks(self.report, self.clocks)
-        _say_unchecked(self.report, self.published, self.policy, self.finality)
+        _list_unchecked(self.report, self.published, self.policy, self.finality)
         return self.report
 
 
 def audit_against(report: Report, source: Source, others: Sequence[Side], policy: Policy) -> None:
-    """Compare an audited replica, and the others among themselves, and add to its report what that comes to.
+    """Compare an audited copy and the others pairwise, and add the results to its report.
 
-    Whose signatures count is the policy's word alone: the members that a replica names may be made up.
+    Only the trust policy decides whose signatures count, because a copy's own membership leaves may be forged.
     """
     bft = policy.bft()
     sides = [Side(source.label, source.checkpoint(), source), *others]
@@ -198,11 +198,11 @@ def audit_against(report: Report, source: Source, others: Sequence[Side], policy
 
 
 def _note_comparison(report: Report, where: str, comparison: Comparison) -> None:
-    say, leaf = report.notices.append, comparison.differing_leaf
+    add_notice, leaf = report.notices.append, comparison.differing_leaf
     if leaf is not None:
-        say(f"{where}: the two replicas differ from leaf {leaf} on")
+        add_notice(f"{where}: the two copies differ from leaf {leaf} on")
     for name in sorted(comparison.votes.unvouched):
-        say(f"{where}: a vote key under the name of {name} signed both, which {name} itself never vouched for")
+        add_notice(f"{where}: a vote key listed for {name} signed both, but {name} never vouched for that key")
 
 
 def _fill(report: Report, walk: Walk, tree: Tree) -> None:
@@ -217,7 +217,7 @@ def _fill(report: Report, walk: Walk, tree: Tree) -> None:
 
 
 def _judge_entered_evidence(report: Report, walk: Walk) -> None:
-    """Say what the ledger's evidence comes to. A false accusation is a statement like any other: it breaks nothing."""
+    """Verify the logged evidence of misbehaviour. A false accusation is only a notice, not a fault of the log."""
     for index, leaf in walk.evidence:
         try:
             entry = decode_leaf(leaf)
@@ -229,12 +229,12 @@ def _judge_entered_evidence(report: Report, walk: Walk) -> None:
             evidence = decode_evidence(read_evidence(statement))
             judge_evidence(evidence, walk.tenures)
         except ProtocolError as error:
-            report.notices.append(f"leaf {index}: entered as evidence, but convicts nobody: {error}")
+            report.notices.append(f"leaf {index}: logged as evidence, but proves no misbehaviour: {error}")
         else:
             report.convicted.append(Conviction(index, evidence.accused, evidence.fault.value))
-            report.notices.append(f"leaf {index}: evidence convicts {evidence.accused} of {evidence.fault.value}")
+            report.notices.append(f"leaf {index}: evidence proves {evidence.fault.value} by {evidence.accused}")
     if walk.evidence_left:
-        fact = f"{walk.evidence_left} more evidence entries were not judged: {EVIDENCE_MAX} of each author are"
+        fact = f"{walk.evidence_left} more evidence entries were not checked: the limit is {EVIDENCE_MAX} per author"
         report.notices.append(fact)
 
 
@@ -247,16 +247,16 @@ def _compare_tips(archive: Archive, walk: Walk, report: Report) -> None:
             report.findings.add("AUDIT-21", f"tip of {author}", "it is not where the author's chain ends")
 
 
-def _say_unchecked(
+def _list_unchecked(
     report: Report, published: PublishedCheckpoint, policy: Policy | None, finality: Finality | None
 ) -> None:
-    say = report.unchecked.append
+    add_unchecked = report.unchecked.append
     if policy is None:
-        say("whose log this is: no policy was given")
+        add_unchecked("whose log this is: no policy was given")
     elif published.checkpoint is None:
-        say("whose log this is: no checkpoint is published here that the policy could confirm")
+        add_unchecked("whose log this is: no checkpoint is published here that the policy could confirm")
     if finality is None:
-        say("certificates and proposals: this is the log alone, without a node's archive")
+        add_unchecked("certificates and proposals: this is the log alone, without a node's archive")
     final = max(report.published, report.certified)
     if report.size > report.published:
         word = "certificate" if report.certified > report.published else "nothing yet"
@@ -264,4 +264,4 @@ def _say_unchecked(
         report.notices.append(f"{count} leaves from {report.published} on are not yet published (final by {word})")
     if finality is not None and report.size > max(final, 1 + report.members):
         report.notices.append(f"leaves from {final} on are shown final by neither certificate nor checkpoint")
-    say("signatures inside third parties' statements, and the tables that a node finds its own leaves by")
+    add_unchecked("signatures inside third parties' signed statements, and the node's own lookup tables")

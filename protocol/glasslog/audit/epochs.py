@@ -1,4 +1,4 @@
-"""What an audit says of a log's epochs: who came, who left, and who approved it (specs/epochs.md, Y16; AUDIT-24)."""
+"""Describe a log's reconfigurations, and verify their approvals (specs/epochs.md, Y16; AUDIT-24)."""
 
 from __future__ import annotations
 
@@ -16,10 +16,10 @@ from glasslog.errors import ProtocolError
 
 @dataclass(frozen=True, slots=True)
 class AuditedEpoch:
-    """An epoch after the first one, as a change began it behind leaf ``begins`` - 1.
+    """The audit's summary of a reconfigured epoch, which starts at leaf ``begins``.
 
-    Of the members that stayed, ``renewed`` have a new key, and ``altered`` another role, jurisdiction or quota.
-    ``approved_by`` is None where no approvals are kept here.
+    Of the remaining members, ``renewed`` rotated a key, and ``altered`` changed role, jurisdiction or quota.
+    ``approved_by`` is None if the copy stores no approvals.
     """
 
     epoch: int
@@ -40,21 +40,23 @@ class AuditedEpoch:
 
     @property
     def sentence(self) -> str:
-        """The epoch in words."""
+        """The epoch's summary as text."""
         moves = (
             ("joined", self.joined), ("left", self.left), ("with new keys", self.renewed),
             ("with another role, jurisdiction or quota", self.altered),
         )  # fmt: skip
-        said = [f"{what}: {', '.join(names)}" for what, names in moves if names]
+        clauses = [f"{what}: {', '.join(names)}" for what, names in moves if names]
         approved = self.approved_by
-        said.append("who approved it is not known here" if approved is None else f"approved by {', '.join(approved)}")
+        clauses.append(
+            "this copy does not store the approvals" if approved is None else f"approved by {', '.join(approved)}"
+        )
         if self.by_copies:
-            said.append("too few validators had kept their state, so what was final before may be missing")
-        return f"{self.validators} validators, a quorum of {self.quorum}; {'; '.join(said)}"
+            clauses.append("too few validators had kept their state, so entries finalized before may be missing")
+        return f"{self.validators} validators, a quorum of {self.quorum}; {'; '.join(clauses)}"
 
 
 def judge_epochs(report: Report, source: Source, tenures: Tenures) -> None:
-    """Add to a report the epochs of its log, and whether the approvals that are kept beside it hold."""
+    """Add the log's epochs to a report, and verify the approvals stored beside the log."""
     for before, tenure in pairwise(tenures):
         report.epochs.append(_describe(before, tenure, _judge_approvals(report, source, before, tenure)))
 
@@ -69,7 +71,9 @@ def _judge_approvals(report: Report, source: Source, before: Tenure, tenure: Ten
         report.findings.add("AUDIT-24", where, f"they cannot be read: {error}", tenure.begins - 1, Shows.MISSING)
         return None
     if approved.change != tenure.change:
-        report.findings.add("AUDIT-24", where, "they are of another change than the log has", tenure.begins - 1)
+        report.findings.add(
+            "AUDIT-24", where, "they are for another reconfiguration than the logged one", tenure.begins - 1
+        )
         return None
     try:
         check_approvals(approved.change, approved.approvals, before.members)
@@ -86,12 +90,12 @@ def _describe(before: Tenure, tenure: Tenure, approved_by: tuple[str, ...] | Non
     names = {member.name for member in old.members}, {member.name for member in new.members}
     stayed = [(member, old.member(member.name)) for member in new.members if member.name in names[0]]
     renewed = tuple([member.name for member, earlier in stayed if list_new_keys(member, earlier)])
-    altered = tuple([member.name for member, earlier in stayed if earlier and _standing(member) != _standing(earlier)])
+    altered = tuple([member.name for member, earlier in stayed if earlier and _terms(member) != _terms(earlier)])
     joined, left = tuple(sorted(names[1] - names[0])), tuple(sorted(names[0] - names[1]))
     by_copies = tenure.change is not None and tenure.change.by_copies
     place, counts = (tenure.epoch, tenure.begins, tenure.version), (len(new.validators), new.quorum)
     return AuditedEpoch(*place, *counts, joined, left, renewed, altered, by_copies, approved_by)
 
 
-def _standing(member: Member) -> tuple[object, ...]:
+def _terms(member: Member) -> tuple[object, ...]:
     return member.role, member.jurisdiction, member.quota_entries, member.quota_bytes

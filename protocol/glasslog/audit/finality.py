@@ -1,4 +1,4 @@
-"""Final by certificate: the archived proposals and certificates of a node's replica against its leaves."""
+"""Audit consensus finality: check a node's archived proposals and certificates against the log's leaves."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from glasslog.membership import Membership
 
 
 class Finality(Listener):
-    """Follows the heights and checks what the archive says about each."""
+    """An audit listener that checks each height's archived proposal and certificates."""
 
     def __init__(self, archive: Archive, report: Report) -> None:
         self._archive = archive
@@ -26,23 +26,23 @@ class Finality(Listener):
         self._membership: Membership | None = None
         self._tenures: Tenures = ()
         self._tally: Tally | None = None
-        # View and digest of the last height's proposal, whose child the next one has to be; no digest: not known.
+        # View and digest of the last height's proposal, which is the next one's parent. The digest is empty if unknown.
         self.final = (0, b"")
         self._root_differs = False
 
     def founded(self, genesis: Genesis, membership: Membership) -> None:
-        """Take the members who vote. The genesis hash stands for the digest of height 0 (A17)."""
+        """Start with the first epoch's validators. The genesis hash is the digest of height 0 (A17)."""
         del genesis
         self.resume((Tenure(membership),), (0, membership.genesis_hash))
 
     def resume(self, tenures: Tenures, final: tuple[int, bytes]) -> None:
-        """Go on from a height of this view and digest, in the last of these epochs."""
+        """Continue after the height with this view and digest, in the last of these epochs."""
         self._tenures, self._membership = tenures, tenures[-1].members
         self._tally = Tally(self._membership, verify_ed25519, -1)
         self.final = final
 
     def enter_epoch(self, tenure: Tenure) -> None:
-        """Take the members who vote from here on. Views begin anew, on the change's height (Y8)."""
+        """Switch to the new epoch's validators. Views restart at the reconfiguration's height (Y8)."""
         self.resume((*self._tenures, tenure), (0, self.final[1]))
 
     def close_height(self, closed: ClosedHeight) -> None:
@@ -51,7 +51,7 @@ class Finality(Listener):
         proposal = self._judge_proposal(closed)
         view = closed.ending.view if closed.ending is not None else 0 if proposal is None else proposal.view
         if view <= self.final[0]:
-            return  # the seal is broken, which is said; the views go on with the next one
+            return  # the broken height-end leaf is already reported
         digest = b"" if proposal is None else proposal.digest
         if closed.is_change:
             self._judge_abandoned(closed)
@@ -83,12 +83,12 @@ class Finality(Listener):
                 self._findings.add("AUDIT-20", f"evidence {number}", str(error))
 
     def _judge_abandoned(self, closed: ClosedHeight) -> None:
-        """Check that nothing above the height on which a change stands was final: what was only notarized may be."""
+        """Check that a reconfiguration discarded no finalized height. It may discard notarized ones."""
         assert self._membership is not None
         for encoded in self._archive.certificates(self._membership.epoch, self.final[0], None):
             certificate = self._judge_certificate(encoded, f"height {closed.height}")
             if certificate is not None and certificate.kind is VoteKind.FINALIZE:
-                fact = f"view {certificate.view} was made final, and the change stands on a height before it"
+                fact = f"view {certificate.view} was finalized, but the reconfiguration extends an earlier height"
                 self._findings.add("AUDIT-19", f"height {closed.height}", fact, closed.index)
 
     def _judge_proposal(self, closed: ClosedHeight) -> Proposal | None:
@@ -111,8 +111,8 @@ class Finality(Listener):
         found: list[str] = []
         if proposal.digest != digest:
             found.append("its proposal does not hash to the digest beside it")
-        said = (proposal.height, proposal.size, proposal.advance)
-        if said != (closed.height, closed.size, closed.advance):
+        proposed = (proposal.height, proposal.size, proposal.advance)
+        if proposed != (closed.height, closed.size, closed.advance):
             found.append("its proposal names another height, size or blocks than its leaves make")
         ending = closed.ending
         if ending is not None and (proposal.epoch, proposal.view, proposal.time) != (
@@ -120,9 +120,9 @@ class Finality(Listener):
             ending.view,
             ending.time,
         ):
-            found.append("its proposal and its seal differ in epoch, view or time")
+            found.append("its proposal and its height-end leaf differ in epoch, view or time")
         if proposal.root != closed.root and not self._root_differs:
-            self._root_differs = True  # and at every later height, which would not be news
+            self._root_differs = True  # report once, although every later height differs too
             found.append("its proposal states another root than its leaves make")
         if self.final[1] and (proposal.parent_view, proposal.parent_digest) != self.final:
             found.append("its proposal is not the child of the height before")
@@ -138,7 +138,7 @@ class Finality(Listener):
                 return None
             self._tally.verify_certificate(certificate)
         except ProtocolError as error:
-            self._findings.add("AUDIT-18", where, f"a certificate does not hold: {error}")
+            self._findings.add("AUDIT-18", where, f"a certificate is invalid: {error}")
             return None
         self._report.certificates += 1
         return certificate
@@ -148,7 +148,7 @@ class Finality(Listener):
         where, kind = f"height {closed.height}", certificate.kind
         if certificate.view == view and kind is not VoteKind.NULLIFY:
             if not digest:
-                return  # there is no proposal to hold it against, which is said
+                return  # the missing proposal is already reported
             if certificate.digest != digest:
                 fact = f"the {kind.name.lower()} certificate of view {view} is of another proposal"
                 self._findings.add("AUDIT-19", where, fact, closed.index)
@@ -160,10 +160,10 @@ class Finality(Listener):
 
 
 def judge_evidence(evidence: Evidence, tenures: Tenures) -> None:
-    """Convict by the members of the epoch that the evidence names, wherever it was entered (Y15).
+    """Verify evidence against the members of the epoch that it names, wherever it was logged (Y15).
 
     Raises:
-        ProtocolError: EVIDENCE-nn, it convicts nobody.
+        ProtocolError: EVIDENCE-nn if it proves no misbehaviour.
     """
     tenure = tenure_of(tenures, evidence.epoch) or tenures[-1]
     verify_evidence(evidence, tenure.members, verify_ed25519)

@@ -1,4 +1,4 @@
-"""What follows from leaves that are not there: a copy with a hole in it is no altered one (specs/auditing.md)."""
+"""Tell an incomplete copy from a tampered one, by downgrading findings caused by missing leaves (specs/auditing.md)."""
 
 from __future__ import annotations
 
@@ -14,18 +14,18 @@ from glasslog.errors import ProtocolError
 from glasslog.merkle import HASH_BYTES, hash_leaves
 from glasslog.tiles import TILE_WIDTH, split_entries
 
-# Rules that speak of a leaf by those before it, or of the whole: behind a hole they are broken by nobody.
+# Rules that depend on earlier leaves or on the whole log, and so fail after a gap without any tampering.
 _BY_OTHERS = {f"AUDIT-{number:02}" for number in (1, 2, 3, 4, 5, 7, 8, 9, 10, 12, 14, 17, 19, 21, 25)}
-_BY_MEMBERS = {"AUDIT-06", "AUDIT-11", "AUDIT-18"}  # where a change is missing, later members are strangers
+_BY_MEMBERS = {"AUDIT-06", "AUDIT-11", "AUDIT-18"}  # these fail too if the gap hides a reconfiguration
 _NOTHING = (b"", b"")
-_TIPS = "AUDIT-21"  # the one of them that names no leaf, and is about all
+_TIPS = "AUDIT-21"  # the only one of these rules that names no leaf
 
 
 @dataclass(frozen=True, slots=True)
 class _Hole:
-    """The first leaf that is missing, and the first of its height: what is said of that one may follow from it.
+    """A gap in a copy: the first missing leaf, and the first leaf of its height.
 
-    ``has_change``: behind it are other members than before it.
+    ``has_change`` is True if the members after the gap differ from those before it.
     """
 
     leaf: int
@@ -34,9 +34,9 @@ class _Hole:
 
 
 def excuse_holes(report: Report, source: Source, checkpoint: Checkpoint | None, ended: int | None) -> None:
-    """Say of each finding that follows from missing leaves that it shows no more than that.
+    """Downgrade the findings that follow from missing leaves from *broken* to *missing*.
 
-    ``ended`` is the leaf from which on all are missing, None where the last one is there.
+    ``ended`` is the index from which all leaves are missing, or None if the last leaf is present.
     """
     if report.shows is not Shows.BROKEN:
         return
@@ -48,18 +48,18 @@ def excuse_holes(report: Report, source: Source, checkpoint: Checkpoint | None, 
     report.hole, first = hole.leaf, hole.height
     rules = _BY_OTHERS | (_BY_MEMBERS if hole.has_change else set[str]())
 
-    def follows(one: Finding) -> bool:
-        return one.rule in rules and (one.rule == _TIPS if one.leaf is None else one.leaf >= first)
+    def follows(finding: Finding) -> bool:
+        return finding.rule in rules and (finding.rule == _TIPS if finding.leaf is None else finding.leaf >= first)
 
     report.findings.excuse(follows)
 
 
 def _find_hole(source: Source, checkpoint: Checkpoint) -> _Hole | None:
-    """Return where leaves are missing, if all that are here are the checkpoint's own, in its order."""
+    """Return the first gap, provided that all present leaves are the checkpoint's own and in order."""
     try:
         tiles = TrustedTiles(checkpoint.size, checkpoint.root, source.tile)
         found, height, tile = None, 0, b""
-        naming = [b"", b""]  # the last leaf before the hole that names the members by a hash, and the last one here
+        naming = [b"", b""]  # the last leaf with a membership hash before the gap, and after it
         here = _hash_leaves(source)
         leaf, leaf_hash = next(here, _NOTHING)
         for index in range(checkpoint.size):
@@ -76,10 +76,15 @@ def _find_hole(source: Source, checkpoint: Checkpoint) -> _Hole | None:
         others = sum(1 for _ in here) + (leaf_hash != b"")
         named = [decode_leaf(leaf) for leaf in naming if leaf]
     except ProtocolError:
-        return None  # tiles are missing too, or wrong: nothing says what should be here
-    if found is not None and len({one.membership_hash for one in named if isinstance(one, Genesis | HeightEnd)}) > 1:
+        return None  # without valid tiles, the expected leaves are unknown
+    if (
+        found is not None
+        and len({decoded.membership_hash for decoded in named if isinstance(decoded, Genesis | HeightEnd)}) > 1
+    ):
         found = replace(found, has_change=True)
-    return found if others <= max(0, source.size - checkpoint.size) else None  # as many as are not published yet
+    return (
+        found if others <= max(0, source.size - checkpoint.size) else None
+    )  # only unpublished leaves may be left over
 
 
 def _hash_leaves(source: Source) -> Iterator[tuple[bytes, bytes]]:

@@ -1,4 +1,4 @@
-"""What an audit tells of the leaves as it reads them, and who may listen."""
+"""Listeners, which receive the blocks, heights and epochs of a log as an audit reads them."""
 
 from __future__ import annotations
 
@@ -15,9 +15,10 @@ from glasslog.membership import Membership
 
 @dataclass(frozen=True, slots=True)
 class ClosedHeight:
-    """A height and its end, leaf ``index``; ``ending`` is None where it is unreadable. ``size``, ``root``: after it.
+    """A completed height, whose height-end leaf ``ending`` is at ``index`` and is None if unreadable.
 
-    ``is_change``: it ends an epoch, by a change and no votes.
+    ``size`` and ``root`` are the log's after the height. ``is_change`` is True for a reconfiguration, which has no
+    votes.
     """
 
     height: int
@@ -31,7 +32,7 @@ class ClosedHeight:
 
 @dataclass(frozen=True, slots=True)
 class AuditedBlock:
-    """A block as it lies in the log from leaf ``first_index`` on. Its entries are canonical and of its author."""
+    """A block that starts at leaf ``first_index``, with entries that are canonical and by its author."""
 
     first_index: int
     header: Header
@@ -39,78 +40,75 @@ class AuditedBlock:
 
 
 class Listener(Protocol):
-    """Who is told of what an audit reads, as it reads it: in the order of the log, each height after its blocks.
-
-    Whoever derives from this leaves out what says nothing to it.
-    """
+    """An observer of an audit, called in log order, with each height after its blocks. The defaults do nothing."""
 
     def founded(self, genesis: Genesis, membership: Membership) -> None:
-        """Take the first epoch's members, once."""
+        """Receive the genesis and the first epoch's members."""
         del genesis, membership
 
     def take_block(self, block: AuditedBlock) -> None:
-        """Take the next block."""
+        """Receive the next block."""
         del block
 
     def close_height(self, closed: ClosedHeight) -> None:
-        """Take the end of a height."""
+        """Receive the end of a height."""
         del closed
 
     def enter_epoch(self, tenure: Tenure) -> None:
-        """Take the members from here on: the height that ended last was a change's (specs/epochs.md, Y8)."""
+        """Receive the new epoch's members, after a reconfiguration's height (specs/epochs.md, Y8)."""
         del tenure
 
 
 class Divisible(Listener, Protocol):
-    """A listener whose work can be done by the stretch, and joined in the order of the log."""
+    """A listener that can process ranges of the log separately and merge the results in log order."""
 
     def part(self) -> Divisible:
-        """Return what listens to another stretch, and travels between processes."""
+        """Return a new, picklable listener for another range."""
         ...
 
     def join(self, part: Any) -> None:  # noqa: ANN401 - what its own ``part`` returned
-        """Take what a part heard of the next stretch."""
+        """Merge the listener of the next range."""
         ...
 
 
 class Together(Listener):
-    """Several listeners as one."""
+    """A listener that forwards every call to several listeners."""
 
     def __init__(self, listeners: Sequence[Listener]) -> None:
         self._listeners = listeners
 
     def founded(self, genesis: Genesis, membership: Membership) -> None:
-        """Tell each."""
-        for one in self._listeners:
-            one.founded(genesis, membership)
+        """Forward the genesis to each listener."""
+        for listener in self._listeners:
+            listener.founded(genesis, membership)
 
     def take_block(self, block: AuditedBlock) -> None:
-        """Tell each."""
-        for one in self._listeners:
-            one.take_block(block)
+        """Forward a block to each listener."""
+        for listener in self._listeners:
+            listener.take_block(block)
 
     def close_height(self, closed: ClosedHeight) -> None:
-        """Tell each."""
-        for one in self._listeners:
-            one.close_height(closed)
+        """Forward a height to each listener."""
+        for listener in self._listeners:
+            listener.close_height(closed)
 
     def enter_epoch(self, tenure: Tenure) -> None:
-        """Tell each."""
-        for one in self._listeners:
-            one.enter_epoch(tenure)
+        """Forward an epoch to each listener."""
+        for listener in self._listeners:
+            listener.enter_epoch(tenure)
 
     def part(self) -> Together:
-        """Return a part of each."""
-        return Together([cast("Divisible", one).part() for one in self._listeners])
+        """Return a group of new listeners for another range."""
+        return Together([cast("Divisible", listener).part() for listener in self._listeners])
 
     def join(self, part: Together) -> None:
-        """Give each its own part."""
-        for one, heard in zip(self._listeners, part._listeners, strict=True):
-            cast("Divisible", one).join(heard)
+        """Merge each listener's results for the next range."""
+        for listener, result in zip(self._listeners, part._listeners, strict=True):
+            cast("Divisible", listener).join(result)
 
 
 class Since(Listener):
-    """Counts what a log has gained since it had ``size`` leaves: entries by author, and heights."""
+    """A listener that counts the heights, and the entries by author, added since the log had ``size`` leaves."""
 
     def __init__(self, size: int) -> None:
         self.size = size
@@ -118,7 +116,7 @@ class Since(Listener):
         self.heights = 0
 
     def take_block(self, block: AuditedBlock) -> None:
-        """Count a block. A checkpoint ends at a height, so no block lies on both sides of it."""
+        """Count a block's entries. No block straddles a checkpoint."""
         if block.first_index >= self.size:
             self.entries[block.header.author] += len(block.entries)
 
@@ -127,11 +125,11 @@ class Since(Listener):
         self.heights += closed.size > self.size
 
     def part(self) -> Since:
-        """Return what counts in another stretch of the same log."""
+        """Return a new counter for another range."""
         return Since(self.size)
 
     def join(self, part: Since) -> None:
-        """Add what a part counted."""
+        """Add the counts of the next range."""
         self.entries += part.entries
         self.heights += part.heights
 

@@ -1,4 +1,4 @@
-"""Final by checkpoint: the published note against the leaves, the log's own members, and the policy (L10)."""
+"""Audit the published checkpoint against the leaves, the log's own validators and the trust policy (L10)."""
 
 from __future__ import annotations
 
@@ -16,10 +16,9 @@ from glasslog.policy import Policy, make_policy
 
 
 class PublishedCheckpoint(Listener):
-    """The published checkpoint of a replica; ``policy`` is the auditor's, or None.
+    """An audit listener that checks a copy's published checkpoint. ``policy`` is the auditor's, or None.
 
-    ``tenures`` are the log's epochs as they are supposed before it is read: the validators of one of them signed. None:
-    whose they are cannot be told.
+    ``tenures`` are the log's epochs as estimated before the scan, or None if they cannot be determined.
     """
 
     def __init__(
@@ -50,20 +49,22 @@ class PublishedCheckpoint(Listener):
         self._findings.add(rule, "checkpoint", fact, leaf, shows)
 
     def founded(self, genesis: Genesis, membership: Membership) -> None:
-        """Check the note's signatures, now that the log's members are known."""
+        """Verify the checkpoint's signatures, now that the log's members are known."""
         if self._note is None or self.checkpoint is None:
             return
         if self.checkpoint.origin != genesis.origin:
-            fact = f"it is of {self.checkpoint.origin}, the log founded here is {genesis.origin}"
+            fact = f"it is for {self.checkpoint.origin}, but this log is {genesis.origin}"
             self._add("AUDIT-13", fact, Shows.MISSING)
         own, epoch = self._find_signing(genesis, membership)
         if own is not None:
             self._judge_lines(own, "AUDIT-15", Shows.MISSING)
         if self._policy is not None:
-            strangers = None if own is None or self._findings.count else self._name_strangers(genesis, own, epoch)
-            self._counts = self._judge_lines(self._policy, "AUDIT-16", Shows.UNCONFIRMED, strangers)
-            if not self._counts:  # who signed is the policy's to say, not the log's own
-                known = self._find_false(self._policy) is None
+            explanation = (
+                None if own is None or self._findings.count else self._describe_unknown_signers(genesis, own, epoch)
+            )
+            self._counts = self._judge_lines(self._policy, "AUDIT-16", Shows.UNCONFIRMED, explanation)
+            if not self._counts:  # the trust policy, not the log, decides who signed
+                known = self._find_invalid_signature(self._policy) is None
                 self._report.finalized_by = read_finalizers(self._note, self._policy.bft()) if known else ()
                 self._report.cosigned = None
             if own is not None and self._policy.bft().keys != own.bft().keys:
@@ -73,9 +74,9 @@ class PublishedCheckpoint(Listener):
             self._compare(0, self._tree.edge.root())
 
     def _find_signing(self, genesis: Genesis, founded: Membership) -> tuple[Policy | None, int]:
-        """Return the policy that the members make who sign this size, and their epoch; None where it cannot be told.
+        """Return the policy and epoch of the validators who sign this size; the policy is None if they are unknown.
 
-        Where an epoch ends, the validators of either sign: it is that of whom the lines are.
+        At an epoch boundary both sets sign, so the one that matches more signature lines is chosen.
         """
         assert self._note is not None
         assert self.checkpoint is not None
@@ -84,10 +85,12 @@ class PublishedCheckpoint(Listener):
         signing = list_signing(self._tenures or (Tenure(founded),), self.checkpoint.size) or (Tenure(founded),)
         policies = [(make_policy(genesis.origin, genesis.network, tenure.members), tenure.epoch) for tenure in signing]
         ids = {(line.name, line.key_id) for line in self._note.lines}
-        return max(policies, key=lambda each: len(ids & {(key.name, key.key_id) for key in each[0].bft().keys}))
+        return max(
+            policies, key=lambda candidate: len(ids & {(key.name, key.key_id) for key in candidate[0].bft().keys})
+        )
 
-    def _name_strangers(self, genesis: Genesis, own: Policy, epoch: int) -> str | None:
-        """Say why the policy does not know who signed; None where it knows them all."""
+    def _describe_unknown_signers(self, genesis: Genesis, own: Policy, epoch: int) -> str | None:
+        """Explain why the trust policy does not know some signers, or return None if it knows all."""
         assert self._policy is not None
         for tenure in self._tenures or ():
             other = make_policy(genesis.origin, genesis.network, tenure.members)
@@ -95,7 +98,7 @@ class PublishedCheckpoint(Listener):
                 self._report.outdated = tenure.epoch < epoch
                 return f"validators of epoch {epoch} signed it, and the policy is that of epoch {tenure.epoch}"
         keys = "that this log was founded with" if epoch == 1 else f"of epoch {epoch}"
-        return _name_strangers(own, self._policy, keys)
+        return _describe_unknown_signers(own, self._policy, keys)
 
     def close_height(self, closed: ClosedHeight) -> None:
         """Compare the root at the checkpoint's size."""
@@ -105,14 +108,14 @@ class PublishedCheckpoint(Listener):
                 self._judge_times(closed.ending.time)
 
     def _judge_times(self, sealed: int) -> None:
-        """Say who dated a signature before the time of the last height that it signs, which L9 forbids."""
-        early = [one.name for one in self._report.finalized_by if one.time * 1_000 < sealed]
+        """Report validators whose cosignature is dated before the last height that it covers, which L9 forbids."""
+        early = [signer.name for signer in self._report.finalized_by if signer.time * 1_000 < sealed]
         if early:
             fact = "dated the checkpoint's signature before the last height that it signs: rely on neither time"
             self._report.notices.append(f"{', '.join(early)} {fact}")
 
     def finish(self, size: int) -> None:
-        """Say whether the checkpoint confirmed anything, once all leaves are in."""
+        """Record, after the last leaf, whether the checkpoint confirms the log."""
         if self._note is None or self.checkpoint is None:
             return
         stated = self.checkpoint.size
@@ -120,7 +123,7 @@ class PublishedCheckpoint(Listener):
             if stated > size:
                 self._add("AUDIT-14", f"it is of size {stated}, the log ends at {size}", Shows.MISSING)
             elif stated == size and self._tree.edge.root() != self.checkpoint.root:
-                self._compare(0, self._tree.edge.root())  # its last height is not closed, and is another
+                self._compare(0, self._tree.edge.root())  # its last height is incomplete and differs
             else:
                 self._add("AUDIT-14", f"it is of size {stated}, which is the end of no height")
         self._report.policy_confirms = self._counts and self._reached and not self._findings.count
@@ -136,18 +139,18 @@ class PublishedCheckpoint(Listener):
         self._report.published, self._report.published_root = size, root
         self._report.published_height = height
 
-    def _judge_lines(self, policy: Policy, quorum_rule: str, shows: Shows, strangers: str | None = None) -> bool:
-        """Say whether the lines are those of a quorum; ``shows`` is what it comes to where they are too few.
+    def _judge_lines(self, policy: Policy, quorum_rule: str, shows: Shows, explanation: str | None = None) -> bool:
+        """Return whether a quorum signed the checkpoint, and add a finding of kind ``shows`` if too few did.
 
-        ``strangers`` says why lines are unknown, where that is known.
+        ``explanation`` replaces the finding's text if the reason for unknown signers is known.
         """
         assert self._note is not None
         try:
             policy.check(self._note, strict=True)
         except ProtocolError as error:
             is_counted = error.code.startswith("POLICY")
-            proved = self._find_false(policy)
-            fact = str(error) if strangers is None else strangers
+            proved = self._find_invalid_signature(policy)
+            fact = str(error) if explanation is None else explanation
             if proved is None:
                 self._add(quorum_rule if is_counted else "AUDIT-13", fact, shows if is_counted else Shows.UNCONFIRMED)
             else:
@@ -156,11 +159,11 @@ class PublishedCheckpoint(Listener):
         self._is_signed = True
         bft = policy.bft()
         self._report.finalized_by = signers = read_finalizers(self._note, bft)
-        self._report.cosigned = sorted(one.time for one in signers)[len(bft.members) - bft.quorum]
+        self._report.cosigned = sorted(signer.time for signer in signers)[len(bft.members) - bft.quorum]
         return True
 
-    def _find_false(self, policy: Policy) -> str | None:
-        """Return which signature by a known key does not hold, in words; None where none is false."""
+    def _find_invalid_signature(self, policy: Policy) -> str | None:
+        """Describe an invalid signature by a known key, or return None if there is none."""
         assert self._note is not None
         try:
             found = policy.evaluate(self._note)
@@ -170,13 +173,13 @@ class PublishedCheckpoint(Listener):
         return None
 
 
-def _name_strangers(own: Policy, policy: Policy, keys: str) -> str | None:
-    """Say which of a log's own validators a policy does not know, whose ``keys`` they are; None where it knows all."""
+def _describe_unknown_signers(own: Policy, policy: Policy, keys: str) -> str | None:
+    """Name the log's validators that the trust policy lacks, or return None. ``keys`` describes their epoch."""
     ours, theirs = own.bft(), policy.bft()
     if (ours.origin, ours.network) != (theirs.origin, theirs.network):
         return f"the policy is for {theirs.origin} on network {theirs.network}, not for {ours.origin} on {ours.network}"
     members = zip(ours.members, ours.cosigners, strict=True)
-    strangers = [member.name for member, keys in members if keys not in theirs.cosigners]
-    if len(strangers) == len(ours.members):
+    unknown = [member.name for member, keys in members if keys not in theirs.cosigners]
+    if len(unknown) == len(ours.members):
         return f"the policy knows none of the validators' keys {keys}"
-    return f"the policy does not know the keys of {', '.join(strangers)} that sign it" if strangers else None
+    return f"the policy does not know the keys of {', '.join(unknown)} that sign it" if unknown else None

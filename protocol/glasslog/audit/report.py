@@ -1,4 +1,4 @@
-"""What an audit says: findings, facts and figures, one verdict."""
+"""The audit's rules, findings and report, with its verdict."""
 
 from __future__ import annotations
 
@@ -16,16 +16,17 @@ from glasslog.dating import DATE_WITHIN_SECONDS, Date, Followers
 if TYPE_CHECKING:
     from glasslog.audit.epochs import AuditedEpoch
 
-NO_TRUTH = "No audit shows that a statement is true."
-_HISTORIES = {"AUDIT-22", "AUDIT-23"}  # broken by no replica alone, but by two beside one another
-_FORMATS = {"AUDIT-02", "AUDIT-04", "AUDIT-25"}  # of leaves that are no founding, entry or change known here
+NO_TRUTH = "No audit shows that an attestation is true."
+_HISTORIES = {"AUDIT-22", "AUDIT-23"}  # broken only by two copies together
+_FORMATS = {"AUDIT-02", "AUDIT-04", "AUDIT-25"}  # broken by leaves of an unknown format
 FINDINGS_MAX = 100  # one flipped byte makes few; a forged replica would make millions
 
 
 class Verdict(Enum):
-    """*intact*: all that was checked holds, and the policy confirms whose log it is. *unable*: cannot be said.
+    """An audit's verdict.
 
-    *broken* is said only of what the bytes at hand prove.
+    *intact*: all checks passed, and the trust policy confirms the log. *broken*: the data proves a fault. *unable*:
+    undetermined.
     """
 
     INTACT = "intact"
@@ -34,10 +35,10 @@ class Verdict(Enum):
 
 
 class Shows(Enum):
-    """What a finding shows.
+    """The kind of an audit finding.
 
-    *broken*: bytes at hand contradict a signature, one another or the log's rules. *missing*: something is not here,
-    was cut short or cannot be read. *unconfirmed*: it is whole, and the policy does not vouch for it.
+    *broken*: the data contradicts a signature, itself or the log's rules. *missing*: data is absent, truncated or
+    unreadable. *unconfirmed*: the data is complete, but the trust policy does not vouch for it.
     """
 
     BROKEN = "broken"
@@ -47,7 +48,7 @@ class Shows(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Finding:
-    """A rule that does not hold, and where: ``leaf`` is a log index, or None where it is about no one leaf."""
+    """A violated audit rule. ``leaf`` is the log index, or None if no single leaf is concerned."""
 
     rule: str
     where: str
@@ -64,21 +65,21 @@ class Finding:
         """Return the JSON object of a report."""
         rule = RULES[self.rule]
         value: dict[str, object] = {"rule": self.rule, "where": self.where, "leaf": self.leaf, "fact": self.fact}
-        said = {"shows": self.shows.value, "must_hold": rule.holds, "specified_by": rule.sources.split(", ")}
-        return value | said
+        details = {"shows": self.shows.value, "must_hold": rule.holds, "specified_by": rule.sources.split(", ")}
+        return value | details
 
 
 @dataclass(slots=True)
 class Findings:
-    """The first findings, and how many there were in all."""
+    """The first findings of an audit, and their total count."""
 
     kept: list[Finding] = field(default_factory=list[Finding])
     count: int = 0
-    # Of the others the first by rule and by what it shows: the verdict counts them too.
+    # Beyond the limit, the first finding of each rule and kind, so that the verdict covers them too.
     rest: dict[tuple[str, Shows], Finding] = field(default_factory=dict[tuple[str, Shows], Finding])
 
     def add(self, rule: str, where: str, fact: str, leaf: int | None = None, shows: Shows = Shows.BROKEN) -> None:
-        """Note that a rule does not hold."""
+        """Record a violated rule."""
         assert rule in RULES, "an audit cites the rules it lists"
         self.count += 1
         finding = Finding(rule, where, fact, leaf, shows)
@@ -88,28 +89,30 @@ class Findings:
             self.rest.setdefault((rule, shows), finding)
 
     def at_leaf(self, rule: str, index: int, fact: str, shows: Shows = Shows.BROKEN) -> None:
-        """Note that a rule does not hold at one leaf."""
+        """Record a rule that is violated at one leaf."""
         self.add(rule, f"leaf {index}", fact, index, shows)
 
     def excuse(self, follows: Callable[[Finding], bool]) -> None:
-        """Take back that findings show more than that something is missing, where they follow from that."""
+        """Downgrade the *broken* findings for which ``follows`` is true to *missing*."""
 
-        def weigh(one: Finding) -> Finding:
-            return replace(one, shows=Shows.MISSING) if one.shows is Shows.BROKEN and follows(one) else one
+        def weigh(finding: Finding) -> Finding:
+            return (
+                replace(finding, shows=Shows.MISSING) if finding.shows is Shows.BROKEN and follows(finding) else finding
+            )
 
-        self.kept = [weigh(one) for one in self.kept]
-        self.rest = {key: weigh(one) for key, one in self.rest.items()}
+        self.kept = [weigh(finding) for finding in self.kept]
+        self.rest = {key: weigh(finding) for key, finding in self.rest.items()}
 
     @property
     def gravest(self) -> Finding | None:
-        """The first finding that weighs most: for what it shows is the verdict, and the cause that is named."""
+        """The first finding of the most severe kind, which determines the verdict and its stated cause."""
         found = [*self.kept, *self.rest.values()]
-        return next((one for shows in Shows for one in found if one.shows is shows), None)
+        return next((finding for shows in Shows for finding in found if finding.shows is shows), None)
 
 
 @dataclass(frozen=True, slots=True)
 class ClockFinding:
-    """A finding about clocks, which breaks nothing (O6): CLOCK-nn, whose or of what, and the leaf if there is one."""
+    """A notice about clocks, which is not a fault (O6): its CLOCK-nn code, its subject and its leaf, if any."""
 
     code: str
     where: str
@@ -124,7 +127,7 @@ class ClockFinding:
 
 @dataclass(frozen=True, slots=True)
 class Conviction:
-    """Evidence that was entered into the log at ``index``, and holds: ``fault`` is a name of A14."""
+    """Valid evidence of equivocation, logged at ``index``; ``fault`` is one of the names of A14."""
 
     index: int
     accused: str
@@ -133,12 +136,12 @@ class Conviction:
 
 @dataclass(slots=True)
 class Report:
-    """The outcome of an audit. ``published`` and ``certified`` are sizes: what is final by either, 0 for nothing.
+    """The result of an audit.
 
-    ``sealed`` is the time of the last height, in milliseconds; ``cosigned`` that of the published checkpoint, in
-    seconds: an honest validator had signed it by then. ``hole`` is the first leaf that is missing, where that was found
-    by those behind it. ``epochs`` are those after the first one. ``outdated``: the policy is of an earlier epoch than
-    the checkpoint; ``renewal`` is the command that follows the log, as whoever asks would type it.
+    ``published`` and ``certified`` are the sizes finalized by checkpoint and by certificate, or 0. ``sealed`` is the
+    last height's time in milliseconds. ``cosigned`` is a time, in seconds, by which an honest validator had signed the
+    published checkpoint. ``hole`` is the first leaf of a gap. ``epochs`` omits the first epoch. ``outdated`` is True if
+    the trust policy is of an earlier epoch than the checkpoint; ``renewal`` is the command that updates it.
     """
 
     label: str
@@ -171,17 +174,17 @@ class Report:
     convicted: list[Conviction] = field(default_factory=list[Conviction])
     epochs: list[AuditedEpoch] = field(default_factory=list["AuditedEpoch"])
     outdated: bool = False
-    renewal: str = "glasslog trust update POLICY LOG"
+    renewal: str = "glasslog log policy update POLICY LOG"
 
     @property
     def is_confirmed(self) -> bool:
-        """Whether the policy's validators stand behind this log, and nothing is wrong with it."""
+        """Whether the trust policy's validators signed this log and the audit has no findings."""
         return self.policy_confirms and not self.findings.count
 
     def date(self, leaf: int, time: int) -> Date:
-        """Return the date of a leaf in a height whose seal has this time, in milliseconds (O4).
+        """Return the date of a leaf whose height has this time, in milliseconds (O4).
 
-        Its lower bound is the word of validators, so it takes a policy that knows them, and a height that is final.
+        The date is bounded only if the trust policy confirms the validators and the height is final.
         """
         is_final = self.is_confirmed and leaf < max(self.published, self.certified)
         return Date(time, is_final and self.followers.is_bounded(leaf))
@@ -200,107 +203,111 @@ class Report:
 
     @property
     def culprits(self) -> list[Culprit]:
-        """Whose keys stand under two statements that no honest key makes both, each offence once, by name."""
+        """The members that signed conflicting messages, sorted by name, with each offence once."""
         return collect_culprits(self.comparisons)
 
     @property
     def undecided(self) -> list[Comparison]:
-        """The comparisons that came to nothing."""
+        """The comparisons without a verdict."""
         return [comparison for comparison in self.comparisons if comparison.undecided and not comparison.contradicts]
 
     @property
     def shows(self) -> Shows | None:
-        """What the findings come to, by the gravest; None where there are none."""
+        """The most severe kind among the findings, or None if there are none."""
         gravest = self.findings.gravest
         return None if gravest is None else gravest.shows
 
     @property
     def is_partial(self) -> bool:
-        """Whether some of this replica is missing or cannot be read: what it does not say, it may have said."""
+        """Whether part of the copy is missing or unreadable, so that the absence of an entry proves nothing."""
         return self.shows is Shows.MISSING
 
     @property
     def is_whole(self) -> bool:
-        """Whether all is here and agrees with itself, whoever vouches for it."""
+        """Whether the copy is complete and self-consistent, confirmed or not."""
         return self.shows in (None, Shows.UNCONFIRMED)
 
     @property
     def verdict(self) -> Verdict:
-        """Intact only where a policy confirms the origin: anyone can make up a log that is consistent in itself."""
+        """The verdict. *intact* needs a trust policy, because anyone can forge a self-consistent log."""
         if self.shows is not None:
             return Verdict.BROKEN if self.shows is Shows.BROKEN else Verdict.UNABLE
         return Verdict.INTACT if self.policy_confirms and not self.undecided else Verdict.UNABLE
 
     @property
     def is_split(self) -> bool:
-        """Whether all that is found is that another history was finalized too: nothing is wrong with this replica."""
+        """Whether the only proven fault is a fork: this copy is valid, but so is a conflicting one."""
         proved = {finding.rule for finding in self.findings.kept if finding.shows is Shows.BROKEN}
         return bool(proved) and proved <= _HISTORIES
 
     @property
     def status(self) -> int:
-        """Exit status: 0 intact, 1 broken, 2 not read whole, 3 whole, but origin or comparison is not confirmed."""
+        """The exit status: 0 intact, 1 broken, 2 incomplete, 3 complete but unconfirmed or undecided."""
         return 2 if self.is_partial else {Verdict.INTACT: 0, Verdict.BROKEN: 1, Verdict.UNABLE: 3}[self.verdict]
 
     @property
     def sentence(self) -> str:
-        """What this audit shows, and what it does not, in words."""
-        names = ", ".join(f"{each.name} ({each.jurisdiction})" for each in self.finalized_by)
+        """The verdict and its limits, as text."""
+        names = ", ".join(f"{signer.name} ({signer.jurisdiction})" for signer in self.finalized_by)
         match self.verdict:
             case Verdict.INTACT:
                 shown = f"The log {self.origin} up to size {self.published} is what {names} finalized, leaf by leaf."
             case Verdict.BROKEN if self.is_split:
-                shown = (
-                    f"Two histories of {self.origin} were finalized: rely on neither until it is known which stands."
-                )
+                shown = f"The log {self.origin} has forked: validators finalized two versions. Rely on neither for now."
             case Verdict.BROKEN:
-                shown = "This replica is not what its authors and validators signed: do not rely on it."
+                shown = "This copy is not what its authors and validators signed: do not rely on it."
             case Verdict.UNABLE if self.is_partial:
-                shown = f"This copy cannot be read whole: {self._cause}. That does not show that anybody altered it."
+                shown = (
+                    f"This copy cannot be read completely: {self._cause}. That does not show that anybody altered it."
+                )
             case Verdict.UNABLE if self.shows is Shows.UNCONFIRMED:
-                shown = f"This copy is whole. Whose log it is cannot be said: {self._cause}."
+                shown = f"This copy is complete, but the trust policy does not confirm it: {self._cause}."
             case Verdict.UNABLE if self.policy_confirms:
-                shown = f"The log {self.origin} agrees with itself. Whether it is the only one cannot be said here."
+                shown = f"The log {self.origin} is self-consistent, but the check for a split view was inconclusive."
             case Verdict.UNABLE:
-                shown = "This replica agrees with itself. Without a policy that confirms it, anybody may have made it."
+                shown = (
+                    "This copy is self-consistent. Without a trust policy that confirms it, anybody may have made it."
+                )
         return f"{shown} {NO_TRUTH}"
 
     @property
     def _cause(self) -> str:
         gravest = self.findings.gravest
-        assert gravest is not None, "asked for where there is one"
+        assert gravest is not None, "only called if there is a finding"
         if self.is_partial and self.hole is not None:
-            return f"leaf {self.hole} is not here"  # from which the others follow
+            return f"leaf {self.hole} is missing"  # the cause of the other findings
         return f"{gravest.where}: {gravest.fact}"
 
     @property
     def next_step(self) -> str | None:
-        """What to do next, in words; None where the log is intact."""
+        """Advice for the user, or None if the log is intact."""
         match self.verdict:
             case Verdict.INTACT:
                 return None
             case Verdict.BROKEN if self.is_split:
-                return "repeat this with --evidence-out evidence, and show the log's members what that folder has then"
+                return "repeat this with --evidence-out evidence, and send that folder to the log's members"
             case Verdict.BROKEN:
-                return "keep this copy as it is, ask another institute for its own, and compare the two with --against"
+                return "keep this copy unchanged, ask another member for its copy, and compare the two with --against"
             case Verdict.UNABLE if self.is_partial:
-                if self.hole is None and any(one.rule in _FORMATS for one in self.findings.kept):
-                    return "see that this is the log you mean, and that your glasslog is the newest"
-                return "repeat this; if the same is missing, ask another institute or mirror for its copy"
+                if self.hole is None and any(finding.rule in _FORMATS for finding in self.findings.kept):
+                    return "check that this is the right log, and that your glasslog is up to date"
+                return "repeat this; if the same data is missing, ask another member or mirror for its copy"
             case Verdict.UNABLE:
                 return self._confirming_step
 
     @property
     def _confirming_step(self) -> str:
         if self.outdated:
-            return f"follow the log to its newest policy, and repeat this with that: {self.renewal}"
+            return f"update the trust policy, and repeat this: {self.renewal}"
         if self.shows is Shows.UNCONFIRMED:
-            return "ask an institute of this log for its newest policy, or for that of the copy's time, and repeat this"
+            return (
+                "ask a member of this log for its newest trust policy, or the one of the copy's time, and repeat this"
+            )
         if self.policy_confirms:
-            return "compare with a whole copy that goes as far as the largest checkpoint here"
+            return "compare with a complete copy that reaches the largest of these checkpoints"
         if self.published_root is None:
             return "repeat this when the log has published a checkpoint"
-        return "ask any institute of the log for its policy, and repeat this with --policy"
+        return "ask any member of the log for its trust policy, and repeat this with --policy"
 
     def to_value(self) -> dict[str, object]:
         """Return the report as a JSON object."""
@@ -328,7 +335,8 @@ class Report:
             "certified_height": self.certified_height,
             "certificates": self.certificates,
             "finalized_by": [
-                {"name": each.name, "jurisdiction": each.jurisdiction, "time": each.time} for each in self.finalized_by
+                {"name": signer.name, "jurisdiction": signer.jurisdiction, "time": signer.time}
+                for signer in self.finalized_by
             ],
             "origin_confirmed": self.policy_confirms,
             "findings": [finding.to_value() for finding in self.findings.kept],

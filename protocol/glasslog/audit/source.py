@@ -1,6 +1,6 @@
-"""What an audit reads: one moment of one replica, whatever it is kept in.
+"""The interface through which an audit reads a snapshot of a log, however it is stored.
 
-A source is not trusted. It may raise what it likes when it cannot be read; what it does return is judged.
+A source is untrusted. It may raise anything if it cannot be read, and everything that it returns is verified.
 """
 
 from __future__ import annotations
@@ -26,20 +26,20 @@ class LeafRun:
 
 
 class Source(Protocol):
-    """One moment of a replica. Everything that returns None is about something the replica does not have."""
+    """A snapshot of a copy of the log. Methods return None for data that the copy lacks."""
 
     @property
     def label(self) -> str:
-        """What to call it in a report: a path or an address."""
+        """The copy's name in reports: a path or an address."""
         ...
 
     @property
     def size(self) -> int:
-        """Number of leaves it says it holds."""
+        """The number of leaves that the copy claims to have."""
         ...
 
     def checkpoint(self) -> bytes | None:
-        """Return the published signed note."""
+        """Return the published signed checkpoint."""
         ...
 
     def runs(self, start: int = 0) -> Iterator[LeafRun]:
@@ -54,16 +54,16 @@ class Source(Protocol):
         ...
 
     def approved(self, epoch: int) -> bytes | None:
-        """Return the change that ended an epoch with its approvals (``change.decision``), where they are kept."""
+        """Return the encoded reconfiguration that ended an epoch, with its approvals, if it is stored."""
         ...
 
     def archive(self) -> Archive | None:
-        """Return what a node's own replica has besides the log; None where there is only the log."""
+        """Return the node's consensus archive, or None if the copy has only the log."""
         ...
 
 
 class Archive(Protocol):
-    """How a node's replica came to be final: kept by nodes, and not part of the log."""
+    """A node's consensus records, which are not part of the log."""
 
     def proposal(self, height: int) -> tuple[bytes, bytes] | None:
         """Return digest and canonical bytes of a height's proposal."""
@@ -74,7 +74,7 @@ class Archive(Protocol):
         ...
 
     def tips(self) -> Mapping[str, Tip]:
-        """Return where every author's chain ends."""
+        """Return the tip of every author's chain."""
         ...
 
     def evidence(self) -> Sequence[bytes]:
@@ -83,7 +83,7 @@ class Archive(Protocol):
 
 
 def read_founding(source: Source) -> tuple[bytes, ...]:
-    """Return the genesis and membership leaves that a log begins with, as far as they can be told apart."""
+    """Return the genesis and membership leaves at the start of a log, as far as they are readable."""
     found: list[bytes] = []
     for run in source.runs():
         try:
@@ -98,10 +98,9 @@ def read_founding(source: Source) -> tuple[bytes, ...]:
 
 
 def suppose_tenures(source: Source) -> Tenures | None:
-    """Return the epochs of a log as a few of its leaves have them, and nothing while it is in its first one.
+    """Return a log's epochs from a few unverified leaves, for use before the scan that verifies them.
 
-    They are for whoever has to know of them before the leaves are read, which then show whether they hold. None: the
-    log is past its first epoch, and it cannot be told who its members are.
+    The result is empty for a log in its first epoch, and None if a reconfigured log's members cannot be determined.
     """
 
     def next_ending(index: int) -> tuple[int, HeightEnd] | None:
@@ -123,7 +122,7 @@ def suppose_tenures(source: Source) -> Tenures | None:
         if len(tail) < 2 or not is_changed(tail[-2], tail[-1]):
             return ()
     except ProtocolError:
-        return ()  # as those who read it find out
+        return ()  # the scan reports the error
     try:
         return find_tenures(lambda: read_genesis(read_founding(source))[1], source.size, next_ending, leaf)
     except (ProtocolError, IndexError):
@@ -131,7 +130,7 @@ def suppose_tenures(source: Source) -> Tenures | None:
 
 
 def runs_from(source: Source, start: int) -> Iterator[LeafRun]:
-    """Yield the leaves from ``start`` on. Those before it in the first run have been told apart already."""
+    """Yield the leaves from ``start`` on, trimming the first run."""
     runs = source.runs(start)
     first = next(runs, None)
     if first is not None:
@@ -140,7 +139,7 @@ def runs_from(source: Source, start: int) -> Iterator[LeafRun]:
 
 
 def _drop(run: LeafRun, count: int) -> LeafRun:
-    """Return a run without its first leaves, whose lengths alone are looked at."""
+    """Return a run without its first ``count`` leaves."""
     at = 0
     for _ in range(count):
         at += 2 + int.from_bytes(run.bundle[at : at + 2], "big")

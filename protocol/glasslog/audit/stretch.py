@@ -1,10 +1,9 @@
-"""Stretches of a log that somebody else has walked: another process, another machine, or this auditor an hour ago.
+"""Audit ranges of a log independently, in parallel workers or in an earlier run, and serialise the results.
 
-An audit goes from leaf to leaf, and what it says of a leaf depends on where it stands: height, tree, authors' chains.
-Whoever walks a stretch in the middle supposes a standing, from the leaf before it and the stored tiles, and notes which
-blocks authors went on with. ``engine`` takes a stretch over only when it has come to that very standing and every chain
-joins; everything else, and every stretch in which anything was wrong, it walks itself. So an audit says the same
-however many have worked on it, and only ``walk`` judges.
+The audit of a leaf depends on the state before it: height, tree and authors' tips. A worker assumes a start state from
+the preceding leaf and the stored tiles, and records the tips that it assumed. ``engine`` adopts a range only if it has
+reached exactly that state, and scans every other range, including any with a finding, itself. So the report is the same
+however many workers took part.
 """
 
 from __future__ import annotations
@@ -34,16 +33,15 @@ from glasslog.membership import Membership, read_genesis
 from glasslog.merkle import HASH_BYTES, hash_leaves
 from glasslog.tiles import TILE_WIDTH, Edge, join_entries, split_entries, tile_width
 
-_read_genesis = lru_cache(1)(read_genesis)  # the same for every stretch of a log
+_read_genesis = lru_cache(1)(read_genesis)  # the same for every range of a log
 
 
 @dataclass(frozen=True, slots=True)
 class Errand:
-    """What whoever walks a stretch has to know besides the log.
+    """The inputs that a worker needs, besides the log, to audit a range.
 
-    ``founding`` are the log's first leaves, ``marked`` is the checkpoint's size, at which a root is asked for. A part
-    of ``listener`` hears of every stretch. ``tenures`` are the log's epochs as they are supposed, none while it is in
-    its first one.
+    ``founding`` are the genesis and membership leaves. ``marked`` is the checkpoint's size, at which the root is
+    needed. ``listener`` is split for each range. ``tenures`` are the log's estimated epochs, empty in the first epoch.
     """
 
     founding: tuple[bytes, ...]
@@ -54,11 +52,11 @@ class Errand:
 
 @dataclass(frozen=True, slots=True)
 class Stretch:
-    """Whole heights that were walked from a supposed standing, with nothing found against them.
+    """The result of auditing complete heights from an assumed start state, without any finding.
 
-    ``supposed`` are the tips that authors' chains have to have before it, ``tips`` those that they have after it.
-    ``marked`` is the height that ended at the size asked for, if one did. ``tenures`` are the epochs that began on the
-    way. ``heights`` are for a ``Descent``, which stands at ``tip`` behind a stretch that begins with the log.
+    ``supposed`` are the authors' tips assumed at the start, and ``tips`` those at the end. ``marked`` is the height
+    that ends at the checkpoint's size, if it is in the range. ``tenures`` are the epochs that began in the range.
+    ``heights`` are for a ``ProposalChain``; ``tip`` is its position after a range that starts at the genesis.
     """
 
     start: Reached
@@ -70,7 +68,7 @@ class Stretch:
     evidence: tuple[tuple[int, bytes], ...] = ()
     evidence_left: int = 0
     certificates: int = 0
-    certified: tuple[int, int] = (0, 0)  # size and height of the last that a finalize certificate is of
+    certified: tuple[int, int] = (0, 0)  # size and height of the last height with a finalize certificate
     marked: ClosedHeight | None = None
     clocks: ClockReader = field(default_factory=ClockReader)
     part: Listener | None = None
@@ -82,7 +80,7 @@ class Stretch:
 def sum_up(
     start: Reached, end: Reached, walk: Walk, report: Report, clocks: ClockReader, marked: ClosedHeight | None = None
 ) -> Stretch:
-    """Return what a walk from one standing to another has come to, with nothing found against it."""
+    """Return the result of a scan from ``start`` to ``end`` that had no findings."""
     return Stretch(
         start, end, dict(walk.supposed), dict(walk.frontier), walk.blocks, walk.entries, tuple(walk.evidence),
         walk.evidence_left, report.certificates, (report.certified, report.certified_height), marked, clocks,
@@ -91,20 +89,20 @@ def sum_up(
 
 
 class Ahead(Protocol):
-    """Whoever walks ahead of an audit."""
+    """A supplier of pre-audited ranges, such as a pool of workers or a saved audit."""
 
     def stretches(self, errand: Errand) -> Iterator[tuple[int, Stretch | None]]:
-        """Set out, and yield how far to go next, as a log size, and the stretch until there or None; in order."""
+        """Start the work, and yield in order each range's end size with its result, or None if it has none."""
         ...
 
-    def keep(self, walked: Stretch) -> None:
-        """Take all that is behind the audit as one stretch, for another time: nothing was found against it."""
+    def keep(self, result: Stretch) -> None:
+        """Save the audited prefix of the log, which had no findings, for a later audit."""
         ...
 
 
 @dataclass(slots=True)
-class _Mark(Listener):
-    """Remembers the height that ends at one size."""
+class _HeightAtSize(Listener):
+    """A listener that remembers the height that ends at a given size."""
 
     size: int
     closed: ClosedHeight | None = None
@@ -115,35 +113,35 @@ class _Mark(Listener):
 
 
 def list_marks(tenures: Tenures) -> tuple[bytes, ...]:
-    """Return what the seals of these epochs are found by: most runs are blocks, and stay in one piece."""
+    """Return the epochs' membership hashes, by which height-end leaves are found without splitting every run."""
     return tuple([tenure.members.membership_hash for tenure in tenures])
 
 
 def runs_until(source: Source, start: int, last: int, marks: Sequence[bytes]) -> Iterator[LeafRun]:
     """Yield the leaves from ``start`` to the end of the first height that ends at size ``last`` or above.
 
-    ``marks`` are those of the log's epochs.
+    ``marks`` are the membership hashes of the log's epochs.
     """
-    held: LeafRun | None = None
+    previous: LeafRun | None = None
     for run in runs_from(source, start):
-        if held is not None:
-            cut = _cut(held, last, marks) if run.first_index >= last else None
-            yield cut or held
+        if previous is not None:
+            cut = _cut(previous, last, marks) if run.first_index >= last else None
+            yield cut or previous
             if cut is not None:
                 return
-        held = run
-    if held is not None:
-        yield _cut(held, last, marks) or held
+        previous = run
+    if previous is not None:
+        yield _cut(previous, last, marks) or previous
 
 
 def _cut(run: LeafRun, last: int, marks: Sequence[bytes]) -> LeafRun | None:
-    """Return a run up to the first seal that ends a height at ``last`` or above; None where there is none in it."""
+    """Return a run up to its first height-end leaf at size ``last`` or above, or None if it has none."""
     if not any(mark in run.bundle for mark in marks):
         return None
     try:
         leaves = split_entries(run.bundle)
     except ProtocolError:
-        return None  # for the walk to say
+        return None  # the scan reports it
     for place, leaf in enumerate(leaves, 1):
         if leaf[:2] == ENDING_START and run.first_index + place >= last:
             return run if place == len(leaves) else LeafRun(run.first_index, join_entries(leaves[:place]))
@@ -151,17 +149,17 @@ def _cut(run: LeafRun, last: int, marks: Sequence[bytes]) -> LeafRun | None:
 
 
 def walk_stretch(source: Source, errand: Errand, first: int, last: int) -> Stretch | None:
-    """Walk from the first height that ends at ``first`` or above to the first that ends at ``last`` or above.
+    """Audit from the first height end at or after size ``first`` to the first at or after size ``last``.
 
-    Returns None wherever anything is not as it should be: the audit itself says what.
+    Return None on any problem, which the main audit then finds and reports.
     """
     try:
         genesis, founded = _read_genesis(errand.founding)
         tenures = errand.tenures or (Tenure(founded),)
-        start = _suppose(source, errand, range(first, last), tenures)
+        start = _assume_state(source, errand, range(first, last), tenures)
         if start is None:
             return None
-        report, mark = Report(""), _Mark(errand.marked)
+        report, mark = Report(""), _HeightAtSize(errand.marked)
         tree = Tree(source, report.findings, start.edge)
         walk = Walk(tree, report.findings)
         known = tenures[: start.epoch]
@@ -171,43 +169,43 @@ def walk_stretch(source: Source, errand: Errand, first: int, last: int) -> Stret
         if finality is not None and start.final is not None:
             finality.resume(known, start.final)
             walk.subscribe(finality)
-        clocks = ClockReader([one.name for one in known[-1].members.validators])
+        clocks = ClockReader([validator.name for validator in known[-1].members.validators])
         heights = Heights() if start.edge.size < tenures[-1].begins else None
         part = None if errand.listener is None else errand.listener.part()
-        walk.subscribe(mark, clocks, *[each for each in (part, heights) if each is not None])
+        walk.subscribe(mark, clocks, *[listener for listener in (part, heights) if listener is not None])
         for run in runs_until(source, start.edge.size, last, list_marks(tenures)):
             walk.feed(run)
     except (ProtocolError, TrackLostError):
         return None
-    end = walk.stand(None if finality is None else finality.final)
+    end = walk.current_state(None if finality is None else finality.final)
     if report.findings.count or end is None or end.edge.size < last:
         return None
-    heard = () if heights is None else heights.heard
-    return replace(sum_up(start, end, walk, report, clocks, mark.closed), part=part, heights=heard)
+    events = () if heights is None else heights.events
+    return replace(sum_up(start, end, walk, report, clocks, mark.closed), part=part, heights=events)
 
 
-def is_of(source: Source, walked: Stretch) -> bool:
-    """Say whether a stretch kept earlier is the beginning of this log, by its first leaves and its stored tiles.
+def is_of(source: Source, result: Stretch) -> bool:
+    """Return whether a saved range is a usable prefix of this log, by its first leaves and its stored tiles.
 
-    Then an audit that comes with the same source takes it over. One without an archive knows less than one with it, and
-    one from before a log was first changed does not know on which height a change stands.
+    A range is unusable if it was audited with an archive and the source has none, or the reverse. It is also unusable
+    if it predates the log's first reconfiguration, because it lacks the proposal digests.
     """
     founding = read_founding(source)
     try:
         _, membership = _read_genesis(founding)
     except (ProtocolError, IndexError):
         return False
-    end, tenures = walked.end.edge, suppose_tenures(source)
-    if walked.tip is None and tenures and end.size < tenures[-1].begins:
+    end, tenures = result.end.edge, suppose_tenures(source)
+    if result.tip is None and tenures and end.size < tenures[-1].begins:
         return False
-    is_founded_alike = walked.start == _stand_founded(source, founding, membership)
+    is_founded_alike = result.start == _state_at_genesis(source, founding, membership)
     return is_founded_alike and end.size <= source.size and _read_edge(source, end.size) == end
 
 
-def _suppose(source: Source, errand: Errand, sizes: range, tenures: Tenures) -> Reached | None:
-    """Return the standing where a height first ends at one of these sizes, as leaves, tiles and archive have it."""
+def _assume_state(source: Source, errand: Errand, sizes: range, tenures: Tenures) -> Reached | None:
+    """Return the assumed audit state at the first height end in ``sizes``, from leaves, tiles and archive."""
     if sizes.start <= len(errand.founding):
-        return _stand_founded(source, errand.founding, tenures[0].members)
+        return _state_at_genesis(source, errand.founding, tenures[0].members)
     marks = list_marks(tenures)
     for run in source.runs(sizes.start - 1):
         if run.first_index >= sizes.stop:
@@ -216,20 +214,20 @@ def _suppose(source: Source, errand: Errand, sizes: range, tenures: Tenures) -> 
             continue
         for size, leaf in enumerate(split_entries(run.bundle), run.first_index + 1):
             if leaf[:2] == ENDING_START and size in sizes:
-                return _stand_at(source, leaf, size, tenure_at(tenures, size).epoch)
+                return _state_at(source, leaf, size, tenure_at(tenures, size).epoch)
     return None
 
 
-def _stand_founded(source: Source, founding: Sequence[bytes], membership: Membership) -> Reached:
+def _state_at_genesis(source: Source, founding: Sequence[bytes], membership: Membership) -> Reached:
     edge, _ = Edge.empty().extend(hash_leaves(founding))
     return Reached(0, None, edge, None if source.archive() is None else (0, membership.genesis_hash))
 
 
-def _stand_at(source: Source, leaf: bytes, size: int, epoch: int) -> Reached | None:
+def _state_at(source: Source, leaf: bytes, size: int, epoch: int) -> Reached | None:
     ending, edge, archive = decode_leaf(leaf), _read_edge(source, size), source.archive()
-    assert isinstance(ending, HeightEnd), "by its first bytes"
+    assert isinstance(ending, HeightEnd), "its first bytes say so"
     stored = None if archive is None else archive.proposal(ending.height)
-    view = ending.view if ending.epoch == epoch else 0  # views begin anew behind a change
+    view = ending.view if ending.epoch == epoch else 0  # views restart after a reconfiguration
     final = None if archive is None else (view, stored[0] if stored else b"")
     return None if edge is None else Reached(ending.height, ending, edge, final, epoch)
 
@@ -246,60 +244,62 @@ def _read_edge(source: Source, size: int) -> Edge | None:
     return Edge(size, tuple(partials))
 
 
-# --- as bytes, for another time: only for whoever wrote them ----------------------------------------
+# --- saving a range for a later audit; only the auditor that saved it may trust it ----------------
 
 SAVED_BYTES_MAX = 1 << 28
 
 
-def save_stretch(walked: Stretch) -> bytes:
-    """Return a stretch that begins where the log was founded, without what its listeners heard."""
-    assert not walked.supposed, "whoever walks from the beginning knows where authors' chains begin"
-    tips: list[Value] = [[name, tip.seq, tip.hash, tip.next_entry] for name, tip in sorted(walked.tips.items())]
-    evidence: list[Value] = [[index, leaf] for index, leaf in walked.evidence]
-    numbers: list[Value] = [walked.blocks, walked.entries, walked.evidence_left, walked.certificates, *walked.certified]
-    said: list[Value] = [
-        [index, one.author, one.statement, int(one.follows)]
-        for index, one in walked.clocks.said
-        if isinstance(one, Said)  # who votes, the epochs say
+def save_stretch(result: Stretch) -> bytes:
+    """Encode a range that starts at the genesis, without its listeners' results."""
+    assert not result.supposed, "a range from the genesis assumes no tips"
+    tips: list[Value] = [[name, tip.seq, tip.hash, tip.next_entry] for name, tip in sorted(result.tips.items())]
+    evidence: list[Value] = [[index, leaf] for index, leaf in result.evidence]
+    numbers: list[Value] = [result.blocks, result.entries, result.evidence_left, result.certificates, *result.certified]
+    declarations: list[Value] = [
+        [index, item.author, item.statement, int(item.follows)]
+        for index, item in result.clocks.declarations
+        if isinstance(item, Said)  # validator sets are restored from the epochs
     ]
-    leads: list[Value] = [[author, *lead] for author, lead in sorted(walked.clocks.leads.items())]
-    standings = _standing_value(walked.start), _standing_value(walked.end)
-    tenures: list[Value] = [[tenure.begins, *tenure.leaves] for tenure in walked.tenures]
-    tip: list[Value] = [*(walked.tip or ())]
-    return codec.encode([*standings, tips, evidence, numbers, said, leads, tenures, tip])
+    leads: list[Value] = [[author, *lead] for author, lead in sorted(result.clocks.leads.items())]
+    states = _state_value(result.start), _state_value(result.end)
+    tenures: list[Value] = [[tenure.begins, *tenure.leaves] for tenure in result.tenures]
+    tip: list[Value] = [*(result.tip or ())]
+    return codec.encode([*states, tips, evidence, numbers, declarations, leads, tenures, tip])
 
 
 def load_stretch(data: bytes) -> Stretch:
-    """Return the stretch in these bytes.
+    """Decode a saved range.
 
     Raises:
-        DecodeError: they are not what ``save_stretch`` returned.
+        DecodeError: The data is malformed.
     """
-    reader = ArrayReader.parse(data, "audit's standing", size_max=SAVED_BYTES_MAX)
-    start, end = _read_standing(reader.array("start")), _read_standing(reader.array("end"))
+    reader = ArrayReader.parse(data, "audit state", size_max=SAVED_BYTES_MAX)
+    start, end = _read_state(reader.array("start")), _read_state(reader.array("end"))
     tips = {
-        one.name("author"): Tip(one.uint("seq"), one.bytes("hash", exactly=32), one.uint("next entry"))
-        for one in _arrays(reader, "tips")
+        item.name("author"): Tip(item.uint("seq"), item.bytes("hash", exactly=32), item.uint("next entry"))
+        for item in _arrays(reader, "tips")
     }
-    evidence = tuple([(one.uint("index"), one.bytes("leaf")) for one in _arrays(reader, "evidence")])
+    evidence = tuple([(item.uint("index"), item.bytes("leaf")) for item in _arrays(reader, "evidence")])
     numbers = reader.array("numbers")
     blocks, entries, left, certificates, size, height = (numbers.uint("count") for _ in range(6))
     numbers.end()
     clocks = ClockReader()
-    for one in _arrays(reader, "said"):
-        index = one.uint("index")
-        clocks.said.append((index, Said(one.name("author"), one.bytes("statement"), one.uint("follows") == 1)))
-    for one in _arrays(reader, "leads"):
-        author = one.name("author")
-        clocks.leads[author] = Lead(one.uint("blocks"), one.uint("most"), one.uint("leaf"))
-    tenures = tuple([_read_saved_tenure(one) for one in _arrays(reader, "epochs")])
+    for item in _arrays(reader, "said"):
+        index = item.uint("index")
+        clocks.declarations.append(
+            (index, Said(item.name("author"), item.bytes("statement"), item.uint("follows") == 1))
+        )
+    for item in _arrays(reader, "leads"):
+        author = item.name("author")
+        clocks.leads[author] = Lead(item.uint("blocks"), item.uint("most"), item.uint("leaf"))
+    tenures = tuple([_read_saved_tenure(item) for item in _arrays(reader, "epochs")])
     stated = reader.array("tip")
     tip = (stated.uint("view"), stated.bytes("digest")) if stated.left else None
     stated.end()
     reader.end()
     for tenure in tenures:
         clocks.enter_epoch(tenure)
-    clocks.said.sort(key=lambda each: each[0])
+    clocks.declarations.sort(key=lambda declaration: declaration[0])
     end = replace(end, epoch=1 + len(tenures))
     found = (blocks, entries, evidence, left, certificates, (size, height))
     return Stretch(start, end, {}, tips, *found, end.closed, clocks, tenures=tenures, tip=tip)
@@ -308,7 +308,7 @@ def load_stretch(data: bytes) -> Stretch:
 def _read_saved_tenure(reader: ArrayReader) -> Tenure:
     begins, leaf = reader.uint("begins"), decode_leaf(reader.bytes("change"))
     if not isinstance(leaf, ChangeLeaf):
-        raise DecodeError("WIRE-01", "an epoch of an audit's standing begins with another leaf")
+        raise DecodeError("WIRE-01", "an epoch in the saved audit state does not begin with a reconfiguration")
     change = Change.decode(leaf.change)
     members = seat_members(change, [reader.bytes("member") for _ in range(reader.left)])
     return Tenure(members, begins, change)
@@ -318,22 +318,22 @@ def _arrays(reader: ArrayReader, name: str) -> Iterator[ArrayReader]:
     """Yield the arrays in an array, each to be read to its end."""
     items = reader.array(name)
     while items.left:
-        one = items.array(name)
-        yield one
-        one.end()
+        item = items.array(name)
+        yield item
+        item.end()
 
 
-def _standing_value(standing: Reached) -> Value:
-    ending = b"" if standing.ending is None else encode_leaf(standing.ending)
-    return [standing.height, ending, standing.edge.encode(), *(standing.final or ())]
+def _state_value(state: Reached) -> Value:
+    ending = b"" if state.ending is None else encode_leaf(state.ending)
+    return [state.height, ending, state.edge.encode(), *(state.final or ())]
 
 
-def _read_standing(reader: ArrayReader) -> Reached:
+def _read_state(reader: ArrayReader) -> Reached:
     height, leaf = reader.uint("height"), reader.bytes("seal")
     edge = Edge.decode(reader.bytes("edge"))
     final = (reader.uint("view"), reader.bytes("digest")) if reader.left else None
     reader.end()
     ending = decode_leaf(leaf) if leaf else None
     if not (ending is None or isinstance(ending, HeightEnd)):
-        raise DecodeError("WIRE-01", "the seal of an audit's standing is another leaf")
+        raise DecodeError("WIRE-01", "the saved audit state does not end with a height-end leaf")
     return Reached(height, ending, edge, final)

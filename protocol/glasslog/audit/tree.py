@@ -1,4 +1,4 @@
-"""The tree, made anew from the leaves, beside the tiles that the replica stores (specs/log.md, L3)."""
+"""Verify a copy's stored Merkle tiles, against its leaves (specs/log.md, L3) or a checkpoint (specs/mirror.md, P2)."""
 
 from __future__ import annotations
 
@@ -11,13 +11,13 @@ from glasslog.tiles import TILE_WIDTH, Edge, Tile, tile_path, tile_width
 
 
 class Tree:
-    """Grows by a height at a time, and compares every tile once, when it is full or the log has ended."""
+    """The Merkle tree rebuilt from the leaves, which compares each stored tile once it is full or the log ends."""
 
     def __init__(self, source: Source, findings: Findings, edge: Edge | None = None) -> None:
         self._source = source
         self._findings = findings
         self.edge = edge or Edge.empty()
-        self._differing = False  # above the lowest level, what follows from a reported difference is not news
+        self._differing = False  # after one difference, those in higher tiles are not reported
 
     def extend(self, leaf_hashes: bytes) -> None:
         """Append leaves and check the tiles that they complete."""
@@ -34,7 +34,7 @@ class Tree:
                 self._compare(Tile(level, size >> 8 * (level + 1), partial), width)
 
     def stored_leaf_hashes(self, start: int, end: int) -> bytes:
-        """Return what the stored tiles say the hashes of leaves ``start`` to ``end - 1`` are; empty if they do not."""
+        """Return the stored hashes of leaves ``start`` to ``end - 1``, or empty bytes if any is missing."""
         parts: list[bytes] = []
         for index in range(start // TILE_WIDTH, -(-end // TILE_WIDTH)):
             stored = self._source.tile(0, index, tile_width(self._source.size, 0, index))
@@ -52,7 +52,7 @@ class Tree:
         if stored == tile.hashes:
             return
         if stored is None and width < TILE_WIDTH and self.edge.size < self._source.size:
-            return  # leaves are missing, which is said; tiles as wide as what is left are kept by nobody
+            return  # the missing leaves are already reported, and no copy stores a tile of this width
         if stored is None:
             self._findings.add("AUDIT-12", path, "the tile is missing", shows=Shows.MISSING)
         elif len(stored) != len(tile.hashes):
@@ -69,8 +69,8 @@ class Tree:
         self._differing = True
 
 
-def differing(one: bytes, other: bytes) -> Iterator[int]:
-    """Yield the places at which two strings of hashes of the same length differ."""
-    for at in range(0, len(one), HASH_BYTES):
-        if one[at : at + HASH_BYTES] != other[at : at + HASH_BYTES]:
+def differing(stored: bytes, computed: bytes) -> Iterator[int]:
+    """Yield the indexes at which two equally long concatenations of hashes differ."""
+    for at in range(0, len(stored), HASH_BYTES):
+        if stored[at : at + HASH_BYTES] != computed[at : at + HASH_BYTES]:
             yield at // HASH_BYTES

@@ -1,9 +1,3 @@
-"""Tiles that are known to be of a checkpoint's tree before anything is done with them (specs/mirror.md, P2).
-
-The partial tiles of a size make its root; they are read first. Every full tile's root stands in the tile above it, and
-so, from the top down, each is checked by what has been checked. Nothing depends on who served them.
-"""
-
 from __future__ import annotations
 
 from collections.abc import Callable
@@ -16,17 +10,20 @@ from glasslog.merkle import HASH_BYTES
 from glasslog.tiles import TILE_WIDTH, Edge, tile_path, tile_width
 
 ReadTile: TypeAlias = Callable[[int, int, int], bytes | None]
-"""``(level, index, width)`` to a tile's bytes, whoever has them; None where nobody has."""
+"""A function from ``(level, index, width)`` to an untrusted tile's bytes, or None if it is unavailable."""
 
 _KEPT = 64  # tiles above the lowest level: each covers 65,536 leaves or more
 
 
 class TrustedTiles:
-    """The tiles of the tree of ``size`` leaves with this root, each checked before it is returned.
+    """A reader that verifies each tile against a checkpoint's size and root, so that its source needs no trust.
 
-    Raises, at once:
-        MissingError: MIRROR-01, a partial tile is missing or cut short.
-        ProofError: MIRROR-01, they do not make the root.
+    The partial tiles, which determine the root, are verified on construction. Each full tile is then verified against
+    its hash in the tile above it.
+
+    Raises:
+        MissingError: MIRROR-01 if a partial tile is missing or truncated.
+        ProofError: MIRROR-01 if the partial tiles do not give the root.
     """
 
     def __init__(self, size: int, root: bytes, read: ReadTile) -> None:

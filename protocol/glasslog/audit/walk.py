@@ -1,7 +1,7 @@
-"""The leaves in order: each canonical and in its place, every author's chain, every height and its seal.
+"""Scan a log's leaves in order, checking encoding, position, authors' chains and height-end leaves.
 
-Entries are handled by the block, as slices of what the source gave; no entry becomes an object unless something is
-wrong with it, and then the culprit is looked for leaf by leaf.
+For speed, entries are checked a block at a time, as slices of the source's bytes. They are decoded one by one only to
+locate a fault.
 """
 
 from __future__ import annotations
@@ -12,7 +12,6 @@ from dataclasses import dataclass
 from hashlib import sha256
 
 from glasslog import merkle
-from glasslog.audit.author_forks import verify_author
 from glasslog.audit.listening import AuditedBlock, ClosedHeight, Listener
 from glasslog.audit.report import Findings, Shows
 from glasslog.audit.source import LeafRun
@@ -35,6 +34,7 @@ from glasslog.entry import (
     leaf_kind,
 )
 from glasslog.errors import DecodeError, MissingError, ProtocolError
+from glasslog.identity import verify_ed25519
 from glasslog.ledger import Tip
 from glasslog.limits import BLOCK_BYTES_MAX, HEIGHT_BYTES_MAX, HEIGHT_ENTRIES_MAX
 from glasslog.membership import Membership, read_genesis
@@ -44,28 +44,28 @@ from glasslog.shapes import Shapes
 from glasslog.tiles import Edge, split_entries, split_whole
 
 _LONG_TEXT = 0x78  # the head of a text of 24 to 255 bytes
-_MARKS = frozenset(
+_STRUCTURAL_STARTS = frozenset(
     (HEADER_START, ENDING_START, CHANGE_START, *FOUNDING_STARTS)
-)  # how leaves begin that are no author's entries
+)  # the first bytes of leaves that are not entries
 _EVIDENCE = EVIDENCE_TYPE.encode()
-EVIDENCE_MAX = 256  # evidence entries of one author judged in one audit: anybody may accuse, and a report has to end
+EVIDENCE_MAX = 256  # evidence entries checked per author, since anybody may accuse and a report must be bounded
 _AUTHORED = (LeafKind.STATEMENT, LeafKind.SEALED, LeafKind.SIGNED)
-_UNKNOWN_MEMBERS = "who is a member there is not known"
+_UNKNOWN_MEMBERS = "the members after it are unknown"
 
 
 class TrackLostError(Exception):
-    """Nothing after this can be judged; the reason is among the findings, and in a clause."""
+    """The scan cannot continue. The cause is among the findings."""
 
-    def __init__(self, why: str = "the leaves can no longer be told apart") -> None:
+    def __init__(self, why: str = "the boundaries between leaves are lost") -> None:
         super().__init__(why)
 
 
 @dataclass(frozen=True, slots=True)
 class Reached:
-    """Where an audit stands when a height has ended: with the members and the authors' tips, all that it goes on from.
+    """The audit's state at the end of a height. With the members and the authors' tips, it is enough to resume.
 
-    ``final`` is the view and the digest of the height's proposal, as ``finality`` has them; None without an archive.
-    Before the first height there is no ``ending``. ``epoch`` is that of the next height.
+    ``final`` is the view and digest of the height's proposal, or None without an archive. ``ending`` is None before the
+    first height. ``epoch`` is that of the next height.
     """
 
     height: int
@@ -76,17 +76,17 @@ class Reached:
 
     @property
     def closed(self) -> ClosedHeight:
-        """The height as listeners are told of its end, but for its blocks."""
+        """The height as listeners receive it, but without its blocks."""
         return ClosedHeight(self.height, self.ending, self.edge.size - 1, (), self.edge.size, self.edge.root())
 
 
 class Walk:
-    """Takes the leaves of a log, a run at a time, and reports every rule that one of them breaks."""
+    """A sequential scan that consumes runs of leaves and reports every rule that they break."""
 
     def __init__(self, tree: Tree, findings: Findings) -> None:
         self.index = 0  # of the next leaf
         self.ended: int | None = None  # the leaf from which on all are missing
-        self.is_unread = False  # what follows a change that only newer software reads
+        self.is_unread = False  # stopped at a reconfiguration that needs newer software
         self.genesis: Genesis | None = None
         self.membership: Membership | None = None  # of the present epoch
         self.tenures: Tenures = ()
@@ -96,40 +96,40 @@ class Walk:
         self.blocks = 0
         self.entries = 0
         self.evidence: list[tuple[int, bytes]] = []
-        self.evidence_left = 0  # over their authors' numbers
+        self.evidence_left = 0  # evidence entries beyond their authors' limit
         self._accusations: Counter[bytes] = Counter()
         self._tree = tree
         self._findings = findings
         self._listeners: list[Listener] = []
         self._shapes = Shapes()
         self._founding: list[bytes] = []
-        self._change: list[bytes] = []  # of the open height: a change, and the members behind it
-        self._hashes: list[bytes] = []  # leaf hashes since the last seal
+        self._change: list[bytes] = []  # of the open height: a reconfiguration and its membership leaves
+        self._hashes: list[bytes] = []  # leaf hashes since the last height-end leaf
         self._pending: list[bytes] = []  # entries whose header has not come yet
         self._pending_hashes = b""
-        self._goes_on = False  # from a standing without authors' tips
+        self._is_resumed = False  # resumed in the middle of the log, without the authors' tips
         self.supposed: dict[str, Tip] = {}
         self._start_height()
 
-    # --- standings --------------------------------------------------------------------------------
+    # --- resuming ---------------------------------------------------------------------------------
 
     def resume(self, standing: Reached, genesis: Genesis, tenures: Tenures) -> None:
-        """Go on from the end of a height, where the tree is already, in the last of these epochs.
+        """Resume at the end of a height, in the last of these epochs. The tree must already be at that size.
 
-        Where authors' chains end is not known: ``supposed`` gets what each author's first block says, for who knows.
+        The authors' tips are unknown, so ``supposed`` records the tip that each author's first block implies.
         """
         self.genesis, self.membership, self.tenures = genesis, tenures[-1].members, tenures
         self.index, self.height, self.last_ending = standing.edge.size, standing.height, standing.ending
-        self._goes_on = True
+        self._is_resumed = True
 
-    def stand(self, final: tuple[int, bytes] | None) -> Reached | None:
-        """Return where the audit stands, None within a height."""
+    def current_state(self, final: tuple[int, bytes] | None) -> Reached | None:
+        """Return the current audit state, or None in the middle of a height."""
         if self._hashes or self._pending or self.membership is None:
             return None
         return Reached(self.height, self.last_ending, self._tree.edge, final, self.membership.epoch)
 
     def skip(self, end: Reached, tenures: Tenures, tips: Mapping[str, Tip], blocks: int, entries: int) -> None:
-        """Stand at the end of heights that were walked elsewhere; ``tenures`` are the epochs that began on the way."""
+        """Jump to the end of a range that was audited elsewhere, in which the epochs ``tenures`` began."""
         if tenures:
             self.tenures, self.membership = self.tenures + tenures, tenures[-1].members
         self.index, self.height, self.last_ending = end.edge.size, end.height, end.ending
@@ -139,19 +139,19 @@ class Walk:
         self.entries += entries
 
     def subscribe(self, *listeners: Listener) -> None:
-        """Tell these of what is read from here on."""
+        """Add listeners for everything that is read from now on."""
         self._listeners += listeners
 
     # --- runs -------------------------------------------------------------------------------------
 
     def feed(self, run: LeafRun) -> None:
-        """Take the next leaves.
+        """Check the next run of leaves.
 
         Raises:
-            TrackLostError: nothing that follows can be judged.
+            TrackLostError: The scan cannot continue.
         """
         if run.first_index != self.index:
-            fact = f"the next leaves that the replica has begin at {run.first_index}"
+            fact = f"the next leaves in this copy begin at {run.first_index}"
             self.ended = self.index
             self._lose("AUDIT-01", self.index, fact, Shows.MISSING)
         leaves = self._split(run.bundle)
@@ -159,16 +159,16 @@ class Walk:
         at = self._found(leaves, hashes) if self.membership is None else 0
         if _EVIDENCE in run.bundle:
             self.keep_evidence(enumerate(leaves, run.first_index))
-        marks = [i for i, leaf in enumerate(leaves) if leaf[:2] in _MARKS]
-        for mark in marks:
-            if mark >= at:
-                self._take_entries(leaves[at:mark], hashes[at * HASH_BYTES : mark * HASH_BYTES])
-                self._take_mark(leaves[mark], hashes[mark * HASH_BYTES : (mark + 1) * HASH_BYTES])
-                at = mark + 1
+        boundaries = [i for i, leaf in enumerate(leaves) if leaf[:2] in _STRUCTURAL_STARTS]
+        for boundary in boundaries:
+            if boundary >= at:
+                self._take_entries(leaves[at:boundary], hashes[at * HASH_BYTES : boundary * HASH_BYTES])
+                self._take_structural(leaves[boundary], hashes[boundary * HASH_BYTES : (boundary + 1) * HASH_BYTES])
+                at = boundary + 1
         self._take_entries(leaves[at:], hashes[at * HASH_BYTES :])
 
     def finish(self, size: int) -> None:
-        """Say that there are no more leaves, where the replica states ``size``."""
+        """End the scan, and check the number of leaves against the ``size`` that the copy claims."""
         if self.index < size or not self.index:
             self.ended = self.index
             fact = f"leaves {self.index} to {size - 1} are missing" if size else "there are no leaves"
@@ -179,10 +179,10 @@ class Walk:
             self.conclude_founding()
         open_leaves = self._hashes or self._pending
         if self.index > size:
-            self._findings.at_leaf("AUDIT-01", size, f"there are {self.index} leaves where the replica states {size}")
+            self._findings.at_leaf("AUDIT-01", size, f"there are {self.index} leaves, but the copy claims {size}")
         if open_leaves:
             first = self._tree.edge.size
-            fact = f"leaves {first} to {self.index - 1} are closed by no seal"
+            fact = f"leaves {first} to {self.index - 1} are not followed by a height-end leaf"
             self._findings.at_leaf("AUDIT-03", first, fact, Shows.MISSING)
             self._tree.extend(b"".join(self._hashes) + self._pending_hashes)
 
@@ -198,9 +198,9 @@ class Walk:
             return []
 
     def _count_whole(self, bundle: bytes) -> tuple[int, bool]:
-        """Return how many leaves stand before the one whose length is wrong: the first that the tiles do not know.
+        """Return the position of the first damaged leaf in a malformed bundle, and whether it is merely truncated.
 
-        Where they know all that are whole, the bundle was cut short, as far as can be told.
+        The bundle counts as truncated if all of its complete leaves match the stored tiles.
         """
         whole = split_whole(bundle)
         stored = self._tree.stored_leaf_hashes(self.index, self.index + len(whole)) if whole else b""
@@ -212,7 +212,7 @@ class Walk:
         raise TrackLostError
 
     def keep_evidence(self, leaves: Iterable[tuple[int, bytes]]) -> None:
-        """Keep what may be evidence, each author's up to a number: no flood of accusations hides another's."""
+        """Keep the leaves that may be evidence, limited per author so that a flood cannot hide another's."""
         for index, leaf in leaves:
             if leaf[:2] != STATEMENT_START or _EVIDENCE not in leaf:
                 continue
@@ -226,7 +226,7 @@ class Walk:
     # --- genesis ----------------------------------------------------------------------------------
 
     def _found(self, leaves: list[bytes], hashes: bytes) -> int:
-        """Take genesis and membership leaves; return how many of ``leaves`` are such."""
+        """Consume the genesis and membership leaves at the start of ``leaves``, and return their number."""
         taken = 0
         for leaf in leaves:
             if leaf[:2] != (MEMBERSHIP_START if self._founding else GENESIS_START):
@@ -240,10 +240,10 @@ class Walk:
         return taken
 
     def conclude_founding(self, following: bytes = b"") -> None:
-        """Read genesis and members, now that a leaf of another kind, or the end, has come.
+        """Parse the genesis and membership leaves, once the last one has been read.
 
         Raises:
-            TrackLostError: they found no log.
+            TrackLostError: They are invalid.
         """
         try:
             if not self._founding:
@@ -270,7 +270,7 @@ class Walk:
                 self._findings.at_leaf("AUDIT-02", at, str(error))
 
     def _find_altered(self, first: int, leaves: list[bytes]) -> list[int]:
-        """Return which leaves, from ``first`` on, are not those that the stored tiles know."""
+        """Return the indexes of the leaves, numbered from ``first``, that differ from the stored tiles."""
         stored = self._tree.stored_leaf_hashes(first, first + len(leaves))
         return [first + place for place in differing(stored, merkle.hash_leaves(leaves))] if stored else []
 
@@ -282,7 +282,7 @@ class Walk:
             self._pending_hashes += hashes
             self.index += len(leaves)
 
-    def _take_mark(self, leaf: bytes, leaf_hash: bytes) -> None:
+    def _take_structural(self, leaf: bytes, leaf_hash: bytes) -> None:
         kind = leaf[:2]
         if kind == HEADER_START:
             self._take_header(leaf, leaf_hash)
@@ -294,8 +294,10 @@ class Walk:
             self._change.append(leaf)
             self._hashes.append(leaf_hash)
             self.index += 1
-        else:  # counted as an entry of the block it stands in, which then is not what its author signed
-            self._findings.at_leaf("AUDIT-03", self.index, "a genesis, membership or change leaf inside a height")
+        else:  # counted as an entry of its block, which then fails its signature
+            self._findings.at_leaf(
+                "AUDIT-03", self.index, "a genesis, membership or reconfiguration leaf inside a height"
+            )
             self._take_entries([leaf], leaf_hash)
 
     def _take_header(self, leaf: bytes, leaf_hash: bytes) -> None:
@@ -329,10 +331,10 @@ class Walk:
         self._judge_share(header, index, sum(map(len, entries)) + 2 * len(entries) + 2 + len(leaf))
 
     def _judge_header(self, leaf: bytes, index: int) -> Header | None:
-        """Return the header, also where only its signature or author is wrong, so that what follows can be judged."""
+        """Check a header leaf, and return the header even if its signature or author is wrong, to continue the scan."""
         assert self.membership is not None
         try:
-            return verify_author(leaf, self.membership)
+            return self.membership.read_header(leaf, verify_ed25519)
         except DecodeError as error:
             self._findings.at_leaf("AUDIT-06", index, str(error))
             return None
@@ -352,7 +354,7 @@ class Walk:
         self._findings.at_leaf("AUDIT-03", first + foreign, f"no block holds this leaf; {what} begins after it")
 
     def _blame_entries(self, hashes: bytes, header: Header, first: int, index: int) -> None:
-        """Name the entries that are not what was signed, if the stored tiles still know what was."""
+        """Report the altered entries of a block, individually if the stored tiles still match the signed root."""
         stored = self._tree.stored_leaf_hashes(first, first + len(hashes) // HASH_BYTES)
         what = f"block {header.seq} of {header.author}"
         if stored and merkle.root(stored) == header.entries_root:
@@ -376,7 +378,7 @@ class Walk:
         assert self.membership is not None
         tip = self.frontier.get(header.author)
         what = f"block {header.seq} of {header.author}"
-        if tip is None and self._goes_on:
+        if tip is None and self._is_resumed:
             tip = self.supposed[header.author] = Tip(header.seq - 1, header.prev, header.first)
         tip = tip or Tip(0, self.membership.genesis_hash, 0)
         if header.seq != tip.seq + 1:
@@ -406,16 +408,16 @@ class Walk:
     # --- epochs -----------------------------------------------------------------------------------
 
     def _is_of_change(self, kind: bytes) -> bool:
-        """Say whether a leaf belongs to a change's height: it opens with the change, and the members follow."""
+        """Return whether a leaf of this kind begins or continues a reconfiguration's height."""
         return not self._pending and (
             kind == MEMBERSHIP_START if self._change else kind == CHANGE_START and not self._hashes
         )
 
     def _require_known(self, change: bytes) -> None:
-        """Stop at a change that only newer software reads, whatever else its height may have.
+        """Stop the scan at a reconfiguration that needs newer software.
 
         Raises:
-            TrackLostError: it is one.
+            TrackLostError: The reconfiguration needs newer software.
         """
         try:
             read_change(change)
@@ -424,19 +426,19 @@ class Walk:
             self._findings.at_leaf("AUDIT-25", self.index, str(error), Shows.MISSING)
             raise TrackLostError(_UNKNOWN_MEMBERS) from error
         except ProtocolError:
-            return  # which is said with its members, at the seal
+            return  # reported later, at the height-end leaf
 
     def _read_tenure(self) -> Tenure | None:
-        """Return the epoch that begins behind the seal that comes now, None where the height is no change's.
+        """Return the epoch that begins after the open height, or None if that height is not a reconfiguration.
 
         Raises:
-            TrackLostError: it cannot be said who its members are.
+            TrackLostError: The next epoch's members cannot be determined.
         """
         if not self._change:
             return None
         first = self._tree.edge.size
         if self._height_blocks:
-            self._findings.at_leaf("AUDIT-03", first, "a change's height has blocks")
+            self._findings.at_leaf("AUDIT-03", first, "a reconfiguration's height has blocks")
         try:
             return read_tenure(self._change, self.tenures[-1], self.index + 1)
         except ProtocolError as error:
@@ -482,7 +484,10 @@ class Walk:
             self._enter(tenure)
 
     def _judge_ending(self, leaf: bytes, index: int, tenure: Tenure | None) -> HeightEnd | None:
-        """Check a seal; ``tenure`` begins behind it, if one does: its members are those that are stated."""
+        """Check a height-end leaf.
+
+        If the epoch ``tenure`` begins after it, it must have that epoch's membership hash.
+        """
         assert self.genesis is not None
         assert self.membership is not None
         try:
@@ -497,17 +502,17 @@ class Walk:
         members = self.membership if tenure is None else tenure.members
         is_next = tenure is None or (ending.view, ending.time) == (view + 1, time + 1)
         facts = (
-            ("AUDIT-10", ending.height == self.height, f"seals height {ending.height}, not {self.height}"),
+            ("AUDIT-10", ending.height == self.height, f"states height {ending.height}, not {self.height}"),
             ("AUDIT-10", ending.view > view, f"view {ending.view} does not follow view {view}"),
             ("AUDIT-10", ending.time > time, f"time {ending.time} is not later than {time}, the time before"),
-            ("AUDIT-10", is_next, "is a change's, and its view and time are not the next ones"),
+            ("AUDIT-10", is_next, "ends a reconfiguration, but its view and time are not the next ones"),
             ("AUDIT-10", ending.block_count == self._height_blocks, f"states {ending.block_count} blocks"),
             ("AUDIT-11", ending.epoch == self.membership.epoch, f"states epoch {ending.epoch}"),
             ("AUDIT-11", ending.membership_hash == members.membership_hash, "states another membership's hash"),
         )
-        for rule, holds, fact in facts:
-            if not holds:
-                self._findings.at_leaf(rule, index, f"the seal of height {self.height} {fact}")
+        for rule, is_met, fact in facts:
+            if not is_met:
+                self._findings.at_leaf(rule, index, f"the end of height {self.height} {fact}")
         self.last_ending = ending
         return ending
 
@@ -521,16 +526,16 @@ class Walk:
 
 
 def _name_format(leaf: bytes) -> str | None:
-    """Return what kind of log begins with this leaf, in words; None where it is one that this software reads."""
+    """Explain why this software cannot read a log with this first leaf, or return None if it can."""
     if leaf[1:2] != GENESIS_START[1:] or leaf[0] >> 5 != 4:
-        return "it founds no log that glasslog keeps: this is another kind of log"
+        return "it is not a glasslog genesis leaf: this is another kind of log"
     if leaf[2:3] != b"\x01":
         return "it is of a newer format than this software reads"
     return None
 
 
 def _names_newer_kind(leaf: bytes) -> bool:
-    """Say whether a leaf is an array that begins with a kind above all that are known here."""
+    """Return whether a leaf is an array whose kind is higher than every known one."""
     return len(leaf) > 1 and 0x80 < leaf[0] < 0x98 and LeafKind.CHANGE < leaf[1] < 0x18
 
 

@@ -1,4 +1,4 @@
-"""Openings beside the bundle of their entry, and disclosures: both for one reader (specs/secrecy.md, X6, X8 and X9)."""
+"""Selective disclosure: reveal a sealed entry to one reader, with its bundle (specs/secrecy.md, X6, X8 and X9)."""
 
 from __future__ import annotations
 
@@ -27,15 +27,15 @@ DISCLOSURE_PURPOSE = "disclosure"
 
 
 def check_openings(bundle: bytes, openings: Sequence[Opening]) -> Opened:
-    """Return what the openings show of the sealed entry that a bundle proves; the bundle is not verified here.
+    """Check openings against the commitment of a bundle's sealed entry, without verifying the bundle.
 
     Raises:
-        ProtocolError: BUNDLE-nn no bundle; BUNDLE-08, the entry is not sealed or is another; SEAL-05.
+        ProtocolError: BUNDLE-nn for a malformed bundle; BUNDLE-08 if the entry is not sealed or differs; SEAL-05.
     """
     decoded = Bundle.decode(bundle)
     try:
         if leaf_kind(decoded.entry) is not LeafKind.SEALED:
-            raise ProofError("BUNDLE-08", "an opening beside an entry that is not sealed")
+            raise ProofError("BUNDLE-08", "an opening was given for an entry that is not sealed")
         entry, header = decode_leaf(decoded.entry), decode_header_leaf(decoded.header)[0]
     except DecodeError as error:
         raise DecodeError("BUNDLE-01", f"not a bundle: {error.fact}") from error
@@ -43,12 +43,12 @@ def check_openings(bundle: bytes, openings: Sequence[Opening]) -> Opened:
     if not isinstance(entry, SealedEntry) or entry.commitment != compute_commitment(
         header.genesis_hash, entry.author, entry.seq, opened.salt, opened.content_root
     ):
-        raise ProofError("BUNDLE-08", "the opening is not of what the entry commits to")
+        raise ProofError("BUNDLE-08", "the opening does not match the entry's commitment")
     return opened
 
 
 def fits(bundle: bytes, opening: Opening) -> bool:
-    """Say whether an opening is of the sealed entry that a bundle proves."""
+    """Return whether an opening matches the sealed entry in a bundle."""
     try:
         check_openings(bundle, [opening])
     except ProtocolError:
@@ -68,21 +68,21 @@ def open_bundle(bundle: bytes, opening: Opening) -> bytes:
 
 @dataclass(frozen=True, slots=True)
 class Disclosure:
-    """What the reader finds inside: the bundle of a sealed entry, and openings of it."""
+    """The plaintext of a disclosure: the bundle of a sealed entry, and openings of that entry."""
 
     bundle: bytes
     openings: tuple[Opening, ...]
 
     def encode(self) -> bytes:
-        """Return what goes into the envelope."""
+        """Return the bytes to encrypt."""
         return codec.encode([DISCLOSURE_DOMAIN, self.bundle, encode_openings(self.openings)])
 
     @classmethod
     def decode(cls, data: bytes) -> Disclosure:
-        """Return what an opened envelope holds.
+        """Decode a decrypted disclosure.
 
         Raises:
-            DecodeError: SEAL-09, it is no disclosure; SEAL-04, its openings do not hold.
+            DecodeError: SEAL-09 if it is malformed; SEAL-04 if its openings are invalid.
         """
         try:
             reader = ArrayReader.parse(data, "disclosure", size_max=ENVELOPE_BYTES_MAX, domain=DISCLOSURE_DOMAIN)
@@ -107,19 +107,18 @@ class Disclosure:
 def disclosure_statement(
     file: bytes, *, author: str, number: int, entry: bytes, opened: Sequence[str], at: str
 ) -> Statement:
-    """Return the statement that a disclosure was made: to whom, of which entry, when. It is meant to be sealed.
+    """Return the attestation, meant to be sealed, that records to whom an entry was disclosed and when.
 
-    ``entry`` is the disclosed entry's leaf, ``opened`` the fields that were opened (all of them where empty), ``at``
-    an RFC 3339 time.
+    ``entry`` is the disclosed leaf, ``opened`` the revealed fields (empty for all), and ``at`` an RFC 3339 time.
 
     Raises:
-        DecodeError: SEAL-06, ``file`` is no envelope; PRED-nn or STMT-nn.
+        DecodeError: SEAL-06 if ``file`` is not an envelope; PRED-nn or STMT-nn.
     """
     envelope = Envelope.decode(file)
-    said = predicate.Disclosure(
+    disclosure = predicate.Disclosure(
         to=predicate.DisclosedTo(name=envelope.name, digest={"sha256": envelope.fingerprint}),
         at=at,
         fields=tuple(opened),
         file=Commitment(digest={"sha256": sha256(file).digest()}),
     )
-    return said.statement(Subject(f"{author}/{number}", {"sha256": sha256(entry).digest()}))
+    return disclosure.statement(Subject(f"{author}/{number}", {"sha256": sha256(entry).digest()}))

@@ -1,4 +1,4 @@
-"""The bundle as a file: one deterministic-CBOR array, in one encoding (specs/log.md, L11 and L13)."""
+"""Encode and decode the bundle file, one deterministic-CBOR array (specs/log.md, L11 and L13)."""
 
 from __future__ import annotations
 
@@ -13,13 +13,13 @@ from glasslog.sealing.sealed import Opening, opening_value, read_opening
 
 BUNDLE_DOMAIN = "glasslog/bundle/v1"
 DATED_DOMAIN = "glasslog/bundle/v2"
-BUNDLE_HEADS = (b"\x88", b"\x89")  # of the two versions' arrays; neither JSON nor a note begins so
+BUNDLE_HEADS = (b"\x88", b"\x89")  # the two versions' first bytes, unlike those of JSON or a signed checkpoint
 BUNDLE_BYTES_MAX = NOTE_BYTES_MAX + (8 + VALIDATORS_MAX) * LEAF_BYTES_MAX
 
 
 @dataclass(frozen=True, slots=True)
 class PlacedLeaf:
-    """A leaf, its index in the log, and the path from there to the checkpoint's root."""
+    """A leaf with its log index and its inclusion proof."""
 
     index: int
     leaf: bytes
@@ -28,10 +28,10 @@ class PlacedLeaf:
 
 @dataclass(frozen=True, slots=True)
 class DateProof:
-    """What proves an entry's date (O4, O5).
+    """The proof of an entry's date (O4, O5).
 
-    ``ending`` ends the height that the entry came in, ``before`` the height before it: None where that is the first.
-    ``rules`` are what validators had said of their votes, in the order of the log.
+    ``ending`` is the height-end leaf of the entry's height, and ``before`` that of the previous height, if any.
+    ``rules`` are the validators' clock-rule declarations, in log order.
     """
 
     ending: PlacedLeaf
@@ -41,11 +41,10 @@ class DateProof:
 
 @dataclass(frozen=True, slots=True)
 class Bundle:
-    """What the file holds. A path is its hashes, concatenated, the leaf's sibling first.
+    """A decoded bundle. Each path is concatenated hashes, the leaf's sibling first.
 
-    ``index`` is the entry's place in the log, ``position`` its place in its block; where the header stands follows.
-    One with a ``date`` is of version 2, one without is of version 1. ``members`` are the membership leaves of the epoch
-    that the date is of, where the checkpoint is of a later one, whose policy does not name them.
+    ``index`` is the entry's index in the log, and ``position`` its index in its block. Version 2 has a ``date``.
+    ``members`` are the membership leaves of the date's epoch, included only if the checkpoint is of a later epoch.
     """
 
     genesis: bytes
@@ -83,10 +82,10 @@ class Bundle:
 
     @classmethod
     def decode(cls, data: bytes) -> Bundle:
-        """Return what the bytes hold; nothing is verified but their form.
+        """Decode a bundle, without verifying it.
 
         Raises:
-            DecodeError: BUNDLE-01 not a bundle in its one encoding; BUNDLE-07 of a form that newer software made.
+            DecodeError: BUNDLE-01 if it is not a canonically encoded bundle; BUNDLE-07 if it needs newer software.
         """
         try:
             return _read_bundle(ArrayReader.parse(data, "bundle", size_max=BUNDLE_BYTES_MAX))
@@ -97,7 +96,7 @@ class Bundle:
 
 
 def is_dated(data: bytes) -> bool:
-    """Tell whether a file begins as a bundle of version 2 does."""
+    """Return whether a file begins like a bundle of version 2."""
     return data.startswith(BUNDLE_HEADS[1] + codec.encode(DATED_DOMAIN))
 
 

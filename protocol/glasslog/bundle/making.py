@@ -1,4 +1,4 @@
-"""Making bundles out of a replica's ledger, and tlog-proofs out of bundles (specs/log.md, L11, L12 and L13)."""
+"""Build bundles from a copy of the log, and export them as tlog-proofs (specs/log.md, L11, L12 and L13)."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ TLOG_PROOF_NOTICE = (
 
 
 class Place(Protocol):
-    """Where a leaf lies: the log index of its block's first leaf, and how many leaves the block has."""
+    """The location of a leaf's block: its first log index and its number of leaves."""
 
     @property
     def first_index(self) -> int: ...  # noqa: D102 - as the class says
@@ -46,14 +46,14 @@ class SignedNote(Protocol):
 
 
 class LedgerReader(Protocol):
-    """What making a bundle reads: a replica's final ledger. The store's ``Ledger`` is one."""
+    """Read access to a finalized log, as needed to build bundles."""
 
     def entry(self, index: int) -> bytes | None:
         """Return the leaf at ``index``."""
         ...
 
     def locate(self, index: int) -> Place | None:
-        """Return where the leaf at ``index`` lies."""
+        """Return the location of the block that contains leaf ``index``."""
         ...
 
     def tile(self, level: int, index: int, width: int) -> bytes | None:
@@ -65,23 +65,23 @@ class LedgerReader(Protocol):
         ...
 
     def height_of(self, index: int) -> range | None:
-        """Return the places of all leaves of the height that leaf ``index`` came in; the last is its ending."""
+        """Return the leaf indexes of the height that contains leaf ``index``."""
         ...
 
 
 class DatedReader(LedgerReader, Protocol):
-    """What making a bundle with a date reads besides."""
+    """Read access to a finalized log, including what is needed to prove dates."""
 
     def validators(self) -> Sequence[str]:
-        """Return the names of the validators that the log was founded with."""
+        """Return the names of the first epoch's validators."""
         ...
 
     def votes_said(self, end: int) -> Iterable[tuple[int, bytes]]:
-        """Return, with their places, the leaves below ``end`` that may say how a validator votes, in order."""
+        """Return the leaves below ``end`` that may be clock-rule declarations, with their indexes, in order."""
         ...
 
     def kept_note(self, size: int) -> bytes | None:
-        """Return the earliest kept note over ``size`` leaves or more; None where none is kept."""
+        """Return the earliest retained signed checkpoint of at least ``size`` leaves, or None."""
         ...
 
 
@@ -89,41 +89,41 @@ def make_bundle(reader: LedgerReader, index: int, opening: Opening | None = None
     """Return the bundle of version 1 of the entry at log ``index``; ``opening`` goes with a sealed entry.
 
     Raises:
-        ProofError: BUNDLE-09, the leaf is not published yet, or is no entry of an author.
+        ProofError: BUNDLE-09, the leaf is not published yet, or is not an author's entry.
     """
     note = _require_entry(reader, index)
-    return _Maker(reader, note, read_tenures(reader, _size_of(note))).bundle(index, opening).encode()
+    return _BundleBuilder(reader, note, read_tenures(reader, _size_of(note))).bundle(index, opening).encode()
 
 
 def make_dated_bundle(reader: DatedReader, index: int, opening: Opening | None = None) -> bytes:
-    """Return the bundle of version 2, which proves the entry's date too.
+    """Return the bundle of version 2, which also proves the entry's date.
 
-    Where the date has no lower bound, it is under the earliest note that is kept over the whole height: so what its
-    cosignatures say does not move with the day on which the proof is made (O5). That note is of the present epoch, or
-    the present policy could not verify it.
+    If the date is unbounded, the bundle uses the earliest retained checkpoint that covers the height, so that its
+    cosignature times do not depend on when the proof is made (O5). That checkpoint must be of the current epoch, or the
+    current trust policy could not verify it.
 
     Raises:
-        ProofError: as ``make_bundle``.
+        ProofError: As ``make_bundle``.
     """
     return DatedBundles(reader).make(index, opening)
 
 
 class DatedBundles:
-    """Makes many dated bundles from a reader whose log does not grow meanwhile, and computes what they share once."""
+    """A builder of many dated bundles from an unchanging log, which caches what they share."""
 
     def __init__(self, reader: DatedReader) -> None:
         self._reader = reader
         self._tenures = cache(partial(read_tenures, reader))
         self._rules: dict[int, list[int]] = {}  # by the first index of a height
-        self._makers: dict[bytes, _Maker] = {}  # by note
+        self._builders: dict[bytes, _BundleBuilder] = {}  # by signed checkpoint
 
     def make(self, index: int, opening: Opening | None = None) -> bytes:
-        """Return what ``make_dated_bundle`` returns."""
+        """Return the dated bundle of the entry at ``index``, as ``make_dated_bundle`` does."""
         reader = self._reader
         note = _require_entry(reader, index)
         size, height = _size_of(note), reader.height_of(index)
         if height is None or height.stop > size:
-            raise ProofError("BUNDLE-09", f"the height of leaf {index} is not held here as a whole")
+            raise ProofError("BUNDLE-09", f"this copy lacks part of the height of leaf {index}")
         tenures = self._tenures(size)
         tenure = tenure_at(tenures, index) if tenures else None
         is_past = tenure is not None and tenure is not tenures[-1]
@@ -131,18 +131,18 @@ class DatedBundles:
             rules = self._rules[height.start] = _find_rules(reader, height.start, tenure)
         if not rules:
             note = reader.kept_note(tenures[-1].begins + 1 if is_past else height.stop) or note
-        if (maker := self._makers.get(note)) is None:
-            maker = self._makers[note] = _Maker(reader, note, tenures)
-        ending = maker.placed(height.stop - 1)
-        first = leaf_kind(_leaf(reader, height.start - 1)) is not LeafKind.ENDING  # behind the founding leaves
-        before = None if first else maker.placed(height.start - 1)
-        date = DateProof(ending, before, tuple([maker.placed(at) for at in rules]))
+        if (builder := self._builders.get(note)) is None:
+            builder = self._builders[note] = _BundleBuilder(reader, note, tenures)
+        ending = builder.placed(height.stop - 1)
+        first = leaf_kind(_leaf(reader, height.start - 1)) is not LeafKind.ENDING  # it follows the genesis leaves
+        before = None if first else builder.placed(height.start - 1)
+        date = DateProof(ending, before, tuple([builder.placed(at) for at in rules]))
         members = tenure.members.leaves() if tenure is not None and is_past and rules else ()
-        return replace(maker.bundle(index, opening), date=date, members=members).encode()
+        return replace(builder.bundle(index, opening), date=date, members=members).encode()
 
 
-class _Maker:
-    """Makes the parts of a bundle under one note. ``tenures`` are the log's epochs, none while it is in its first."""
+class _BundleBuilder:
+    """A builder of bundle parts against one checkpoint. ``tenures`` are the log's epochs, empty in the first."""
 
     def __init__(self, reader: LedgerReader, note: bytes, tenures: Tenures) -> None:
         self._reader = reader
@@ -188,7 +188,7 @@ class _Maker:
 
 
 def _require_entry(reader: LedgerReader, index: int) -> bytes:
-    """Return the published note, which has to cover leaf ``index``, and that an author's entry."""
+    """Return the published checkpoint, after checking that it covers leaf ``index`` and that this is an entry."""
     published = reader.published()
     size = 0 if published is None else _size_of(published.note)
     if published is None or index >= size:
@@ -203,14 +203,14 @@ def _size_of(note: bytes) -> int:
 
 
 def read_tenures(reader: LedgerReader, size: int, known: Tenures = ()) -> Tenures:
-    """Return the epochs of a log's first ``size`` leaves, and nothing while it is in its first one.
+    """Return the epochs of a log's first ``size`` leaves; empty if the log is in its first epoch.
 
     Raises:
-        ProtocolError: the leaves that say who is a member are missing, or are not what they should be.
+        ProtocolError: Membership leaves are missing or invalid.
     """
     last = (reader.entry(size - 1) if size > 1 else None) or b""
     if last.startswith(ENDING_START) and not is_changed(reader.entry(size - 2) or b"", last):
-        return ()  # without a look for the height before, which may be long
+        return ()  # avoids searching for the start of the height, which may be long
 
     def next_ending(index: int) -> tuple[int, HeightEnd] | None:
         height = reader.height_of(index)
@@ -227,8 +227,8 @@ def read_tenures(reader: LedgerReader, size: int, known: Tenures = ()) -> Tenure
 
 
 def _find_rules(reader: DatedReader, begins: int, tenure: Tenure | None) -> list[int]:
-    """Return where a quorum says that it votes by the clock rule, for the height that begins there; else nothing."""
-    validators = reader.validators() if tenure is None else [one.name for one in tenure.members.validators]
+    """Return the indexes of a quorum's clock-rule declarations before leaf ``begins``; empty without a quorum."""
+    validators = reader.validators() if tenure is None else [validator.name for validator in tenure.members.validators]
     quorum = quorum_size(len(validators))
     followers = Followers(validators, quorum)
     for index, leaf in reader.votes_said(begins):
@@ -239,7 +239,7 @@ def _find_rules(reader: DatedReader, begins: int, tenure: Tenure | None) -> list
 def _leaf(reader: LedgerReader, index: int) -> bytes:
     leaf = reader.entry(index)
     if leaf is None:
-        raise ProofError("BUNDLE-09", f"leaf {index} is not held here")
+        raise ProofError("BUNDLE-09", f"this copy does not have leaf {index}")
     return leaf
 
 

@@ -81,4 +81,6 @@ def _read(reader: ArrayReader) -> ModelProof:
     listed = reader.array("attachments", most=ATTACHMENTS_MAX)
     attachments = tuple(listed.bytes("attachment", most=PROOF_BYTES_MAX) for _ in range(listed.left))
     reader.end()
-    return ModelProof(release, tuple(replace(each, checkpoint=checkpoint) for each in bundles), tensors, attachments)
+    return ModelProof(
+        release, tuple(replace(bundle, checkpoint=checkpoint) for bundle in bundles), tensors, attachments
+    )

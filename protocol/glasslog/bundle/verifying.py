@@ -1,6 +1,6 @@
-"""Verifying a bundle offline: every part against another, the checkpoint against the policy (specs/log.md, L11).
+"""Verify a bundle offline: its parts against each other, and its checkpoint against the trust policy (L11).
 
-Version 2 has the entry's date besides (L13; times.md, O4 and O5).
+Version 2 also proves the entry's date (specs/log.md, L13; times.md, O4 and O5).
 """
 
 from __future__ import annotations
@@ -45,7 +45,13 @@ from glasslog.statement import Statement, decode_statement
 
 @dataclass(frozen=True, slots=True)
 class Finalizer:
-    """A validator whose cosignature counted, and the time it states, in seconds since 1970."""
+    """A validator whose cosignature was verified.
+
+    Attributes:
+        name: The validator's member name.
+        jurisdiction: Its jurisdiction.
+        time: The time in its cosignature, in seconds since 1970.
+    """
 
     name: str
     jurisdiction: str
@@ -54,13 +60,12 @@ class Finalizer:
 
 @dataclass(frozen=True, slots=True)
 class Verified:
-    """What a verified bundle shows.
+    """The facts that a verified bundle proves.
 
-    ``date`` is when the entry came into the log, and ``ending`` the leaf that ends its height; None where the bundle is
-    of version 1, which has neither.
-    ``voting`` are those who voted then, where they are others than the policy's, who finalized the checkpoint.
-    ``author_time`` (ms) is the author's own word. ``no_later_than`` (seconds) is a validator's: of the f+1 earliest
-    cosignatures, at least one is an honest validator's, so the latest of them is no earlier than an honest clock.
+    ``date`` is when the entry was logged, and ``ending`` its height-end leaf; both are None for a bundle of version 1.
+    ``voting`` is the validator set of that time, if it differs from the trust policy's. ``author_time`` (ms) is
+    self-reported by the author. ``no_later_than`` (seconds) is the latest of the f+1 earliest cosignature times, and so
+    is no earlier than an honest validator's clock.
     """
 
     origin: str
@@ -88,7 +93,14 @@ class Verified:
     voting: Voting | None = None
 
     def sentence(self, no_later_than: str) -> str:
-        """Return what is shown, and what is not, in words; ``no_later_than`` is that time as people read it."""
+        """Describe what the bundle proves and what it does not.
+
+        Args:
+            no_later_than: The time ``no_later_than``, formatted for display.
+
+        Returns:
+            The description, in English.
+        """
         values: dict[str, object] = {
             "size": self.size, "validators": name_finalizers(self.finalized_by), "author": self.author,
             "what": self._what(), "it": say("what.it" if self.statement is None else "what.the-statement"),
@@ -112,12 +124,14 @@ class Verified:
 
 
 def name_finalizers(finalizers: Sequence[Finalizer]) -> str:
-    """Return who finalized a log, each with its place, as a sentence has it."""
-    return ", ".join(f"{one.name} ({one.jurisdiction})" for one in finalizers) or say("standing.nobody")
+    """Format the cosigning validators and their jurisdictions for a sentence."""
+    return ", ".join(f"{finalizer.name} ({finalizer.jurisdiction})" for finalizer in finalizers) or say(
+        "standing.nobody"
+    )
 
 
 def read_policy(data: bytes) -> Policy:
-    """Return the policy of a file, which but for comments and blank lines is as glasslog writes it.
+    """Parse a trust policy that must be exactly as glasslog writes it, apart from comments and blank lines.
 
     Raises:
         DecodeError: POLICY-nn.
@@ -161,7 +175,7 @@ def _check_bundle(bundle: Bundle, bft: Bft, checkpoint: Checkpoint, finalizers: 
     statement, field = _check_content(bundle, kind, header, number)
     faults = len(bft.members) - bft.quorum
     voting = _read_voting(bundle, genesis_hash)
-    names = {each.name for each in bft.members} if voting is None else voting.validators
+    names = {validator.name for validator in bft.members} if voting is None else voting.validators
     quorum = bft.quorum if voting is None else voting.quorum
     date = None if bundle.date is None else check_date(bundle.date, block, checkpoint, names, quorum)
     if voting is not None and (date is None or not date.is_bounded):
@@ -181,7 +195,7 @@ def _check_bundle(bundle: Bundle, bft: Bft, checkpoint: Checkpoint, finalizers: 
         block=header.seq,
         block_hash=sha256(bundle.header).digest(),
         author_time=header.time,
-        no_later_than=sorted(each.time for each in finalizers)[faults],
+        no_later_than=sorted(finalizer.time for finalizer in finalizers)[faults],
         finalized_by=finalizers,
         quorum=bft.quorum,
         validators=len(bft.members),
@@ -195,7 +209,7 @@ def _check_bundle(bundle: Bundle, bft: Bft, checkpoint: Checkpoint, finalizers: 
 
 @contextmanager
 def _about(code: str, what: str) -> Generator[None]:
-    """Say of which part of the bundle an error speaks."""
+    """Re-raise a protocol error under ``code``, prefixed with the part of the bundle that caused it."""
     try:
         yield
     except ProtocolError as error:
@@ -209,7 +223,7 @@ def _check_checkpoint(data: bytes, policy: Policy, bft: Bft) -> tuple[Checkpoint
 
 
 def read_finalizers(note: Note, bft: Bft) -> tuple[Finalizer, ...]:
-    """Return who cosigned a note that was verified before, in validator order."""
+    """Return the cosigners of an already verified checkpoint, in validator order."""
     times = {(line.name, line.key_id): line.time for line in note.lines}
     finalizers: list[Finalizer] = []
     for member, cosigner in zip(bft.members, bft.cosigners, strict=True):
@@ -224,7 +238,7 @@ def _check_genesis(bundle: Bundle, checkpoint: Checkpoint) -> Genesis:
         leaf = decode_leaf(bundle.genesis)
         checkpoint.verify_leaf(0, bundle.genesis, split_path(bundle.genesis_path))
     if not isinstance(leaf, Genesis) or leaf.origin != checkpoint.origin:
-        raise ProofError("BUNDLE-02", f"leaf 0 does not found the log {checkpoint.origin}")
+        raise ProofError("BUNDLE-02", f"leaf 0 is not the genesis of the log {checkpoint.origin}")
     return leaf
 
 
@@ -240,7 +254,7 @@ def _check_member(bundle: Bundle, checkpoint: Checkpoint) -> MembershipLeaf:
 
 
 def _read_voting(bundle: Bundle, genesis_hash: bytes) -> Voting | None:
-    """Return whose word on the date counts, where the bundle names them: the end of the height commits to them."""
+    """Return the validator set of the date's epoch if the bundle has one, checked against the height-end leaf."""
     if not bundle.members or bundle.date is None:
         return None
     with _about("BUNDLE-10", "the members on whom the date rests"):
@@ -254,7 +268,7 @@ def _read_voting(bundle: Bundle, genesis_hash: bytes) -> Voting | None:
 
 
 def _read_term(header: bytes, epoch: int) -> Term:
-    """Return the rules by which a block of an epoch is judged: a later epoch's version is that of its headers.
+    """Return the rules that apply to a block. After the first epoch, the header's own encoding gives the version.
 
     Raises:
         DecodeError: BUNDLE-07, they are newer than this software.
@@ -279,7 +293,7 @@ def _check_header(bundle: Bundle, member: Member, genesis_hash: bytes, term: Ter
 
 
 def _check_entry(bundle: Bundle, header: Header, term: Term) -> LeafKind:
-    """Check that the entry is the author's: in its form, number and place under the signed entries-root."""
+    """Check the entry's encoding, its sequence number, and its inclusion under the root that its author signed."""
     what = f"leaf {bundle.index}, entry {bundle.position} of block {header.seq} of {header.author}"
     if bundle.position >= header.count:
         raise ProofError("BUNDLE-05", f"{what}: the block has {header.count} entries")
@@ -291,10 +305,7 @@ def _check_entry(bundle: Bundle, header: Header, term: Term) -> LeafKind:
 
 
 def _check_places(bundle: Bundle, header: Header, checkpoint: Checkpoint) -> range:
-    """Check that the log holds entry and header, the header where the entry's position puts it (L7).
-
-    Returns the places of the block's leaves.
-    """
+    """Verify the inclusion of the entry and its block header (L7), and return the block's leaf indexes."""
     if bundle.index < bundle.position:
         raise ProofError("BUNDLE-06", f"leaf {bundle.index} cannot be entry {bundle.position} of a block")
     at = bundle.index - bundle.position + header.count
@@ -310,13 +321,13 @@ def _check_places(bundle: Bundle, header: Header, checkpoint: Checkpoint) -> ran
 def _check_content(
     bundle: Bundle, kind: LeafKind, header: Header, number: int
 ) -> tuple[Statement | None, tuple[str, Value] | None]:
-    """Return the statement, or the field of one, that the entry is or that its opening opens."""
+    """Return the entry's statement or, for a sealed entry, the statement or field that its opening reveals."""
     opening = bundle.opening
     if opening is None:
         entry = decode_leaf(bundle.entry)
         return decode_statement(entry.statement) if isinstance(entry, StatementEntry) else None, None
     if kind is not LeafKind.SEALED:
-        raise ProofError("BUNDLE-08", "an opening beside an entry that is not sealed")
+        raise ProofError("BUNDLE-08", "an opening was given for an entry that is not sealed")
     statement: Statement | None = None
     field: tuple[str, Value] | None = None
     with _about("BUNDLE-08", "the opening"):
@@ -326,7 +337,7 @@ def _check_content(
             content, field = open_field(opening)
     committed = compute_commitment(header.genesis_hash, header.author, number, opening.salt, content)
     if committed != bundle.entry[-HASH_BYTES:]:
-        raise ProofError("BUNDLE-08", "the opening is not of what the entry commits to")
+        raise ProofError("BUNDLE-08", "the opening does not match the entry's commitment")
     return statement, field
 
 
@@ -336,13 +347,13 @@ def _check_content(
 def check_date(
     proof: DateProof, block: range, checkpoint: Checkpoint, validators: Collection[str], quorum: int
 ) -> Date:
-    """Return the date of an entry whose block has these leaves.
+    """Verify and return the date of an entry whose block has these leaf indexes.
 
-    The two endings are of neighbouring heights and lie on either side of the block, so none but that of the entry's own
-    height can stand here. Every statement has to be one that counts; fewer than a quorum of them bound nothing.
+    The two height-end leaves must be consecutive and enclose the block, which identifies the entry's height. Every
+    clock-rule declaration must be valid, and the date is bounded only with a quorum of them.
 
     Raises:
-        ProofError: BUNDLE-10, the proof does not hold.
+        ProofError: BUNDLE-10 if the proof is invalid.
     """
     ending = _check_ending(proof.ending, checkpoint)
     if proof.ending.index < block.stop:
@@ -367,23 +378,23 @@ def check_date(
 def _check_rules(
     rules: tuple[PlacedLeaf, ...], begins: int, checkpoint: Checkpoint, validators: Collection[str], quorum: int
 ) -> None:
-    """Check that each is another validator's word on its votes, given before the height that begins there."""
+    """Check that the declarations are by distinct validators, and precede the height that starts at ``begins``."""
     if len(rules) > quorum:
-        raise ProofError("BUNDLE-10", f"{len(rules)} statements about votes, where {quorum} are enough")
+        raise ProofError("BUNDLE-10", f"{len(rules)} clock-rule declarations, but {quorum} are enough")
     if [rule.index for rule in rules] != sorted({rule.index for rule in rules}):
-        raise ProofError("BUNDLE-10", "the statements about votes are not in the order of the log, each once")
-    said = set[str]()
+        raise ProofError("BUNDLE-10", "the clock-rule declarations are repeated or not in log order")
+    declarers = set[str]()
     for rule in rules:
         _check_place(rule, checkpoint)
         name = follower_of_clock_rule(rule.leaf)
         if name is None or name not in validators:
-            who = "says nothing of votes" if name is None else f"is of {name}, who is no validator"
+            who = "is not a clock-rule declaration" if name is None else f"is by {name}, which is not a validator"
             raise ProofError("BUNDLE-10", f"leaf {rule.index} {who}")
-        if name in said:
-            raise ProofError("BUNDLE-10", f"leaf {rule.index} is a second statement of {name} about its votes")
+        if name in declarers:
+            raise ProofError("BUNDLE-10", f"leaf {rule.index} is a second clock-rule declaration by {name}")
         if rule.index >= begins:
             raise ProofError("BUNDLE-10", f"leaf {rule.index} is not in a height before the entry's")
-        said.add(name)
+        declarers.add(name)
 
 
 def _check_ending(placed: PlacedLeaf, checkpoint: Checkpoint) -> HeightEnd:
@@ -401,5 +412,5 @@ def _check_place(placed: PlacedLeaf, checkpoint: Checkpoint) -> None:
     try:
         checkpoint.verify_leaf(placed.index, placed.leaf, split_path(placed.path))
     except ProtocolError as error:
-        fact = f"what proves the date, as leaf {placed.index} of the log: {error.fact} ({error.code})"
+        fact = f"the date proof's leaf {placed.index}: {error.fact} ({error.code})"
         raise ProofError("BUNDLE-10", fact) from error

@@ -1,1 +1,1 @@
-"""How a network changes: who asks for a place, what is decided, and who approves it (specs/epochs.md)."""
+"""Bootstrap a network and reconfigure its membership: candidates, approvals and epochs (specs/epochs.md)."""

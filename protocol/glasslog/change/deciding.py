@@ -1,4 +1,4 @@
-"""Who may be a member next, and whether a change is decided: the rules Y2 and Y7 of specs/epochs.md, as pure checks."""
+"""Validate a reconfiguration: its candidates, next membership and approvals (specs/epochs.md, Y2 and Y7)."""
 
 from __future__ import annotations
 
@@ -18,18 +18,18 @@ from glasslog.errors import AdmissionError
 from glasslog.identity import Verify, verify_ed25519, verify_mldsa44
 from glasslog.membership import Membership
 
-_MLDSA44_PLACE = 4  # of the one key among a member's that is no Ed25519 key
+_MLDSA44_PLACE = 4  # the position of a member's only non-Ed25519 key
 
 
 def list_new_keys(member: Member, before: Member | None) -> tuple[int, ...]:
-    """Return the places of the keys that *member* had not, or not for this use, in the order of the leaf."""
+    """Return the positions in ``key_fields`` of the keys that differ from the member's previous ones."""
     known = (None,) * len(member.key_fields) if before is None else before.key_fields
     pairs = zip(member.key_fields, known, strict=True)
     return tuple([place for place, (key, old) in enumerate(pairs) if key is not None and key != old])
 
 
 def check_candidate(candidate: Candidate, before: Member | None, genesis_hash: bytes, ends: int) -> None:
-    """Check that whoever holds the candidate's new keys asks for its place.
+    """Verify the candidate's proof of possession for each of its new keys.
 
     Raises:
         AdmissionError: CHANGE-02.
@@ -43,28 +43,26 @@ def check_candidate(candidate: Candidate, before: Member | None, genesis_hash: b
         verify: Verify = verify_mldsa44 if place == _MLDSA44_PLACE else verify_ed25519
         key = member.key_fields[place]
         if key is None or not verify(key, message, proof):
-            raise AdmissionError("CHANGE-02", f"a new key of {member.name} has not signed for this place")
+            raise AdmissionError("CHANGE-02", f"a new key of {member.name} has not signed this candidacy")
 
 
 def list_next_members(present: Membership, candidates: Sequence[Candidate], drop: Sequence[str]) -> tuple[Member, ...]:
-    """Return the present members without those dropped, each candidate in its name's place.
-
-    Whether they form a membership is not looked at.
+    """Return the current members with the candidates added and ``drop`` removed, without validating the result.
 
     Raises:
-        DecodeError: CHANGE-01, a list is not sorted by name.
-        AdmissionError: CHANGE-02 a key did not sign, CHANGE-03 who leaves is no member or also a candidate.
+        DecodeError: CHANGE-01 if a list is not sorted by name.
+        AdmissionError: CHANGE-02 if a key did not sign; CHANGE-03 if a dropped name is unknown or also a candidate.
     """
-    check_order([each.member.name for each in candidates], "candidates")
+    check_order([candidate.member.name for candidate in candidates], "candidates")
     check_order(list(drop), "dropped members")
     after = {member.name: member for member in present.members}
     for name in drop:
         if after.pop(name, None) is None:
-            raise AdmissionError("CHANGE-03", f"{name} is to leave and is no member")
+            raise AdmissionError("CHANGE-03", f"{name} is to be removed but is not a member")
     for candidate in candidates:
         name = candidate.member.name
         if name in drop:
-            raise AdmissionError("CHANGE-03", f"{name} is to leave and is a candidate")
+            raise AdmissionError("CHANGE-03", f"{name} is to be removed but is also a candidate")
         check_candidate(candidate, present.member(name), present.genesis_hash, present.epoch)
         after[name] = candidate.member
     return tuple([after[name] for name in sorted(after)])
@@ -73,13 +71,11 @@ def list_next_members(present: Membership, candidates: Sequence[Candidate], drop
 def decide_members(
     present: Membership, candidates: Sequence[Candidate], drop: Sequence[str], version: int = RULES_MIN
 ) -> Membership:
-    """Return the next epoch's members.
-
-    ``version`` is that of the next epoch's rules, unless the present one is higher: it never goes down.
+    """Return the next epoch's validated membership. The version of the rules never decreases.
 
     Raises:
-        ProtocolError: as ``list_next_members``; CHANGE-04 too few governance keys for another change, MEMBER-nn the
-            next members break a rule.
+        ProtocolError: As ``list_next_members``; CHANGE-04 for too few governance keys; MEMBER-nn for an invalid
+            membership.
     """
     members = list_next_members(present, candidates, drop)
     following = Membership(present.epoch + 1, present.genesis_hash, members, max(present.version, version))
@@ -88,19 +84,19 @@ def decide_members(
 
 
 def check_governed(members: Membership) -> None:
-    """Check that a quorum of validators has governance keys: without them a network could never change again.
+    """Check that a quorum of validators has governance keys: otherwise the network could never be reconfigured.
 
     Raises:
         AdmissionError: CHANGE-04.
     """
     keys = sum(member.governance_key is not None for member in members.validators)
     if keys < members.quorum:
-        fact = f"{keys} of {len(members.validators)} validators have a governance key, and a change needs"
+        fact = f"{keys} of {len(members.validators)} validators have a governance key, but a reconfiguration needs"
         raise AdmissionError("CHANGE-04", f"{fact} {members.quorum}")
 
 
 def check_change(change: Change, present: Membership, following: Membership) -> None:
-    """Check that a change is of this network and epoch, and leads to these members.
+    """Check that a reconfiguration is for this network and epoch, and leads to these members.
 
     Raises:
         AdmissionError: CHANGE-05.
@@ -113,13 +109,13 @@ def check_change(change: Change, present: Membership, following: Membership) -> 
         (change.members_after == following.membership_hash, "it leads to other members"),
         (change.version >= present.version, f"it goes back to version {change.version} of the rules"),
     )
-    for holds, fact in facts:
-        if not holds:
+    for is_met, fact in facts:
+        if not is_met:
             raise AdmissionError("CHANGE-05", fact)
 
 
 def check_renewed(present: Membership, following: Membership) -> None:
-    """Check that no key that cosigned what may be missing cosigns again, or honest ones would sign two histories.
+    """Check that all cosigning keys were rotated, so that after data loss no honest key signs a fork.
 
     Raises:
         AdmissionError: CHANGE-13.
@@ -127,7 +123,7 @@ def check_renewed(present: Membership, following: Membership) -> None:
     used = {key for member in present.validators for key in _cosigning_keys(member)}
     for member in following.validators:
         if used & {*_cosigning_keys(member)}:
-            fact = f"too few validators kept their state, and {member.name} would cosign with a key of before"
+            fact = f"too few validators kept their state, and {member.name} has not rotated its cosigning keys"
             raise AdmissionError("CHANGE-13", fact)
 
 
@@ -138,7 +134,7 @@ def _cosigning_keys(member: Member) -> tuple[bytes | None, ...]:
 def check_approvals(
     change: Change, approvals: Sequence[Approval], present: Membership, verify: Verify = verify_ed25519
 ) -> None:
-    """Check that a quorum of the ending epoch's validators approved this change. One that does not hold spoils all.
+    """Verify that a quorum of the ending epoch's validators approved a reconfiguration. Every approval must be valid.
 
     Raises:
         DecodeError: CHANGE-01, the approvals are not sorted by name.
@@ -149,10 +145,10 @@ def check_approvals(
         member = present.member(approval.name)
         key = None if member is None or present.index_of(approval.name) is None else member.governance_key
         if key is None:
-            fact = f"{approval.name} approves, and was no validator with a governance key in epoch {present.epoch}"
+            fact = f"{approval.name} approves, but was not a validator with a governance key in epoch {present.epoch}"
             raise AdmissionError("CHANGE-06", fact)
         if not verify(key, approval_bytes(change, approval.stopped), approval.signature):
-            raise AdmissionError("CHANGE-06", f"the approval by {approval.name} is not of this change")
+            raise AdmissionError("CHANGE-06", f"the approval by {approval.name} is not for this reconfiguration")
     if len(approvals) < present.quorum:
         fact = f"{len(approvals)} of {len(present.validators)} validators approve, and {present.quorum} must"
         raise AdmissionError("CHANGE-06", fact)

@@ -1,5 +1,3 @@
-"""A change that institutes have decided: with it an epoch ends everywhere (specs/epochs.md, Y6 and Y7)."""
-
 from __future__ import annotations
 
 from dataclasses import dataclass
@@ -12,13 +10,13 @@ from glasslog.limits import LEAF_BYTES_MAX, MESSAGE_BYTES_MAX, VALIDATORS_MAX
 
 @dataclass(frozen=True, slots=True)
 class Decision:
-    """A change with the approvals of a quorum: it makes the epoch's last height final, as a certificate would (Y6)."""
+    """A reconfiguration with a quorum's approvals. Like a certificate, it finalizes the epoch's last height (Y6)."""
 
     change: Change
     approvals: tuple[Approval, ...]
 
     def to_value(self) -> codec.Value:
-        """Return the two fields as they are encoded."""
+        """Return the reconfiguration and its approvals as a CBOR array."""
         return [self.change.encode(), [approval.to_value() for approval in self.approvals]]
 
     def encode(self) -> bytes:
@@ -27,7 +25,7 @@ class Decision:
 
 
 def read_decision(r: ArrayReader) -> Decision:
-    """Read a change with its approvals; ``glasslog.change.deciding`` judges them."""
+    """Read a reconfiguration with its approvals, without verifying them."""
     change, approvals = Change.decode(r.bytes("change", most=LEAF_BYTES_MAX)), r.array("approvals", most=VALIDATORS_MAX)
     found = tuple([read_approval(approvals.array("approval")) for _ in range(approvals.left)])
     r.end()
@@ -35,5 +33,5 @@ def read_decision(r: ArrayReader) -> Decision:
 
 
 def decode_decision(data: bytes) -> Decision:
-    """Return the decided change that these canonical bytes encode (stores keep it this way)."""
-    return read_decision(ArrayReader.parse(data, "decided change", size_max=MESSAGE_BYTES_MAX))
+    """Decode a stored reconfiguration with its approvals."""
+    return read_decision(ArrayReader.parse(data, "approved reconfiguration", size_max=MESSAGE_BYTES_MAX))

@@ -1,6 +1,6 @@
-"""The bytes of a change: a candidate under its own keys, the change itself, and an institute's approval of it (Y2, Y7).
+"""The signed messages of a reconfiguration: candidacies, the reconfiguration itself and approvals (Y2, Y6, Y7).
 
-All are deterministic CBOR (specs/wire.cddl). What they mean is judged in ``deciding``.
+All are deterministic CBOR (specs/wire.cddl). ``validation`` verifies them.
 """
 
 from __future__ import annotations
@@ -22,15 +22,15 @@ from glasslog.limits import LEAF_BYTES_MAX, VALIDATORS_MAX
 CHANGE_DOMAIN = "glasslog/change/v1"
 APPROVAL_DOMAIN = "glasslog/approval/v1"
 CANDIDATE_DOMAIN = "glasslog/candidate/v1"
-NO_NETWORK = b""  # the genesis-hash of a candidate for a network that is yet to be founded
-RULES_MIN = 2  # the first version of the rules that knows changes
+NO_NETWORK = b""  # the genesis hash in a candidacy for a network that does not exist yet
+RULES_MIN = 2  # the first version of the rules that supports reconfiguration
 
 
 class Stopped(IntEnum):
-    """Why an institute's validator takes no part in the ending epoch any more (Y7)."""
+    """The reason why an approver's validator no longer takes part in the ending epoch (Y7)."""
 
     CLOSED = 1
-    SWITCHED_OFF = 2  # no machine runs with its keys until the change is applied there
+    SWITCHED_OFF = 2  # no machine runs with its keys until it has applied the reconfiguration
 
 
 # --- candidates -----------------------------------------------------------------------------------
@@ -38,23 +38,23 @@ class Stopped(IntEnum):
 
 @dataclass(frozen=True, slots=True)
 class Candidate:
-    """A member as it wants to be from the next epoch on, signed by each key that is new to it, in the leaf's order."""
+    """A member's proposed record for the next epoch, with a proof of possession for each new key, in key order."""
 
     member: Member
     proofs: tuple[bytes, ...]
 
     def to_value(self) -> codec.Value:
-        """Return the two fields as they are encoded."""
+        """Return the candidate as a CBOR array."""
         return [member_value(self.member), list(self.proofs)]
 
 
 def candidate_bytes(genesis_hash: bytes, ends: int, member: Member) -> bytes:
-    """Return what each new key of *member* signs: for this network, and for what follows epoch ``ends``, only."""
+    """Return the message that each new key of *member* signs, bound to this network and the ending epoch."""
     return codec.encode([CANDIDATE_DOMAIN, genesis_hash, ends, member_value(member)])
 
 
 def read_candidate(r: ArrayReader) -> Candidate:
-    """Read a candidate; its signatures are judged in ``deciding``."""
+    """Read a candidate, without verifying its signatures."""
     member, proofs = read_member(r.array("member")), r.array("proofs", most=7)
     found = tuple([proofs.bytes("proof", most=MLDSA44_SIGNATURE_BYTES) for _ in range(proofs.left)])
     r.end()
@@ -66,10 +66,11 @@ def read_candidate(r: ArrayReader) -> Candidate:
 
 @dataclass(frozen=True)
 class Change:
-    """What a quorum of institutes decides: where epoch ``ends`` ends, and who the members are after it (Y6, Y7).
+    """A reconfiguration: the last height of epoch ``ends``, and the members after it (Y6, Y7).
 
-    ``tip`` is the digest of the last height. ``by_copies`` says that it is the highest that is whole in any copy, for
-    too few validators kept their state. ``tokens`` are the hashes of what validators kept when they closed (Y10).
+    ``tip`` is the digest of the last height. ``by_copies`` is True if too few validators kept their state, so that the
+    tip is the highest complete height in any copy. ``tokens`` are the hashes of the secrets that validators stored when
+    they closed (Y10).
     """
 
     genesis_hash: bytes
@@ -82,7 +83,7 @@ class Change:
     tokens: tuple[tuple[str, bytes], ...] = ()
 
     def encode(self) -> bytes:
-        """Return the canonical bytes, which are in the log and under every approval."""
+        """Return the canonical bytes, which are logged and which every approval covers."""
         tokens: list[codec.Value] = [[name, token] for name, token in self.tokens]
         return codec.encode(
             [
@@ -93,20 +94,20 @@ class Change:
 
     @cached_property
     def digest(self) -> bytes:
-        """SHA-256 of the bytes: what is read out before anybody approves."""
+        """The SHA-256 of the encoding, which operators compare before they approve."""
         return sha256(self.encode()).digest()
 
     @property
     def leaf(self) -> bytes:
-        """The leaf that opens the change's height."""
+        """The leaf that begins the reconfiguration's height."""
         return encode_leaf(ChangeLeaf(self.encode()))
 
     @classmethod
     def decode(cls, data: bytes) -> Change:
-        """Return the change these canonical bytes are.
+        """Decode a reconfiguration.
 
         Raises:
-            DecodeError: CBOR-nn, WIRE-01, or CHANGE-01: a version or an order that no change has.
+            DecodeError: CBOR-nn or WIRE-01; CHANGE-01 for an unsupported version or unsorted tokens.
         """
         r = ArrayReader.parse(data, "change", size_max=LEAF_BYTES_MAX, domain=CHANGE_DOMAIN)
         genesis_hash, ends = r.bytes("genesis-hash", exactly=32), r.uint("epoch")
@@ -116,7 +117,7 @@ class Change:
         tokens = tuple([_read_token(listed.array("token")) for _ in range(listed.left)])
         r.end()
         if version < RULES_MIN:
-            raise DecodeError("CHANGE-01", f"rules of version {version} know no changes")
+            raise DecodeError("CHANGE-01", f"version {version} of the rules does not support reconfiguration")
         check_order([name for name, _ in tokens], "tokens")
         return cls(genesis_hash, ends, before, after, version, tip, by_copies, tokens)
 
@@ -128,9 +129,9 @@ def _read_token(r: ArrayReader) -> tuple[str, bytes]:
 
 
 def check_order(names: Sequence[str], what: str) -> None:
-    """Check that a list names nobody twice, ascending. Raises ``DecodeError`` CHANGE-01."""
+    """Check that names are unique and ascending; raise ``DecodeError`` CHANGE-01 otherwise."""
     if any(a >= b for a, b in pairwise(names)):
-        raise DecodeError("CHANGE-01", f"the {what} are not sorted by name, or one name stands twice")
+        raise DecodeError("CHANGE-01", f"the {what} are not sorted by name, or a name appears twice")
 
 
 # --- approvals ------------------------------------------------------------------------------------
@@ -138,26 +139,26 @@ def check_order(names: Sequence[str], what: str) -> None:
 
 @dataclass(frozen=True, slots=True)
 class Approval:
-    """An institute's word, under its governance key, on one change of an epoch and no other, ever (Y7)."""
+    """A validator's approval of a reconfiguration, signed with its governance key, at most once per epoch (Y7)."""
 
     name: str
     stopped: Stopped
     signature: bytes
 
     def to_value(self) -> codec.Value:
-        """Return the three fields as they are encoded."""
+        """Return the approval as a CBOR array."""
         return [self.name, int(self.stopped), self.signature]
 
 
 def approval_bytes(change: Change, stopped: Stopped) -> bytes:
-    """Return what a governance key signs to approve *change*."""
+    """Return the message that a governance key signs to approve a reconfiguration."""
     return codec.encode([APPROVAL_DOMAIN, change.digest, int(stopped)])
 
 
 def read_approval(r: ArrayReader) -> Approval:
-    """Read an approval; its signature is judged in ``deciding``."""
+    """Read an approval, without verifying its signature."""
     name, stopped, signature = r.name("name"), r.uint("stopped"), r.bytes("signature", exactly=64)
     r.end()
     if stopped not in tuple(Stopped):
-        raise DecodeError("CHANGE-01", f"{name} approves in an unknown way, {stopped}")
+        raise DecodeError("CHANGE-01", f"the approval by {name} has the unknown stop reason {stopped}")
     return Approval(name, Stopped(stopped), signature)

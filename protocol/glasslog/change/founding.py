@@ -1,6 +1,6 @@
-"""The bytes by which a network is founded: a card for each member, and each founder's word on the genesis.
+"""The signed messages that bootstrap a network: member cards, and the founders' signatures on the genesis.
 
-What people hand on is text (``glasslog_host.cards``); specs/founding.md has the procedure.
+``glasslog_host`` has their text form, and specs/founding.md the procedure.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from glasslog.membership import Membership
 
 CARD_DOMAIN = "glasslog/card/v1"
 FOUNDING_DOMAIN = "glasslog/founding/v1"
-NO_EPOCH = 0  # what "ends" before the first epoch, in a candidate for a network that is yet to be founded
+NO_EPOCH = 0  # the ending epoch in a candidacy for a network that does not exist yet
 CARD_BYTES_MAX = 16_384
 ADDRESS_BYTES_MAX = 512
 _TIME_MAX = 253_402_300_799_999  # the last millisecond of the year 9999
@@ -26,9 +26,9 @@ _TIME_MAX = 253_402_300_799_999  # the last millisecond of the year 9999
 
 @dataclass(frozen=True, slots=True)
 class Card:
-    """Who wants to be a member of a network that is yet to be founded, and where its node will be.
+    """A prospective founding member's keys and addresses.
 
-    ``address`` is for links of other members, ``public`` for whoever reads the log; ``made`` in milliseconds.
+    ``address`` is for other members, and ``public`` for readers of the log. ``made`` is a time in milliseconds.
     """
 
     candidate: Candidate
@@ -38,7 +38,7 @@ class Card:
 
     @property
     def member(self) -> Member:
-        """The member, as it will stand in the genesis."""
+        """The member record that will go into the genesis."""
         return self.candidate.member
 
     def encode(self) -> bytes:
@@ -47,7 +47,7 @@ class Card:
 
     @classmethod
     def decode(cls, data: bytes) -> Card:
-        """Return the card these canonical bytes are.
+        """Decode a member card.
 
         Raises:
             DecodeError: CBOR-nn, WIRE-01, MEMBER-nn.
@@ -64,7 +64,7 @@ class Card:
 
 
 def check_card(card: Card, signature: bytes) -> None:
-    """Check that whoever made a card holds every key in it, and that all else in it is the same member's word.
+    """Verify a card's proof of possession for every key, and its network key's signature over the whole card.
 
     Raises:
         AdmissionError: CHANGE-02.
@@ -76,10 +76,10 @@ def check_card(card: Card, signature: bytes) -> None:
 
 
 def list_founders(members: Membership) -> tuple[Member, ...]:
-    """Return who signs the genesis: each validator with a governance key. A quorum has one (Y2)."""
+    """Return the validators that sign the genesis: those with a governance key, at least a quorum (Y2)."""
     return tuple([member for member in members.validators if member.governance_key is not None])
 
 
 def founding_bytes(genesis_hash: bytes) -> bytes:
-    """Return what a founder's governance key signs: that it founds this network, with these members."""
+    """Return the message that a founder's governance key signs to approve the genesis."""
     return codec.encode([FOUNDING_DOMAIN, genesis_hash])

@@ -1,4 +1,4 @@
-"""Who was a member when: the epochs of a log, as its own leaves have them (A13; specs/epochs.md, Y8, Y15, Y16)."""
+"""Read a log's membership history, epoch by epoch, from its leaves (A13; specs/epochs.md, Y8, Y15, Y16)."""
 
 from __future__ import annotations
 
@@ -16,15 +16,12 @@ from glasslog.limits import MEMBERS_MAX
 from glasslog.membership import Membership, read_members
 from glasslog.rules import Rules
 
-_FORMAT = CHANGE_DOMAIN.rstrip("0123456789").encode()  # what changes of every format begin with
+_FORMAT = CHANGE_DOMAIN.rstrip("0123456789").encode()  # the prefix shared by all format versions
 
 
 @dataclass(frozen=True, slots=True)
 class Tenure:
-    """One epoch of a log: its members, the size at which it begins, and the change that began it.
-
-    The first one begins with the log, by no change.
-    """
+    """An epoch's members, its starting log size, and the reconfiguration that began it (None for the first)."""
 
     members: Membership
     begins: int = 0
@@ -37,17 +34,17 @@ class Tenure:
 
     @property
     def version(self) -> int:
-        """The version of the rules that holds in it."""
+        """The epoch's version of the rules."""
         return self.members.version
 
     @property
     def voting(self) -> Voting:
-        """Whose word on dates counts in it."""
+        """The epoch's validators and quorum size, which bound the dates of its entries."""
         return Voting(tuple([member.name for member in self.members.validators]), self.members.quorum)
 
     @property
     def leaves(self) -> tuple[bytes, ...]:
-        """The leaves that say so: the change, and the members. They end one leaf before ``begins``."""
+        """The epoch's reconfiguration and membership leaves. They end one leaf before ``begins``."""
         return () if self.change is None else (self.change.leaf, *self.members.leaves())
 
 
@@ -56,11 +53,11 @@ Tenures: TypeAlias = tuple[Tenure, ...]
 
 
 def read_tenure(leaves: Sequence[bytes], before: Tenure, begins: int) -> Tenure:
-    """Return the epoch that a change begins: ``leaves`` are those of its height, without the seal.
+    """Validate a reconfiguration height and return the epoch that it begins. ``leaves`` omit the height-end leaf.
 
     Raises:
-        MissingError: EPOCH-01 or RULES-01, only newer software reads it.
-        ProtocolError: CHANGE-nn, MEMBER-nn, GENESIS-02 or a fault of form: no honest node appended it.
+        MissingError: EPOCH-01 or RULES-01 if it needs newer software.
+        ProtocolError: CHANGE-nn, MEMBER-nn, GENESIS-02 or a decoding error if it is invalid.
     """
     change = read_change(leaves[0])
     members = seat_members(change, leaves[1:])
@@ -72,28 +69,28 @@ def read_tenure(leaves: Sequence[bytes], before: Tenure, begins: int) -> Tenure:
 
 
 def seat_members(change: Change, leaves: Sequence[bytes]) -> Membership:
-    """Return the members that a change leads to, as these leaves have them; ``check_change`` compares them with it.
+    """Return the membership in the leaves after a reconfiguration, without checking it against the reconfiguration.
 
     Raises:
-        ProtocolError: MEMBER-nn, GENESIS-02, or a leaf is none.
+        ProtocolError: MEMBER-nn, GENESIS-02 or a decoding error.
     """
     epoch = change.ends + 1
     return Membership(epoch, change.genesis_hash, read_members(leaves, epoch), change.version)
 
 
 def read_change(leaf: bytes) -> Change:
-    """Return the change that opens a height.
+    """Decode the reconfiguration in a leaf.
 
     Raises:
-        MissingError: EPOCH-01 or RULES-01, only newer software reads it.
-        ProtocolError: CHANGE-nn or a fault of form.
+        MissingError: EPOCH-01 or RULES-01 if it needs newer software.
+        ProtocolError: CHANGE-nn or a decoding error.
     """
     decoded = decode_leaf(leaf)
     if not isinstance(decoded, ChangeLeaf):
-        raise AdmissionError("CHANGE-05", "there is another leaf in its place")
+        raise AdmissionError("CHANGE-05", "the leaf is not a reconfiguration")
     start = decoded.change[: len(CHANGE_DOMAIN) + 4]
     if _FORMAT in start and CHANGE_DOMAIN.encode() not in start:
-        raise MissingError("EPOCH-01", "the change is of a newer format than this software reads")
+        raise MissingError("EPOCH-01", "the reconfiguration has a newer format than this software reads")
     change = Change.decode(decoded.change)
     try:
         Rules.of(change.version)
@@ -103,7 +100,7 @@ def read_change(leaf: bytes) -> Change:
 
 
 def tenure_at(tenures: Tenures, index: int) -> Tenure:
-    """Return the epoch in which the height of a leaf was sealed; a change's height is of the epoch that it ends."""
+    """Return the epoch that contains leaf ``index``. A reconfiguration's height belongs to the epoch that it ends."""
     return tenures[bisect_right([tenure.begins for tenure in tenures], index) - 1]
 
 
@@ -113,13 +110,13 @@ def tenure_of(tenures: Tenures, epoch: int) -> Tenure | None:
 
 
 def list_signing(tenures: Tenures, size: int) -> Tenures:
-    """Return the epochs whose validators sign a checkpoint of this size: two where one ends, else one."""
+    """Return the epochs whose validators sign a checkpoint of this size: two at an epoch boundary, else one."""
     ends = [*[tenure.begins for tenure in tenures[1:]], size]
     return tuple([tenure for tenure, end in zip(tenures, ends, strict=True) if tenure.begins <= size <= end])
 
 
 NextEnding: TypeAlias = Callable[[int], tuple[int, HeightEnd] | None]
-"""A leaf to the first end of a height that stands there or later, with its place."""
+"""A function from a leaf index to the next height-end leaf at or after it, with that leaf's index."""
 
 
 def find_tenures(
@@ -129,14 +126,14 @@ def find_tenures(
     leaf: Callable[[int], bytes | None],
     known: Tenures = (),
 ) -> Tenures:
-    """Return the epochs of a log's first ``size`` leaves, out of few of them: the ends of heights state theirs.
+    """Return the epochs of a log's first ``size`` leaves, found by binary search over its height-end leaves.
 
-    They follow one another, so each change is found by halving. Nothing is compared with a signature or a tree.
-    ``founded`` is asked for where the log is past its first epoch, or ends with a change; else nothing is returned.
-    ``known`` are those that were found of the same log before: only later ones are looked for.
+    Nothing is verified against a signature or the Merkle tree. A log that was never reconfigured gives an empty result.
+    ``founded`` returns the first membership. ``known`` are epochs already found in this log, which are not searched
+    again.
 
     Raises:
-        ProtocolError: as ``read_tenure``; EPOCH-02, a leaf is missing.
+        ProtocolError: As ``read_tenure``; EPOCH-02 if a leaf is missing.
     """
     last = next_ending(size - 1) if size else None
     if last is None:
@@ -158,25 +155,25 @@ def find_tenures(
 
 
 def is_changed(before: bytes, last: bytes) -> bool:
-    """Say whether a log that ends with these two leaves ever changed. Raises ``DecodeError`` where one is none."""
+    """Return whether a log that ends with these two leaves was ever reconfigured. May raise ``DecodeError``."""
     ending = decode_leaf(last)
     return isinstance(ending, HeightEnd) and ending.epoch + _is_after_change(before, ending.epoch) > 1
 
 
 def _is_after_change(leaf: bytes | None, epoch: int) -> bool:
-    """Say whether the leaf before the end of a height is a member of the next epoch."""
+    """Return whether the leaf before a height-end leaf is a membership leaf of the next epoch."""
     decoded = decode_leaf(leaf) if leaf is not None and leaf[:2] == MEMBERSHIP_START else None
     return isinstance(decoded, MembershipLeaf) and decoded.epoch > epoch
 
 
 def _read_height(begins: int, leaf: Callable[[int], bytes | None]) -> list[bytes]:
-    """Return the change, and the members behind it, of the height before ``begins``."""
+    """Return the reconfiguration and membership leaves of the height that ends at size ``begins``."""
     found: list[bytes] = []
     for index in range(begins - 2, max(-1, begins - MEMBERS_MAX - 3), -1):
-        one = leaf(index)
-        if one is None:
-            raise MissingError("EPOCH-02", f"leaf {index}, which is about who is a member, is not here")
-        found.append(one)
-        if one[:2] == CHANGE_START:
+        data = leaf(index)
+        if data is None:
+            raise MissingError("EPOCH-02", f"membership leaf {index} is missing")
+        found.append(data)
+        if data[:2] == CHANGE_START:
             return found[::-1]
-    raise AdmissionError("CHANGE-05", f"no change ends at leaf {begins - 1}")
+    raise AdmissionError("CHANGE-05", f"no reconfiguration ends at leaf {begins - 1}")

@@ -1,8 +1,8 @@
-"""Custody of a training: a hash chain with one record per optimizer step, cut into segments (specs/custody.md).
+"""A training run's chain of custody: a hash chain with one record per optimizer step (specs/custody.md).
 
-Pure: what a chain is and how one is judged. A recorder makes records (``Chain``), an auditor with the records repeats
-the very same transitions (``verify_run``), and a reader of the ledger alone checks that segments join
-(``verify_segments``). A chain shows precedence and consistency. It does not show that nothing else was trained.
+The chain is published in segments. A recorder appends records (``Chain``), an auditor with the records repeats the same
+transitions (``verify_run``), and a reader with only the log checks that the segments join (``verify_segments``). A
+chain proves order and consistency. It does not prove that no other training took place.
 """
 
 from glasslog.custody.chain import Chain, Roots, end_of, verify_run, verify_segments

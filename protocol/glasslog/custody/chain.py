@@ -1,4 +1,4 @@
-"""What may follow what in a step chain, for who makes one and for who judges one (C3 to C6)."""
+"""The state machine of a training run's hash chain, shared by recorders and verifiers (C3 to C6)."""
 
 from __future__ import annotations
 
@@ -28,9 +28,9 @@ _NOTHING = bytes(_PAGE_STEPS * HASH_BYTES)
 
 
 class Roots:
-    """The parameters' root after each step, as far as recorded: about 35 bytes a step, for runs of millions.
+    """A sparse map from step to parameter root, at about 35 bytes per step, for runs of millions of steps.
 
-    Kept in pages, since a stranger's chain may declare a gap of any length and go on behind it.
+    It is paged, because an untrusted chain may declare a gap of any length and continue after it.
     """
 
     def __init__(self) -> None:
@@ -43,25 +43,25 @@ class Roots:
         return root if any(root) else None
 
     def __setitem__(self, step: int, root: bytes) -> None:
-        """Note the root after ``step``."""
+        """Record the root after ``step``."""
         page, at = divmod(step, _PAGE_STEPS)
-        held = self._pages.setdefault(page, bytearray(len(_NOTHING)))
-        held[at * HASH_BYTES : (at + 1) * HASH_BYTES] = root
+        hashes = self._pages.setdefault(page, bytearray(len(_NOTHING)))
+        hashes[at * HASH_BYTES : (at + 1) * HASH_BYTES] = root
 
     def find(self, root: bytes) -> int | None:
         """Return the last step after which the parameters were these, None where there is none."""
         for page in sorted(self._pages, reverse=True):
-            held, end = self._pages[page], len(_NOTHING)
-            while (at := held.rfind(root, 0, end)) >= 0:
+            hashes, end = self._pages[page], len(_NOTHING)
+            while (at := hashes.rfind(root, 0, end)) >= 0:
                 if at % HASH_BYTES == 0:
                     return page * _PAGE_STEPS + at // HASH_BYTES
                 end = at + HASH_BYTES - 1
         return None
 
     def forget_after(self, step: int) -> None:
-        """Forget what came after ``step``: it is done again."""
+        """Drop the roots after ``step``, because those steps will be repeated."""
         page, at = divmod(step + 1, _PAGE_STEPS)
-        for later in [one for one in self._pages if one > page]:
+        for later in [number for number in self._pages if number > page]:
             del self._pages[later]
         if page in self._pages:
             self._pages[page][at * HASH_BYTES :] = bytes(len(_NOTHING) - at * HASH_BYTES)
@@ -69,7 +69,7 @@ class Roots:
 
 @dataclass(slots=True)
 class Chain:
-    """The state of one run's chain: what may come next, and what it makes of it (C3, C4, C5)."""
+    """The state of one run's hash chain, which validates and appends records (C3, C4, C5)."""
 
     start: RunStart
     number: int = 0
@@ -93,11 +93,11 @@ class Chain:
 
     @property
     def pending(self) -> int:
-        """How many records the open segment has."""
+        """The number of records in the open segment."""
         return len(self._pending)
 
     def extend(self, event: Event) -> bytes:
-        """Chain ``event`` and return its record.
+        """Append ``event`` to the chain and return its encoded record.
 
         Raises:
             DecodeError: STEP-01, it does not fit the format.
@@ -108,7 +108,10 @@ class Chain:
         return data
 
     def make(self, event: Event) -> bytes:
-        """Return the record that ``event`` would be; raises as ``extend``. A writer accepts it once it is written."""
+        """Return the record for ``event`` without appending it; call ``accept`` once it is written.
+
+        Raises as ``extend``.
+        """
         self.check(event)
         return Record(self._run, self.number, self.head, event).encode()
 
@@ -123,9 +126,9 @@ class Chain:
         if record.run != self._run:
             raise ProofError("STEP-02", f"record {self.number} belongs to another run")
         if record.number != self.number:
-            raise ProofError("STEP-03", f"record {record.number} stands where record {self.number} should")
+            raise ProofError("STEP-03", f"found record {record.number} where record {self.number} was expected")
         if record.previous != self.head:
-            raise ProofError("STEP-03", f"record {record.number} does not go on from the head before it")
+            raise ProofError("STEP-03", f"record {record.number} does not link to the previous record")
         self.check(record.event)
         self.accept(record.event, data)
         return record
@@ -149,8 +152,8 @@ class Chain:
         if count is not None and event.count != count:
             raise ProofError("STEP-06", f"{place} states {event.count} steps; there are {count}")
         self._check_committed(event, place)
-        standing = (self.known[step - 1] if step else None) if going_back else self.params
-        contradicts = event.params is not None and standing is not None and event.params != standing
+        recorded = (self.known[step - 1] if step else None) if going_back else self.params
+        contradicts = event.params is not None and recorded is not None and event.params != recorded
         if kind not in (EventKind.STEP, EventKind.GAP) and contradicts:
             raise ProofError("STEP-08", f"{place} at step {step} has other parameters than were recorded there")
 
@@ -164,7 +167,9 @@ class Chain:
         roots = zip(STATES, (event.params, event.gradients, event.optimizer), strict=True)
         missing = [state for state, root in roots if root is None and state in needed]
         if missing:
-            raise ProofError("STEP-07", f"{place} of step {event.step} commits to no {missing[0]}, as the run has to")
+            raise ProofError(
+                "STEP-07", f"{place} of step {event.step} commits to no {missing[0]}, which the run requires"
+            )
 
     def end_segment(self, ended: int) -> Segment:
         """End the open segment, at ``ended`` (seconds since 1970), and return it; it has at least one record."""
@@ -174,7 +179,7 @@ class Chain:
         return segment
 
     def open_segment(self, ended: int) -> Segment:
-        """Return the segment that the records since the last one make."""
+        """Return the open segment as it would be if it ended now, without ending it."""
         if not self._pending:
             raise ValueError("a segment without records")
         return Segment(
@@ -185,7 +190,7 @@ class Chain:
         )  # fmt: skip
 
     def accept(self, event: Event, data: bytes) -> None:
-        """Go on to the state after ``event``, whose record ``make`` returned as ``data``."""
+        """Append ``event``, whose encoded record ``make`` returned as ``data``."""
         kind = event.kind
         self.number += 1
         self.head = sha256(STEP_DOMAIN + data).digest()
@@ -209,7 +214,7 @@ class Chain:
 
 
 def verify_segment(chain: Chain, records: Iterable[bytes], ended: int) -> Segment:
-    """Check that ``records`` continue ``chain`` and return the segment they make; its end's time is only stated.
+    """Check that ``records`` continue ``chain`` and return their segment. The time ``ended`` is not verified.
 
     Raises:
         DecodeError, ProofError: as ``Chain.verify``; STEP-09 no record.
@@ -222,7 +227,7 @@ def verify_segment(chain: Chain, records: Iterable[bytes], ended: int) -> Segmen
 
 
 def verify_run(start: RunStart, segments: Iterable[tuple[Segment, Sequence[bytes]]]) -> RunEnd:
-    """Check published segments against their records, from the start on, and return what the run shows.
+    """Check published segments against their records, from the start on, and return the run's summary.
 
     Raises:
         DecodeError, ProofError: as ``verify_segment``; STEP-10 a segment is not what its records make.
@@ -230,13 +235,13 @@ def verify_run(start: RunStart, segments: Iterable[tuple[Segment, Sequence[bytes
     chain, total = Chain(start), Counts()
     for stated, records in segments:
         if verify_segment(chain, records, stated.ended) != stated:
-            raise ProofError("STEP-10", f"segment {stated.index} is not what its records make")
+            raise ProofError("STEP-10", f"segment {stated.index} does not match its records")
         total += stated.counts
     return end_of(chain, total)
 
 
 def verify_segments(start: RunStart, segments: Iterable[Segment]) -> RunEnd:
-    """Check, without records, that published segments join without a break, and return what they state.
+    """Check, without records, that published segments join without a break, and return the run's summary.
 
     Raises:
         ProofError: STEP-02 another run's, STEP-11 a segment that does not follow the one before it.
@@ -254,7 +259,7 @@ def verify_segments(start: RunStart, segments: Iterable[Segment]) -> RunEnd:
 
 
 def end_of(chain: Chain, total: Counts) -> RunEnd:
-    """Return the run as far as ``chain`` has come; ``total`` counts it all."""
+    """Return the summary of a run up to the state of ``chain``, with the counts ``total``."""
     return RunEnd(
         run=chain.start.run, level=chain.start.level, head=chain.head, last_step=chain.step, params=chain.params,
         segments=chain.segment, counts=total, closed=chain.closed,

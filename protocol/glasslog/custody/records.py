@@ -1,4 +1,4 @@
-"""What is written of a training: its start, one record a step, and the segments that are published (C1 to C6)."""
+"""The records of a training run: its start, one record per step, and the published segments (C1 to C6)."""
 
 from __future__ import annotations
 
@@ -23,32 +23,32 @@ STATES = "parameters", "gradients", "optimizer"
 
 
 class Level(IntEnum):
-    """What each step commits to (C2). Only L2 may say that every update is committed."""
+    """The level of detail that each step commits to (C2). Only L2 can claim that every update is committed."""
 
     L0 = 0  # metadata: batch, seeds, loss, hyperparameters
     L2 = 2  # and all parameters
 
 
 class EventKind(IntEnum):
-    """What a record says happened (C4)."""
+    """The kind of event in a step record (C4)."""
 
     STEP = 1  # an update
     SKIP = 2  # an attempt that changed nothing
     GAP = 3  # ``count`` updates of which nothing is known
-    RESUME = 4  # another process goes on; ``step`` is the first it does, ``count`` recorded ones are done again
+    RESUME = 4  # a new process continues at ``step``, and repeats ``count`` recorded steps
     ROLLBACK = 5  # the same process goes back; as RESUME
-    CHECKPOINT = 6  # the state after ``step`` was kept
+    CHECKPOINT = 6  # the state after ``step`` was saved
     CLOSE = 7
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RunStart:
-    """What is committed before the first update (C1). Its hash is the run's id, and the chain's first head.
+    """The commitment made before a run's first update (C1). Its hash is the run's id and the chain's first head.
 
-    ``commits`` are the states every step's record has a root of, some of ``STATES`` in their order; ``parameters`` at
-    L2 and not at L0. ``salt`` is 32 random bytes, ``started`` seconds since 1970. ``data_order`` commits to the order
-    of the data: an order root, or the digest of seed and sampler state. ``environment`` and ``hyperparameters`` are
-    text: organisations and versions, never persons.
+    ``commits`` names the states whose roots every step records: a subsequence of ``STATES``, with ``parameters`` at L2
+    but not at L0. ``salt`` is 32 random bytes, and ``started`` is in seconds since 1970. ``data_order`` commits to the
+    data order: an order root, or the digest of seed and sampler state. ``environment`` and ``hyperparameters`` are
+    text, and name organisations and versions, never persons.
     """
 
     name: str
@@ -74,10 +74,10 @@ class RunStart:
         """Return the canonical bytes.
 
         Raises:
-            DecodeError: STEP-01, what is stated does not fit the format.
+            DecodeError: STEP-01 if a value does not fit the format.
         """
         data = _encode_bounded([VERSION, *_plain(self)], START_BYTES_MAX)
-        self.decode(data)  # what no reader would take is never written
+        self.decode(data)  # never write what a reader would reject
         return data
 
     @classmethod
@@ -92,7 +92,7 @@ class RunStart:
         _need(isinstance(name, str) and 0 < len(name) <= REASON_MAX, "its name")
         _need(level in (0, 2) and isinstance(level, int) and not isinstance(level, bool), "its level")
         stated = tuple(map(str, commits)) if isinstance(commits, list) else ()
-        _need(commits == [one for one in STATES if one in stated], "what it commits to")
+        _need(commits == [state for state in STATES if state in stated], "what it commits to")
         _need((STATES[0] in stated) == (level == Level.L2), "what it commits to at its level")
         _need(_is_hash(salt) and _is_count(started), "its salt or time")
         _need(seed is None or _is_int(seed), "its seed")
@@ -108,9 +108,9 @@ class RunStart:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Event:
-    """What a recorder is told of one step, before it is chained. Roots are 32 bytes or None: not committed.
+    """A training event, before it is added to the chain. Each root is 32 bytes, or None if it is not committed.
 
-    ``values`` (loss, lr, clip ...) are committed as their binary64 bits, so NaN and infinity have their place.
+    ``values`` (loss, lr, clip ...) are committed as their binary64 bits, so NaN and infinity are allowed.
     """
 
     kind: EventKind
@@ -129,13 +129,13 @@ class Event:
 
     @property
     def params_step(self) -> int:
-        """After which step ``params`` are: a resume or rollback states those before the first step it does."""
+        """The step after which ``params`` were taken. For a resume or rollback, that is the one before ``step``."""
         return self.step - (self.kind in (EventKind.RESUME, EventKind.ROLLBACK))
 
 
 @dataclass(frozen=True, slots=True)
 class Record:
-    """One link: an event, its place in the run and the head before it."""
+    """A link of the hash chain: an event, its number in the run, and the previous head."""
 
     run: bytes
     number: int
@@ -146,7 +146,7 @@ class Record:
         """Return the canonical bytes.
 
         Raises:
-            DecodeError: STEP-01, what is stated does not fit the format.
+            DecodeError: STEP-01 if a value does not fit the format.
         """
         event = self.event
         bits: codec.Map = {name: pack(">d", value) for name, value in event.values.items()}
@@ -157,7 +157,7 @@ class Record:
             event.reason,
         ]  # fmt: skip
         data = _encode_bounded(items, RECORD_BYTES_MAX)
-        self.decode(data)  # what no reader would take is never written
+        self.decode(data)  # never write what a reader would reject
         return data
 
     @classmethod
@@ -186,9 +186,9 @@ class Record:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Counts:
-    """What a stretch of a chain holds. ``redone`` steps were recorded before, ``missing`` ones never (C5).
+    """Event counts for part of a run. ``redone`` steps were recorded before, and ``missing`` ones never were (C5).
 
-    ``unbound`` are resumes and rollbacks that do not state the parameters they went on with.
+    ``unbound`` counts the resumes and rollbacks that do not commit to the parameters from which they continued.
     """
 
     steps: int = 0
@@ -204,12 +204,14 @@ class Counts:
     flop: int = 0
 
     def __add__(self, other: Counts) -> Counts:
-        return Counts(**{one.name: getattr(self, one.name) + getattr(other, one.name) for one in fields(self)})
+        return Counts(
+            **{counter.name: getattr(self, counter.name) + getattr(other, counter.name) for counter in fields(self)}
+        )
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Segment:
-    """A stretch of records as it is published (C6): what a ``training-segment`` statement carries.
+    """The published summary of consecutive records, as a ``training-segment`` attestation carries it (C6).
 
     ``first_step`` is the first step that the segment does and ``last_step`` where it ends; records count from 0.
     ``steps_root`` is the RFC 9162 root over the records; ``params`` the parameters at the end, where known; ``ended``
@@ -236,10 +238,10 @@ class Segment:
         Raises:
             DecodeError: STEP-01.
         """
-        counts = [getattr(self.counts, one.name) for one in fields(Counts)]
+        counts = [getattr(self.counts, counter.name) for counter in fields(Counts)]
         flop = counts.pop()
         wide: list[codec.Value] = [*counts, flop.to_bytes((flop.bit_length() + 7) // 8, "big")]
-        items = [getattr(self, one.name) for one in fields(self)]
+        items = [getattr(self, attribute.name) for attribute in fields(self)]
         return _encode_bounded([VERSION, *items[:-3], wide, self.ended, self.closed], RECORD_BYTES_MAX)
 
     @classmethod
@@ -260,7 +262,9 @@ class Segment:
         _need(all(_is_count(value) for value in numbers), "its counts")
         _need(isinstance(flop, bytes) and len(flop) <= FLOP_BYTES_MAX and flop[:1] != b"\x00", "its FLOP")
         _need(int(first) <= int(last), "the order of its records")  # type: ignore[arg-type]  # both are counts
-        named = dict(zip([one.name for one in fields(Counts)], [*numbers, int.from_bytes(flop, "big")], strict=True))  # type: ignore[arg-type]  # checked above
+        named = dict(
+            zip([counter.name for counter in fields(Counts)], [*numbers, int.from_bytes(flop, "big")], strict=True)
+        )  # type: ignore[arg-type]  # checked above
         return cls(
             run=run, index=index, first_record=first, last_record=last, first_step=first_step, last_step=last_step,  # type: ignore[arg-type]  # checked above
             previous=previous, head=head, steps_root=root, params=params, counts=Counts(**named), ended=ended,  # type: ignore[arg-type]  # checked above
@@ -270,7 +274,7 @@ class Segment:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RunEnd:
-    """The whole of a run as its records show it."""
+    """The summary of a whole training run, according to its records."""
 
     run: bytes
     level: Level
@@ -284,12 +288,12 @@ class RunEnd:
 
     @property
     def every_update_committed(self) -> bool:
-        """Whether the chain may say so (C2): level L2, from known parameters on, no gap, and no unbound seam."""
+        """Whether every update is committed (C2): level L2, known initial parameters, no gap and no unbound resume."""
         return self.level is Level.L2 and self.from_known and self.counts.gaps == self.counts.unbound == 0
 
 
 def count_event(event: Event) -> Counts:
-    """Return what one event adds to the counts of its run."""
+    """Return one event's contribution to its run's counts."""
     kind, count = event.kind, event.count
     back = kind in (EventKind.RESUME, EventKind.ROLLBACK)
     return Counts(
@@ -307,7 +311,7 @@ _KINDS: frozenset[object] = frozenset(int(kind) for kind in EventKind)
 
 
 def _plain(start: RunStart) -> list[codec.Value]:
-    values = [getattr(start, one.name) for one in fields(start)]
+    values = [getattr(start, attribute.name) for attribute in fields(start)]
     return [_plain_value(value) for value in values]
 
 
@@ -325,7 +329,7 @@ def _encode_bounded(items: list[codec.Value], size_max: int) -> bytes:
     try:
         data = codec.encode(items)
     except (TypeError, ValueError) as error:
-        raise DecodeError("STEP-01", f"no record can state this: {error}") from error
+        raise DecodeError("STEP-01", f"the value cannot be recorded: {error}") from error
     if len(data) > size_max:
         raise DecodeError("STEP-01", f"{len(data)} bytes, at most {size_max} allowed")
     return data
@@ -338,8 +342,8 @@ def _read_array(data: bytes, size_max: int, length: int) -> list[codec.Value]:
     return value
 
 
-def _need(held: bool, what: str) -> None:
-    if not held:
+def _need(is_valid: bool, what: str) -> None:
+    if not is_valid:
         raise DecodeError("STEP-01", f"{what} has another type or size")
 
 
@@ -357,11 +361,11 @@ def _is_count(value: object) -> bool:
 
 def _read_texts(value: codec.Value) -> dict[str, str]:
     if not isinstance(value, dict):
-        raise DecodeError("STEP-01", "a map of texts is none")
+        raise DecodeError("STEP-01", "expected a map of texts")
     found = dict[str, str]()
     for key, item in value.items():
         if not isinstance(key, str) or not isinstance(item, str):
-            raise DecodeError("STEP-01", "a map of texts holds something else")
+            raise DecodeError("STEP-01", "a map of texts has a key or value that is not text")
         found[key] = item
     return found
 

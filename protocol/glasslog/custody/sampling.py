@@ -1,4 +1,4 @@
-"""Several ranks under one root, and which segments of a run are replayed (C8, C10)."""
+"""Choose the segments of a run to replay, and combine the roots of distributed ranks (C8, C10)."""
 
 from __future__ import annotations
 
@@ -28,12 +28,12 @@ def shards_root(shards: Iterable[Shard]) -> bytes:
     """Return the RFC 9162 root over shards sorted by rank, name and offset (C8).
 
     Raises:
-        ValueError: one place has two shards.
+        ValueError: Two shards have the same rank, name and offset.
     """
     ordered = sorted(shards, key=lambda shard: (shard.rank, shard.name.encode(), shard.offset))
     if len({(shard.rank, shard.name, shard.offset) for shard in ordered}) != len(ordered):
-        raise ValueError("one place has two shards")
-    leaves = [RANK_DOMAIN + codec.encode([one.rank, one.name, one.offset]) + one.content for one in ordered]
+        raise ValueError("two shards have the same rank, name and offset")
+    leaves = [RANK_DOMAIN + codec.encode([shard.rank, shard.name, shard.offset]) + shard.content for shard in ordered]
     return merkle.root(merkle.hash_leaves(leaves))
 
 
@@ -43,7 +43,7 @@ def merge_ranks(roots: Sequence[bytes]) -> bytes:
 
 
 def choose_segments(beacon: bytes, run: bytes, segments: int, count: int) -> tuple[int, ...]:
-    """Return ``count`` of ``segments`` indices, ascending: a function of a beacon that came after the run (C10).
+    """Sample ``count`` of ``segments`` indices, ascending, from a randomness beacon published after the run (C10).
 
     Each choice is equally likely for a uniform beacon: a partial Fisher-Yates shuffle over rejection-sampled numbers.
 
@@ -67,7 +67,7 @@ def choose_segments(beacon: bytes, run: bytes, segments: int, count: int) -> tup
 
 
 def detection_probability(segments: int, bad: int, sampled: int) -> Fraction:
-    """Return the chance that ``sampled`` of ``segments`` include one of ``bad``: 1 - C(S-k, s) / C(S, s) (C10).
+    """Return the probability that ``sampled`` of ``segments`` include one of ``bad``: 1 - C(S-k, s) / C(S, s) (C10).
 
     Raises:
         ValueError: more bad or sampled segments than there are.

@@ -1,5 +1,3 @@
-"""That one step's record is of a segment, without the segment's other records (K14)."""
-
 from __future__ import annotations
 
 from collections.abc import Sequence
@@ -16,10 +14,10 @@ _PATH_HASHES_MAX = 63
 
 @dataclass(frozen=True, slots=True)
 class StepProof:
-    """That ``record`` is number ``index`` of the ``size`` records of a segment; ``path`` leaf's sibling first.
+    """An inclusion proof of ``record`` as number ``index`` of a segment's ``size`` records (K14).
 
-    ``ties`` are names of tensors that share memory, as the run says it. They prove nothing: with them a file that
-    leaves some out is found to have the recorded root.
+    ``path`` starts with the leaf's sibling. ``ties`` names the tensors that share memory; it is only a hint, which lets
+    a file that omits tied tensors be matched to the recorded root.
     """
 
     record: bytes
@@ -34,16 +32,15 @@ class StepProof:
 
     @classmethod
     def decode(cls, data: bytes) -> StepProof:
-        """Return the proof of these bytes. Whether it leads to a root is not looked at.
+        """Decode a step proof, without verifying it.
 
         Raises:
-            DecodeError: CBOR-nn; STEP-12 it is no proof of a step.
+            DecodeError: CBOR-nn; STEP-12 if it is not a step proof.
         """
         match codec.decode(data, size_max=PROOF_BYTES_MAX):
             case [str(label), bytes(record), int(index), int(size), bytes(path), str(ties)] if label == PROOF_LABEL:
-                width = merkle.HASH_BYTES
-                hashes = tuple(path[at : at + width] for at in range(0, len(path), width))
-                whole = len(path) == len(hashes) * width and len(hashes) <= _PATH_HASHES_MAX
+                hashes = tuple(merkle.split_path(path))
+                whole = len(path) == len(hashes) * merkle.HASH_BYTES and len(hashes) <= _PATH_HASHES_MAX
                 if whole and type(index) is type(size) is int:
                     return cls(record, index, size, hashes, ties)
             case _:
@@ -52,13 +49,8 @@ class StepProof:
 
 
 def prove_step(records: Sequence[bytes], index: int, ties: str = "") -> StepProof:
-    """Return the proof of record ``index`` among all of a segment's."""
-    leaves = merkle.hash_leaves(records)
-
-    def subtree(start: int, end: int) -> bytes:
-        return merkle.root(leaves[start * merkle.HASH_BYTES : end * merkle.HASH_BYTES])
-
-    path = merkle.inclusion_proof(index, len(records), subtree)
+    """Return the inclusion proof of record ``index`` among a segment's records."""
+    path = merkle.prove_leaf(index, merkle.hash_leaves(records))
     return StepProof(records[index], index, len(records), tuple(path), ties)
 
 

@@ -1,4 +1,4 @@
-"""A client that trusts a policy, a genesis or a checkpoint, and holds no replica (specs/light-client.md).
+"""A light client, which verifies a log from a trust policy, genesis or checkpoint without storing it.
 
-``TrustedLog`` has every check and no I/O; ``glasslog_reader.light`` fetches, and keeps what was seen.
+``TrustedLog`` has every check and no I/O; ``glasslog_reader.light`` fetches and stores (specs/light-client.md).
 """

@@ -1,7 +1,7 @@
-"""Whose signatures count, epoch by epoch, and the hand-over from one to the next (U5).
+"""Follow a log's validator set from epoch to epoch with epoch transition proofs (U5).
 
-The last height of an epoch ends with the hash of the next one's members, and both sets of validators cosign its size.
-So a hand-over is that ending, those members, and two notes over one text (specs/epochs.md, Y11 and Y12).
+An epoch's last height ends with the hash of the next epoch's members, and both validator sets cosign that size. A
+transition proof consists of that leaf, those members and the two signed checkpoints (specs/epochs.md, Y11 and Y12).
 """
 
 from __future__ import annotations
@@ -31,21 +31,21 @@ HANDOVER_BYTES_MAX = 2 * NOTE_BYTES_MAX + MEMBERS_MAX * 2_048
 
 
 def hand_over_path(epoch: int) -> str:
-    """Return where a mirror has the hand-over that ends an epoch."""
+    """Return the mirror path of the transition proof that ends an epoch."""
     return f"handover/{epoch}"
 
 
 def change_path(epoch: int) -> str:
-    """Return where a mirror has the change that ended an epoch, with its approvals (``change.decision``)."""
+    """Return the mirror path of the approved reconfiguration that ended an epoch."""
     return f"change/{epoch}"
 
 
 @dataclass(frozen=True, slots=True)
 class Epoch:
-    """A membership period as a light client knows it.
+    """An epoch as a light client knows it.
 
-    ``number`` is 0 and ``membership_hash`` empty while only a policy is known. ``begins`` is the size of the log at
-    which the epoch before it ended: a larger checkpoint is this epoch's to sign.
+    ``number`` is 0 and ``membership_hash`` empty while only a trust policy is known. ``begins`` is the log size at
+    which the previous epoch ended; this epoch signs the larger checkpoints.
     """
 
     number: int
@@ -56,10 +56,14 @@ class Epoch:
 
 @dataclass(frozen=True, slots=True)
 class Head:
-    """A checkpoint that a quorum signed. ``time``: an honest validator cosigned it then or later, s since 1970.
+    """A checkpoint that the light client trusts.
 
-    One that a person pinned has its three lines as its ``note``, nobody under it and time 0. ``caution`` says what else
-    could be behind it (``warn_of_past_keys``).
+    Attributes:
+        note: The signed checkpoint; only its three lines if the user pinned it without valid signatures.
+        checkpoint: Its origin, size and root.
+        time: A time, in seconds since 1970, at or after which an honest validator cosigned it; 0 if it is only pinned.
+        finalized_by: The validators whose cosignatures were verified.
+        caution: A warning if retired keys could have forged it; otherwise empty.
     """
 
     note: bytes
@@ -70,18 +74,18 @@ class Head:
 
 
 def warn_of_past_keys(seen: int, now: int) -> str:
-    """Return what to say where a change was followed from what was ``seen`` last; nothing where that was not long ago.
+    """Return a warning if a reconfiguration was followed from a checkpoint over a year old, else an empty string.
 
-    Both are seconds since 1970, 0 for what was never seen. Old keys can leak after their epoch: who follows from far
-    back could be led by whoever has them (specs/epochs.md, Y12).
+    ``seen`` and ``now`` are seconds since 1970, with 0 for never. Retired keys can leak, which allows a long-range
+    attack on a client that starts far back (specs/epochs.md, Y12).
     """
     if now - seen <= _RECENT_SECONDS:
         return ""
-    return "keys of the past could have made this: compare the newest policy with what two institutes publish"
+    return "retired keys could have forged this: compare the newest trust policy with those that two members publish"
 
 
 def judge_note(data: bytes, policy: Policy) -> Head:
-    """Return the checkpoint in a signed note that a quorum of the policy cosigned.
+    """Verify that a quorum of the trust policy cosigned a checkpoint, and return the checkpoint.
 
     Raises:
         LightError: LIGHT-04.
@@ -95,35 +99,37 @@ def judge_note(data: bytes, policy: Policy) -> Head:
         raise LightError("LIGHT-04", fact) from error
     # Of the f + 1 latest times at least one is an honest validator's, and it is no earlier than the earliest of them.
     faults = len(bft.members) - bft.quorum
-    return Head(data, checkpoint, sorted((each.time for each in finalizers), reverse=True)[faults], finalizers)
+    return Head(
+        data, checkpoint, sorted((finalizer.time for finalizer in finalizers), reverse=True)[faults], finalizers
+    )
 
 
 def read_ending(leaf: bytes) -> HeightEnd:
-    """Return the ending that the last leaf under a checkpoint is (L7, L9).
+    """Decode a checkpoint's last leaf, which must be a height-end leaf (L7, L9).
 
     Raises:
-        LightError: LIGHT-07, it is something else.
+        LightError: LIGHT-07 if it is not.
     """
     try:
         ending = decode_leaf(leaf)
     except ProtocolError as error:
-        raise LightError("LIGHT-07", f"the checkpoint ends in no leaf of a log: {error}") from error
+        raise LightError("LIGHT-07", f"the checkpoint's last leaf is malformed: {error}") from error
     if not isinstance(ending, HeightEnd):
-        raise LightError("LIGHT-07", "the checkpoint ends at no height")
+        raise LightError("LIGHT-07", "the checkpoint does not end at the end of a height")
     return ending
 
 
 def _describe_repair(ended: int) -> str:
-    return f"epoch {ended} was ended by a repair, and no quorum of its validators signed what is next"
+    return f"epoch {ended} was ended by a repair, and no quorum of its validators signed the transition"
 
 
 @dataclass(frozen=True, slots=True)
 class HandOver:
-    """What leads from an epoch to the next.
+    """A proof that one epoch's validators handed over to the next epoch's.
 
-    ``closing`` and ``opening`` are signed notes over one text, the checkpoint at which the epoch ends, by a quorum of
-    the old and of the new members; ``closing`` is empty where too few of the old ones had kept their state. ``ending``
-    is the last leaf under it, with its path; ``members`` are the membership leaves of the next epoch, sorted by name.
+    ``closing`` and ``opening`` are the checkpoint at the boundary, signed by a quorum of the old and of the new
+    validators; ``closing`` is empty if too few old ones had kept their state. ``ending`` is that checkpoint's last
+    leaf, with its ``path``. ``members`` are the next epoch's membership leaves, sorted by name.
     """
 
     closing: bytes
@@ -133,57 +139,61 @@ class HandOver:
     members: tuple[bytes, ...]
 
     def encode(self) -> bytes:
-        """Return the one encoding that ``decode`` accepts."""
+        """Return the proof's canonical bytes."""
         return codec.encode(
             [HANDOVER_DOMAIN, self.closing, self.opening, self.ending, b"".join(self.path), list(self.members)]
         )
 
     @classmethod
     def decode(cls, data: bytes) -> HandOver:
-        """Return what the bytes hold; only their form is judged.
+        """Decode a transition proof, without verifying it.
 
         Raises:
             LightError: LIGHT-09.
         """
         try:
             r = ArrayReader.parse(data, "hand-over", size_max=HANDOVER_BYTES_MAX, domain=HANDOVER_DOMAIN)
-            closing, opening = (r.bytes(name, most=NOTE_BYTES_MAX) for name in ("closing note", "opening note"))
+            closing, opening = (
+                r.bytes(name, most=NOTE_BYTES_MAX) for name in ("closing checkpoint", "opening checkpoint")
+            )
             ending, path = r.bytes("ending", most=LEAF_BYTES_MAX), tuple(merkle.split_path(r.path()))
             members = r.array("members", most=MEMBERS_MAX)
             leaves = tuple([members.bytes("leaf", most=LEAF_BYTES_MAX) for _ in range(members.left)])
             r.end()
         except DecodeError as error:
-            raise LightError("LIGHT-09", f"not a hand-over: {error}") from error
+            raise LightError("LIGHT-09", f"not an epoch transition proof: {error}") from error
         return cls(closing, opening, ending, path, leaves)
 
     @property
     def ends(self) -> int:
-        """The number of the epoch that ends. Raises ``LightError`` LIGHT-09 where the ending is none."""
+        """The number of the epoch that ends. Raises ``LightError`` LIGHT-09 if the height-end leaf is malformed."""
         try:
             return read_ending(self.ending).epoch
         except LightError as error:
-            raise LightError("LIGHT-09", f"not a hand-over: {error.fact}") from error
+            raise LightError("LIGHT-09", f"not an epoch transition proof: {error.fact}") from error
 
     def follow(self, epoch: Epoch, genesis_hash: bytes) -> tuple[Head, Epoch]:
-        """Return the checkpoint at which ``epoch`` ends and the epoch that begins there.
+        """Verify the proof, and return the checkpoint at which ``epoch`` ends and the next epoch.
 
         Raises:
-            LightError: LIGHT-09, it does not hold; LIGHT-14, it has no closing note.
+            LightError: LIGHT-09 if the proof is invalid; LIGHT-14 if it has no closing checkpoint.
         """
         if not self.closing:
             raise LightError("LIGHT-14", _describe_repair(self.ends))
         try:
             return self._follow(epoch, genesis_hash)
         except LightError as error:
-            raise LightError("LIGHT-09", f"the hand-over does not hold: {error.fact}") from error
+            raise LightError("LIGHT-09", f"the epoch transition proof is invalid: {error.fact}") from error
         except ProtocolError as error:
-            raise LightError("LIGHT-09", f"the hand-over does not hold: {error.fact} ({error.code})") from error
+            raise LightError(
+                "LIGHT-09", f"the epoch transition proof is invalid: {error.fact} ({error.code})"
+            ) from error
 
     def make_policy(self, before: Policy) -> Policy:
-        """Return the next epoch's policy, which nothing vouches for yet; ``before`` is an earlier one of the log.
+        """Return the next epoch's unverified trust policy; ``before`` is any earlier policy of the log.
 
         Raises:
-            ProtocolError: its members are none.
+            ProtocolError: The membership leaves are invalid.
         """
         bft, epoch = before.bft(), self.ends + 1
         return make_policy(bft.origin, bft.network, Membership(epoch, b"", read_members(self.members, epoch)))
@@ -196,7 +206,7 @@ class HandOver:
             raise LightError("LIGHT-09", f"it ends epoch {ending.epoch}, and epoch {epoch.number} is the last known")
         membership = Membership(ending.epoch + 1, genesis_hash, read_members(self.members, ending.epoch + 1))
         if membership.membership_hash != ending.membership_hash:
-            raise LightError("LIGHT-09", "the members are not those that the ending commits to")
+            raise LightError("LIGHT-09", "the members are not those that the height-end leaf commits to")
         policy = self.make_policy(epoch.policy)
         if judge_note(self.opening, policy).checkpoint != closing.checkpoint:
             raise LightError("LIGHT-09", "the next epoch's validators cosigned another checkpoint")
@@ -204,31 +214,32 @@ class HandOver:
 
 
 class EpochFiles(Protocol):
-    """What a log has beside it of its epochs, by their numbers. It is believed in nothing."""
+    """An untrusted source of a log's transition proofs and approved reconfigurations, by epoch number."""
 
     def hand_over(self, epoch: int) -> bytes | None:
-        """Return what leads from an epoch to the next one."""
+        """Return the transition proof from an epoch to the next."""
         ...
 
     def approved(self, epoch: int) -> bytes | None:
-        """Return the change that ended an epoch, with its approvals."""
+        """Return the reconfiguration that ended an epoch, with its approvals."""
         ...
 
 
 class Lead(NamedTuple):
-    """What leads on from an epoch: its number, and the hand-overs from there, without a gap."""
+    """A starting epoch's number, and the consecutive transition proofs from that epoch on."""
 
     number: int
     hand_overs: list[bytes]
 
 
 def find_lead(epoch: Epoch | None, files: EpochFiles, present: int) -> Lead:
-    """Return what leads on from an epoch, or from the first one, in a log that says it is in epoch ``present``.
+    """Collect the unverified transition proofs from an epoch, or from the first, up to epoch ``present``.
 
-    Only the form is judged. Where the epoch's number is not known, its policy tells it.
+    If the epoch's number is unknown, it is found from its trust policy.
 
     Raises:
-        LightError: LIGHT-09 one is none; LIGHT-14, an epoch was ended by a repair that the old validators did not sign.
+        LightError: LIGHT-09 for a malformed proof; LIGHT-14 if a repair ended an epoch without its validators'
+            signatures.
     """
     first = 1 if epoch is None else epoch.number or 1
     listed = {number: files.hand_over(number) for number in range(first, min(present, EPOCHS_MAX) + 1)}
@@ -244,39 +255,39 @@ def find_lead(epoch: Epoch | None, files: EpochFiles, present: int) -> Lead:
 
 
 def _require_signed(ended: int, decided: bytes) -> None:
-    """Refuse to look further for a hand-over that cannot come."""
+    """Raise LIGHT-14 if the epoch was ended by a repair, for which no transition proof can exist."""
     try:
         by_copies = decode_decision(decided).change.by_copies
     except ProtocolError:
-        return  # of newer software, or none: it says nothing
+        return  # malformed or from newer software, so it shows nothing
     if by_copies:
         raise LightError("LIGHT-14", _describe_repair(ended))
 
 
-def _find_number(policy: Policy, listed: Sequence[HandOver]) -> int:
-    """Return the last epoch whose validators are the policy's, or else the first that they ended; 1 for neither."""
-    for given in reversed(listed):
+def _find_number(policy: Policy, proofs: Sequence[HandOver]) -> int:
+    """Return the last epoch with the policy's validators, else the first that they ended, else 1."""
+    for proof in reversed(proofs):
         with suppress(ProtocolError):
-            if given.make_policy(policy).bft().keys == policy.bft().keys:
-                return given.ends + 1
-    for given in listed:
+            if proof.make_policy(policy).bft().keys == policy.bft().keys:
+                return proof.ends + 1
+    for proof in proofs:
         with suppress(ProtocolError):
-            judge_note(given.closing, policy)
-            return given.ends
+            judge_note(proof.closing, policy)
+            return proof.ends
     return 1
 
 
 def follow_policy(
     policy: Policy, files: EpochFiles, present: int, published: bytes | None = None
 ) -> tuple[list[Epoch], int]:
-    """Return the epoch that a policy is of and those that follow it by a log's hand-overs, and when it ended.
+    """Return a trust policy's epoch with the verified epochs after it, and the time at which the first ended.
 
-    The first one's number is 0 where none leads on from it. The time is in seconds since 1970, 0 where it did not end.
-    ``published`` is the log's present note: whoever trusts those who signed it needs no way to them.
+    If no transition proof leads on, the first epoch's number and the time (seconds since 1970) are 0. If the policy
+    already verifies ``published``, the log's current checkpoint, invalid proofs are ignored.
 
     Raises:
-        LightError: LIGHT-09 a hand-over does not hold, LIGHT-14 there can be none.
-        ProofError: POLICY-10 to POLICY-12, the policy is not of the shape that glasslog writes.
+        LightError: LIGHT-09 for an invalid transition proof; LIGHT-14 if none can exist.
+        ProofError: POLICY-10 to POLICY-12 if the policy is not in the layout that glasslog writes.
     """
     try:
         return _follow_lead(policy, find_lead(Epoch(0, policy), files, present))

@@ -1,7 +1,7 @@
-"""What a light client refuses, each with a code and what to do next (specs/light-client.md).
+"""The light client's errors, each with a code and a next step (specs/light-client.md).
 
-Two kinds are kept apart: something that was handed over does not hold (``LightError`` and below), and something that no
-proof could show to anybody who does not hold the log (``UnknowableError``, U9).
+``LightError`` and most of its subclasses mean that some input failed verification. ``UnknowableError`` means that no
+proof could establish a claim without the whole log (U9).
 """
 
 from __future__ import annotations
@@ -14,18 +14,23 @@ from glasslog.errors import ProtocolError
 
 
 class LightError(ProtocolError):
-    """What was handed over is not shown by it; nothing that was trusted has changed."""
+    """The input failed verification. The light client's trusted state is unchanged."""
 
     def __str__(self) -> str:
         return f"{self.code} {self.fact}. Next: {self.next_step}"
 
 
 class EpochError(LightError):
-    """It is of an epoch whose members are not known here."""
+    """The input belongs to an epoch whose validators the light client does not know."""
 
 
 class RollbackError(LightError):
-    """A log states fewer leaves than were seen. ``seen`` and ``served`` are the two notes."""
+    """A log served a smaller checkpoint than one that was seen before.
+
+    Attributes:
+        seen: The signed checkpoint that was seen before.
+        served: The smaller signed checkpoint.
+    """
 
     def __init__(self, fact: str, seen: bytes, served: bytes) -> None:
         super().__init__("LIGHT-05", fact)
@@ -33,9 +38,11 @@ class RollbackError(LightError):
 
 
 class ForkError(LightError):
-    """Two checkpoints that no one log has both, each under a quorum.
+    """Quorums signed two inconsistent checkpoints: the log has forked.
 
-    ``tiles`` are the few by which the larger log shows its root at the smaller size, by their tlog-tiles paths.
+    Attributes:
+        fork: The two signed checkpoints and the proof that they conflict.
+        tiles: The tiles that give the larger log's root at the smaller size, by tlog-tiles path.
     """
 
     def __init__(self, fact: str, fork: Fork, tiles: Mapping[str, bytes]) -> None:
@@ -44,11 +51,11 @@ class ForkError(LightError):
 
 
 class UnknowableError(LightError):
-    """No bundle or checkpoint shows this, whoever made it."""
+    """No bundle or checkpoint can prove this claim."""
 
 
 class Claim(Enum):
-    """What somebody may want to rely on besides that a statement was made (U9)."""
+    """A property that a caller may want to rely on, beyond the fact that an attestation was logged (U9)."""
 
     CONTENT = "what the entry says is known here"
     TRUE = "the statement is true"
@@ -60,10 +67,10 @@ class Claim(Enum):
 
 UNKNOWABLE = {
     Claim.CONTENT: ("LIGHT-20", "the entry is sealed: only a commitment is in the log"),
-    Claim.TRUE: ("LIGHT-21", "a log shows who stated what and when, never that it is so"),
+    Claim.TRUE: ("LIGHT-21", "a log shows who attested what and when, never that it is true"),
     Claim.COMPLETE: ("LIGHT-22", "a bundle shows one entry, and no proof shows that there is no other"),
-    Claim.STANDING: ("LIGHT-23", "what was said later is in other entries, which were not read"),
-    Claim.NEWEST: ("LIGHT-24", "whoever answers may keep a newer checkpoint back"),
-    Claim.ONE_HISTORY: ("LIGHT-25", "what others were shown is not in what was shown here"),
+    Claim.STANDING: ("LIGHT-23", "later attestations are in other entries, which were not read"),
+    Claim.NEWEST: ("LIGHT-24", "the server may withhold a newer checkpoint"),
+    Claim.ONE_HISTORY: ("LIGHT-25", "this client cannot see what other clients were shown"),
 }
-"""Code and reason of every claim that is refused: always, but for CONTENT, which an opening shows."""
+"""The error code and reason for each claim. Only CONTENT can be proved, by an opening."""

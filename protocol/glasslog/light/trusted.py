@@ -1,9 +1,8 @@
-"""What a light client trusts, and every step of its checks (specs/light-client.md).
+"""A light client's trusted state, and the checks that advance it (specs/light-client.md).
 
-``TrustedLog`` is an immutable value: each step returns the next one or raises, and a refusal leaves what there was. It
-never moves to a smaller size, nor to a checkpoint that its own is not the beginning of (U4). What fetches, keeps a file
-and reads a clock is elsewhere; a ``LedgerReader`` is a log as somebody serves it, and is believed in nothing:
-``ServedTree`` lets nothing through that does not stand under a checkpoint's root.
+``TrustedLog`` is immutable: each step returns the next state or raises. It never moves to a smaller or an inconsistent
+checkpoint (U4). There is no I/O here. A ``LedgerReader`` is an untrusted server's log, and ``ServedTree`` verifies
+everything read from it against a checkpoint's root.
 """
 
 from __future__ import annotations
@@ -32,10 +31,10 @@ from glasslog.tiles import HashReader, tile_path
 
 
 class ServedTree:
-    """The tree of ``checkpoint``, made out of the tiles of a log of ``served`` leaves, at least as many.
+    """A verified view of ``checkpoint``'s tree, read from an untrusted log of ``served`` leaves, at least as many.
 
-    ``tiles`` are those that were read, by path. Every method raises ``LightError`` LIGHT-07 where what is served does
-    not lead to the checkpoint's root.
+    ``tiles`` are those read so far, by path. Every method raises ``LightError`` LIGHT-07 if the served data does not
+    lead to the checkpoint's root.
     """
 
     def __init__(self, reader: LedgerReader, checkpoint: Checkpoint, served: int) -> None:
@@ -47,7 +46,7 @@ class ServedTree:
         self._hashes = HashReader(served, self._tile)
 
     def _tile(self, level: int, index: int, width: int) -> bytes:
-        found = self._reader.tile(level, index, width) or b""  # a missing tile is one of the wrong length
+        found = self._reader.tile(level, index, width) or b""  # a missing tile fails as one of the wrong length
         self.tiles[tile_path(level, index, width)] = found
         return found
 
@@ -59,14 +58,14 @@ class ServedTree:
             proof = tuple(merkle.consistency_proof(size, whole.size, self._hashes.subtree_hash))
             merkle.verify_consistency(size, whole.size, proof, root, whole.root)
         except ProtocolError as error:
-            raise self._refuse(f"what it was at size {size}", error) from error
+            raise self._refuse(f"its root at size {size}", error) from error
         return root, proof
 
     def leaf(self, index: int) -> bytes:
         """Return a leaf of the tree."""
         whole = self.checkpoint
         try:
-            leaf = self._reader.entry(index) or b""  # no leaf is empty, so none is in a tree
+            leaf = self._reader.entry(index) or b""  # a missing leaf fails the proof, since no leaf is empty
             path = merkle.inclusion_proof(index, whole.size, self._hashes.subtree_hash)
             whole.verify_leaf(index, leaf, path)
         except ProtocolError as error:
@@ -74,15 +73,15 @@ class ServedTree:
         return leaf
 
     def _refuse(self, what: str, error: ProtocolError) -> LightError:
-        fact = f"what is served does not lead from {what} to the checkpoint at size {self.checkpoint.size}"
+        fact = f"the served data does not lead from {what} to the checkpoint at size {self.checkpoint.size}"
         return LightError("LIGHT-07", f"{fact}: {error.fact} ({error.code})")
 
 
 @dataclass(frozen=True, slots=True)
 class TrustedLog:
-    """A log's epochs as far as they are known, its genesis-hash (empty while unknown), and the newest checkpoint.
+    """A light client's state: the known epochs, the genesis hash (empty while unknown) and the newest checkpoint.
 
-    ``founded`` tells whether leaf 0 under that checkpoint was seen to be this genesis; what is consistent keeps it.
+    ``founded`` is True once leaf 0 of that checkpoint has been verified to be this genesis.
     """
 
     epochs: tuple[Epoch, ...] = ()
@@ -90,26 +89,26 @@ class TrustedLog:
     head: Head | None = None
     founded: bool = False
 
-    # --- where trust begins (U1, U2) --------------------------------------------------------------
+    # --- trust anchors (U1, U2) -------------------------------------------------------------------
 
     @classmethod
     def from_policy(cls, policy: Policy) -> TrustedLog:
-        """Trust these validators, whichever epoch they are of. Raises ``ProofError`` POLICY-10 or POLICY-11."""
+        """Trust a policy's validators, of whichever epoch. Raises ``ProofError`` POLICY-10 or POLICY-11."""
         policy.bft()
         return cls((Epoch(0, policy),))
 
     @classmethod
     def from_genesis(cls, leaves: Sequence[bytes]) -> TrustedLog:
-        """Trust the validators that a network was founded with. Raises what ``read_genesis`` raises."""
+        """Trust the validators in a network's genesis. Raises as ``read_genesis``."""
         genesis, membership = read_genesis(leaves)
         epoch = Epoch(1, make_policy(genesis.origin, genesis.network, membership), membership.membership_hash)
         return cls((epoch,), membership.genesis_hash)
 
     def pin(self, data: bytes) -> TrustedLog:
-        """Trust a checkpoint because a person says so: a signed note, or its three lines alone.
+        """Trust a checkpoint that the user supplies, with or without signatures.
 
         Raises:
-            ProtocolError: NOTE-nn or CHECKPOINT-nn; LIGHT-02, it is of another log than the trusted keys.
+            ProtocolError: NOTE-nn or CHECKPOINT-nn; LIGHT-02 if the trusted keys are for another log.
         """
         text = Note.parse(data).text if b"\n\n" in data else data.decode("utf-8", "replace")
         checkpoint = Checkpoint.parse(text)
@@ -121,11 +120,11 @@ class TrustedLog:
             try:
                 return replace(self, head=judge_note(data, epoch.policy))
             except LightError:
-                continue  # it was signed by another epoch's validators, or by nobody: whoever pins it vouches for it
+                continue  # signed in another epoch or not at all; the user vouches for it
         return replace(self, head=Head(text.encode(), checkpoint))
 
     def check_begun_with(self, named: TrustedLog) -> None:
-        """Check that this can have begun with *named*.
+        """Check that this saved state is compatible with the trust anchors in *named*.
 
         Raises:
             LightError: LIGHT-02.
@@ -145,19 +144,19 @@ class TrustedLog:
     # --- newer checkpoints (U3 to U5) -------------------------------------------------------------
 
     def follow(self, log: LedgerReader, hand_overs: Sequence[bytes] = ()) -> TrustedLog:
-        """Return what is trusted once the published checkpoint of *log* was judged.
+        """Verify the published checkpoint of *log*, and return the new trusted state.
 
         Raises:
-            LightError: LIGHT-03 nothing is published, LIGHT-04 no trusted quorum signed it, LIGHT-05 it is older than
-                what was seen, LIGHT-06 a fork, LIGHT-07 the log does not show its own checkpoint, LIGHT-08 an epoch
-                without hand-over, LIGHT-09 a hand-over that does not hold.
+            LightError: LIGHT-03 if nothing is published; LIGHT-04 without a trusted quorum; LIGHT-05 for a rollback;
+                LIGHT-06 for a fork; LIGHT-07 if the log does not match its checkpoint; LIGHT-08 for a missing and
+                LIGHT-09 for an invalid epoch transition proof.
         """
         if hand_overs:
             return reduce(lambda known, data: known.hand_over(data, log), hand_overs, self).follow(log)
         note, served = _read_published(log)
         if not self.epochs:
             return self._learn_members(log, served).follow(log)
-        newer, _ = self._judge(note, served.size)
+        newer, _ = self._verify_signed(note, served.size)
         tree = ServedTree(log, newer.checkpoint, served.size)
         if self.head is not None:
             if newer.checkpoint.size < self.head.checkpoint.size:
@@ -169,18 +168,18 @@ class TrustedLog:
         return replace(self._check_ending(tree), head=newer)
 
     def hand_over(self, data: bytes, log: LedgerReader) -> TrustedLog:
-        """Return this with one epoch more (U5); unchanged where that hand-over was followed before.
+        """Verify an epoch transition proof and return the state with one more epoch (U5), unless it is known already.
 
         Raises:
-            LightError: LIGHT-09, it does not hold; and as ``follow``.
+            LightError: LIGHT-09 if the proof is invalid; otherwise as ``follow``.
         """
-        given = HandOver.decode(data)
+        proof = HandOver.decode(data)
         _, served = _read_published(log)
         if not self.epochs:
             return self._learn_members(log, served).hand_over(data, log)
-        if given.ends < self.epochs[-1].number:
+        if proof.ends < self.epochs[-1].number:
             return self
-        boundary, following = given.follow(self.epochs[-1], self.genesis_hash)
+        boundary, following = proof.follow(self.epochs[-1], self.genesis_hash)
         tree = ServedTree(log, boundary.checkpoint, served.size)
         if self.head is not None:
             if self.head.checkpoint.size > boundary.checkpoint.size:
@@ -190,13 +189,15 @@ class TrustedLog:
         founded = self._check_genesis(tree)
         return replace(founded, epochs=(*self.epochs, following), head=boundary)
 
-    def _judge(self, note: bytes, size: int) -> tuple[Head, Epoch]:
-        """Return the checkpoint if a quorum of the epoch that may sign this size stands under it, and that epoch.
+    def _verify_signed(self, note: bytes, size: int) -> tuple[Head, Epoch]:
+        """Verify a checkpoint against the epoch that may sign its size, and return both.
 
-        At the size where one epoch ends both sets sign; above it, only the next: keys that were retired sign nothing.
+        At an epoch boundary both validator sets sign. Above it, retired keys are not accepted.
         """
         if not self.epochs:
-            raise EpochError("LIGHT-08", "only a checkpoint is pinned: a log has to show first whose signatures count")
+            raise EpochError(
+                "LIGHT-08", "only a checkpoint is pinned: update from a log first, to learn the validators"
+            )
         ends = [*[epoch.begins for epoch in self.epochs[1:]], size]
         fitting = [epoch for epoch, end in zip(self.epochs, ends, strict=True) if epoch.begins <= size <= end]
         refusals: list[LightError] = []
@@ -208,7 +209,7 @@ class TrustedLog:
         raise refusals[-1]
 
     def _check_ending(self, tree: ServedTree) -> TrustedLog:
-        """Check that the checkpoint ends at a height of the last known epoch, and that the log is the one founded."""
+        """Check that the checkpoint ends at a height of the last known epoch, and has the trusted genesis."""
         founded = self._check_genesis(tree)
         ending = read_ending(tree.leaf(tree.checkpoint.size - 1))
         epoch = self.epochs[-1]
@@ -217,14 +218,14 @@ class TrustedLog:
         elif epoch.number == 0:
             pass
         elif ending.epoch > epoch.number:
-            fact = f"the log is in epoch {ending.epoch}, and no hand-over from epoch {epoch.number} is here"
+            fact = f"the log is in epoch {ending.epoch}, but the transition proof from epoch {epoch.number} is missing"
             raise EpochError("LIGHT-08", fact)
         elif ending.epoch < epoch.number and tree.checkpoint.size > epoch.begins:
             raise LightError("LIGHT-07", f"the log states epoch {ending.epoch} after epoch {epoch.number} began")
         return replace(founded, epochs=(*self.epochs[:-1], epoch))
 
     def _check_genesis(self, tree: ServedTree) -> TrustedLog:
-        """Return this with the genesis-hash that leaf 0 makes: the known one, where one is known."""
+        """Verify leaf 0 against the known genesis hash, if any, and return the state with that hash."""
         if self.founded:
             return self
         leaf = tree.leaf(0)
@@ -235,7 +236,7 @@ class TrustedLog:
         return replace(self, genesis_hash=found, founded=True)
 
     def _learn_members(self, log: LedgerReader, served: Checkpoint) -> TrustedLog:
-        """Return this with the founding members, which a pinned checkpoint commits to as it does to every leaf (U2)."""
+        """Return the state with the first epoch's members, verified against the pinned checkpoint (U2)."""
         if self.head is None:
             raise LightError("LIGHT-01", "neither a policy, a genesis nor a checkpoint is trusted")
         pinned = self.head.checkpoint
@@ -253,7 +254,7 @@ class TrustedLog:
                 leaves.append(leaf)
             founded = TrustedLog.from_genesis(leaves)
         except ProtocolError as error:
-            raise LightError("LIGHT-07", f"the log's founding members do not hold: {error}") from error
+            raise LightError("LIGHT-07", f"the log's genesis members are invalid: {error}") from error
         epoch = read_ending(tree.leaf(pinned.size - 1)).epoch
         if epoch != 1:
             fact = f"the pinned checkpoint is of epoch {epoch}, whose members the founding leaves do not name"
@@ -263,20 +264,20 @@ class TrustedLog:
     # --- bundles (U6, U7) -------------------------------------------------------------------------
 
     def verify(self, data: bytes, log: LedgerReader | None = None) -> tuple[TrustedLog, Verified]:
-        """Return what a bundle shows, and what is trusted now: its checkpoint, where none was seen before.
+        """Verify a bundle, and return the new state and the result. The first bundle's checkpoint becomes trusted.
 
-        With *log*, which has to have the trusted checkpoint, the bundle's is shown to be of the same history.
+        With *log*, the bundle's checkpoint is also proved consistent with the trusted one.
 
         Raises:
-            LightError: LIGHT-02 another network, LIGHT-04 and LIGHT-10 it fails, LIGHT-06 a fork, LIGHT-07 or LIGHT-11
-                *log* does not lead from one checkpoint to the other, LIGHT-08 an epoch that is not known.
+            LightError: LIGHT-02 for another network; LIGHT-04 or LIGHT-10 for an invalid bundle; LIGHT-06 for a fork;
+                LIGHT-07 or LIGHT-11 if *log* does not link the checkpoints; LIGHT-08 for an unknown epoch.
         """
         try:
             bundle = Bundle.decode(data)
             size = Checkpoint.parse(Note.parse(bundle.checkpoint).text).size
         except ProtocolError as error:
             raise _refuse_bundle(error) from error
-        stated, epoch = self._judge(bundle.checkpoint, size)
+        stated, epoch = self._verify_signed(bundle.checkpoint, size)
         try:
             verified = verify_bundle(data, epoch.policy)
         except ProtocolError as error:
@@ -291,8 +292,8 @@ class TrustedLog:
         return self, verified
 
     def _link(self, stated: Head, head: Head, log: LedgerReader | None) -> None:
-        """Check that a bundle's checkpoint is of the trusted one's history; without *log*, two of one size alone."""
-        smaller, larger = sorted((stated, head), key=lambda each: each.checkpoint.size)
+        """Check that a bundle's checkpoint is consistent with the trusted one; without *log*, only at equal sizes."""
+        smaller, larger = sorted((stated, head), key=lambda candidate: candidate.checkpoint.size)
         low, high = smaller.checkpoint.size, larger.checkpoint.size
         if low == high:
             _compare(smaller, larger, None)
@@ -302,16 +303,16 @@ class TrustedLog:
                 raise LightError("LIGHT-11", f"a log of {served.size} leaves does not lead from size {low} to {high}")
             _compare(smaller, larger, ServedTree(log, larger.checkpoint, served.size))
 
-    # --- what cannot be shown (U9) ----------------------------------------------------------------
+    # --- unprovable claims (U9) -------------------------------------------------------------------
 
     @staticmethod
-    def require(claim: Claim, said: Verified) -> None:
-        """Return if *said* shows what is claimed of it, else refuse.
+    def require(claim: Claim, verified: Verified) -> None:
+        """Check that a verified bundle proves a claim.
 
         Raises:
-            UnknowableError: LIGHT-20 to LIGHT-25.
+            UnknowableError: LIGHT-20 to LIGHT-25 if it does not.
         """
-        opened = said.kind is not LeafKind.SEALED or said.statement is not None or said.field is not None
+        opened = verified.kind is not LeafKind.SEALED or verified.statement is not None or verified.field is not None
         if claim is Claim.CONTENT and opened:
             return
         code, why = UNKNOWABLE[claim]
@@ -319,45 +320,42 @@ class TrustedLog:
 
 
 def _read_published(log: LedgerReader) -> tuple[bytes, Checkpoint]:
-    """Return the signed note of a log and what it says; nothing is verified."""
+    """Return a log's signed checkpoint and its parsed form, unverified."""
     published = log.published()
     if published is None:
         raise LightError("LIGHT-03", "no checkpoint is published there")
     try:
         served = Checkpoint.parse(Note.parse(published.note).text)
     except ProtocolError as error:
-        raise LightError("LIGHT-04", f"what is served is not a checkpoint: {error.fact} ({error.code})") from error
+        raise LightError("LIGHT-04", f"the served data is not a checkpoint: {error.fact} ({error.code})") from error
     if served.size == 0:
         raise LightError("LIGHT-03", "the log that is published there is empty")
     return published.note, served
 
 
 def _compare(smaller: Head, larger: Head, tree: ServedTree | None) -> None:
-    """Check that the larger checkpoint's log begins with the smaller one's (U4).
-
-    ``tree`` is the larger one's; two of one size need none.
-    """
+    """Check that the larger checkpoint extends the smaller one (U4). Equal sizes need no ``tree``."""
     low, high = smaller.checkpoint, larger.checkpoint
     prefix, proof = (high.root, ()) if tree is None or low.size == high.size else tree.prefix(low.size)
     if prefix != low.root and not (smaller.finalized_by and larger.finalized_by):
         raise LightError("LIGHT-02", f"the log there does not have the checkpoint that is pinned, of {low.size} leaves")
     if prefix != low.root:
         where = f"at size {low.size}" if low.size == high.size else f"at sizes {low.size} and {high.size}"
-        fact = f"quorums signed two histories of {low.origin}, {where}"
+        fact = f"quorums signed a fork of {low.origin}, {where}"
         raise ForkError(fact, Fork(smaller.note, larger.note, prefix, proof), {} if tree is None else dict(tree.tiles))
 
 
 def _ends_epoch(tree: ServedTree, ending: HeightEnd) -> bool:
-    """Say whether a checkpoint ends where an epoch does: the next one's members stand before its last leaf (Y8)."""
+    """Return whether a checkpoint is at an epoch boundary, where next members precede its last leaf (Y8)."""
     leaf = tree.leaf(tree.checkpoint.size - 2)
     member = decode_leaf(leaf) if leaf.startswith(MEMBERSHIP_START) else None
     return isinstance(member, MembershipLeaf) and member.epoch > ending.epoch
 
 
-def _require_voters(said: Verified, epoch: Epoch) -> None:
-    """Check that a date rests on the word of those who voted then: a policy alone does not say of which epoch it is."""
-    ending = None if said.ending is None else read_ending(said.ending.leaf)
-    is_bounded = said.date is not None and said.date.is_bounded and said.voting is None
+def _require_voters(verified: Verified, epoch: Epoch) -> None:
+    """Check that a bounded date relies on the validators of its own epoch, which a policy alone cannot show."""
+    ending = None if verified.ending is None else read_ending(verified.ending.leaf)
+    is_bounded = verified.date is not None and verified.date.is_bounded and verified.voting is None
     if is_bounded and ending is not None and epoch.number not in (0, ending.epoch):
         fact = f"its date rests on validators of epoch {epoch.number}, and its height is of epoch {ending.epoch}"
         raise LightError("LIGHT-10", fact)
@@ -367,9 +365,9 @@ def _require_genesis(leaf: bytes, origin: str) -> None:
     try:
         genesis = decode_leaf(leaf)
     except ProtocolError as error:
-        raise LightError("LIGHT-07", f"leaf 0 is none of a log: {error}") from error
+        raise LightError("LIGHT-07", f"leaf 0 is malformed: {error}") from error
     if not isinstance(genesis, Genesis) or genesis.origin != origin:
-        raise LightError("LIGHT-07", f"leaf 0 does not found the log {origin}")
+        raise LightError("LIGHT-07", f"leaf 0 is not the genesis of the log {origin}")
 
 
 def _refuse_bundle(error: ProtocolError) -> LightError:
@@ -378,14 +376,14 @@ def _refuse_bundle(error: ProtocolError) -> LightError:
     return LightError("LIGHT-10", f"{error.fact} ({error.code})", error.next_step)
 
 
-# --- what is kept between runs (U8) ---------------------------------------------------------------
+# --- the state file (U8) --------------------------------------------------------------------------
 
 TRUSTED_DOMAIN = "glasslog/trusted/v1"
 TRUSTED_BYTES_MAX = 16 << 20
 
 
 def encode_trusted(trusted: TrustedLog) -> bytes:
-    """Return the bytes of a state file, as U8 has them."""
+    """Encode a light client's state file (U8)."""
     epochs: list[Value] = [
         [epoch.number, epoch.policy.format(), epoch.membership_hash, epoch.begins] for epoch in trusted.epochs
     ]
@@ -394,15 +392,15 @@ def encode_trusted(trusted: TrustedLog) -> bytes:
 
 
 def decode_trusted(data: bytes) -> TrustedLog:
-    """Return what a state file holds, its checkpoint's signatures verified again.
+    """Decode a light client's state file, and verify its checkpoint's signatures again.
 
     Raises:
-        LightError: LIGHT-01, it is not a state file in its one encoding.
+        LightError: LIGHT-01 if it is not a canonically encoded state file.
     """
     try:
         trusted = _read(ArrayReader.parse(data, "state", size_max=TRUSTED_BYTES_MAX, domain=TRUSTED_DOMAIN))
         if encode_trusted(trusted) != data:
-            raise DecodeError("WIRE-01", "it is not what its own content is written as")
+            raise DecodeError("WIRE-01", "it is not canonically encoded")
     except ProtocolError as error:
         raise LightError("LIGHT-01", f"not the state of a light client: {error.fact} ({error.code})") from error
     return trusted

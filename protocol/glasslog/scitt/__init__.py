@@ -1,1 +1,1 @@
-"""What SCITT clients know: statements that carry their receipts, receipts, and the keys they are signed with."""
+"""SCITT support: COSE receipts, their signing keys, and Transparent Statements that carry them."""

@@ -1,10 +1,10 @@
-"""The keys of receipts, and whose they are (specs/receipts.md, R4; specs/scrapi.md, E9 and E10).
+"""Receipt signing keys, and the attestations that bind them to validators (receipts.md, R4; scrapi.md, E9, E10).
 
-A receipt key is a validator's own key for this one use, never its vote, log or cosignature key: ES256 on P-256, which
-clients of SCITT take, or EdDSA with Ed25519. Signing is deterministic (RFC 6979, RFC 8032).
+A receipt key is used for nothing else. It is ES256 on P-256, which SCITT clients accept, or EdDSA with Ed25519. Signing
+is deterministic (RFC 6979, RFC 8032).
 
-A key set that some address serves says nothing about whose keys they are. Here a key comes with a name because the
-member of that name declared it in an entry of its own, which a policy proves; and because the key signed that name.
+A key set from a server does not prove who owns the keys. A key is attributed to a member only if that member declared
+it in the log, and the key signed the member's name.
 """
 
 from __future__ import annotations
@@ -75,7 +75,7 @@ class ReceiptKey:
         Raises ``DecodeError``: ``RECEIPT-07``, not a key of either kind, not on its curve, or named wrongly.
         """
         if not isinstance(value, dict) or not set(value) <= {_KTY, _KID, _ALG, _CRV, _X, _Y}:
-            raise DecodeError("RECEIPT-07", "not a COSE key with the members of a receipt key")
+            raise DecodeError("RECEIPT-07", "not a COSE key with the fields of a receipt key")
         x, y = value.get(_X), value.get(_Y)
         kind = (value.get(_KTY), value.get(_CRV))
         if kind == (_OKP, _ED25519) and isinstance(x, bytes) and len(x) == ED25519_KEY_BYTES and y is None:
@@ -89,7 +89,7 @@ class ReceiptKey:
         return key
 
     def verify(self, message: bytes, signature: bytes) -> bool:
-        """Tell whether ``signature`` over ``message`` holds (RFC 9053 section 2); False whatever its size."""
+        """Return whether ``signature`` over ``message`` is valid (RFC 9053 section 2); False for a wrong size."""
         if self.algorithm == EDDSA:
             return verify_ed25519(self.public, message, signature)
         if len(signature) != SIGNATURE_BYTES:
@@ -128,11 +128,11 @@ def decode_key_set(data: bytes) -> tuple[ReceiptKey, ...]:
 
 
 class ReceiptSigner(Protocol):
-    """What signs receipts."""
+    """A signer of receipts."""
 
     @property
     def public(self) -> ReceiptKey:
-        """The key that verifies what is signed."""
+        """The signer's public key."""
         ...
 
     def sign(self, message: bytes) -> bytes:
@@ -173,7 +173,7 @@ def _coordinate(value: int) -> bytes:
     return value.to_bytes(_COORDINATE_BYTES)
 
 
-# --- whose they are -------------------------------------------------------------------------------
+# --- key ownership --------------------------------------------------------------------------------
 
 KEYRING_BYTES_MAX = 1 << 20
 DOMAIN = "glasslog/receipt-key/v1"
@@ -181,11 +181,11 @@ TYPES = (DeclaredReceiptKey.type_uri(), CompromiseNotice.type_uri())
 
 
 def declare(signer: ReceiptSigner, origin: str, name: str) -> Statement:
-    """Return the statement by which the member ``name`` declares its receipt key."""
+    """Return the attestation by which the member ``name`` declares its receipt key."""
     encoded = base64.b64encode(codec.encode(signer.public.to_cose())).decode()
     proof = base64.b64encode(signer.sign(_claimed(origin, name))).decode()
-    said = DeclaredReceiptKey(key=encoded, proof=proof)
-    return said.statement(Subject(name, {"sha256": signer.public.kid}))
+    declaration = DeclaredReceiptKey(key=encoded, proof=proof)
+    return declaration.statement(Subject(name, {"sha256": signer.public.kid}))
 
 
 def _claimed(origin: str, name: str) -> bytes:
@@ -193,21 +193,20 @@ def _claimed(origin: str, name: str) -> bytes:
 
 
 def read_declaration(statement: Statement, origin: str, name: str) -> ReceiptKey:
-    """Return the key that the member ``name`` declares in its statement.
+    """Return the receipt key that the member ``name`` declares, after verifying its proof of possession.
 
     Raises:
-        DecodeError: PRED-nn, STMT-nn or CBOR-nn, it is no declaration; RECEIPT-07, not a receipt key, or the key did
-            not sign this name: whoever declares another's key cannot show that it holds it.
+        DecodeError: PRED-nn, STMT-nn or CBOR-nn for a malformed declaration; RECEIPT-07 for an invalid key or proof.
     """
-    said = DeclaredReceiptKey.read(statement)
-    key = ReceiptKey.from_cose(codec.decode(base64.b64decode(said.key), size_max=KEY_SET_BYTES_MAX))
-    if not key.verify(_claimed(origin, name), base64.b64decode(said.proof)):
+    declaration = DeclaredReceiptKey.read(statement)
+    key = ReceiptKey.from_cose(codec.decode(base64.b64decode(declaration.key), size_max=KEY_SET_BYTES_MAX))
+    if not key.verify(_claimed(origin, name), base64.b64decode(declaration.proof)):
         raise DecodeError("RECEIPT-07", f"the key that {name} declares did not sign that name")
     return key
 
 
 def read_stated(leaf: bytes) -> tuple[str, Statement] | None:
-    """Return author and statement of a statement entry, None of any other leaf."""
+    """Return the author and statement of an attestation entry, or None for any other leaf."""
     try:
         entry = decode_leaf(leaf)
         return (entry.author, decode_statement(entry.statement)) if isinstance(entry, StatementEntry) else None
@@ -216,10 +215,10 @@ def read_stated(leaf: bytes) -> tuple[str, Statement] | None:
 
 
 def read_declared(stated: Iterable[tuple[str, Statement]], origin: str) -> dict[str, tuple[ReceiptKey, ...]]:
-    """Return every member's receipt keys by what members stated, each statement with its author, in the log's order.
+    """Return every member's receipt keys, from (author, statement) pairs in log order.
 
-    Keys that were replaced are among them. A key of which its owner says that others may have it is not, whenever that
-    was: a receipt bears no time that its thief could not write.
+    Rotated keys are included. A key reported as compromised is excluded for all times, because a thief could backdate a
+    receipt.
     """
     keys: dict[str, dict[bytes, ReceiptKey]] = {}
     lost: set[tuple[str, object]] = set()
@@ -232,10 +231,13 @@ def read_declared(stated: Iterable[tuple[str, Statement]], origin: str) -> dict[
                 continue
             key = read_declaration(statement, origin, author)
         except ProtocolError:
-            continue  # it declares nothing
+            continue  # not a valid declaration
         keys.setdefault(author, {})[key.kid] = key
-    trusted = {name: tuple(key for kid, key in held.items() if (name, kid) not in lost) for name, held in keys.items()}
-    return {name: held for name, held in sorted(trusted.items()) if held}
+    trusted = {
+        name: tuple(key for kid, key in member_keys.items() if (name, kid) not in lost)
+        for name, member_keys in keys.items()
+    }
+    return {name: member_keys for name, member_keys in sorted(trusted.items()) if member_keys}
 
 
 # --- files ----------------------------------------------------------------------------------------
@@ -245,17 +247,17 @@ def format_keyring(keys: Mapping[str, Sequence[ReceiptKey]]) -> bytes:
     """Return the text of a keys file: a validator's name and a COSE_Key in base64 on each line, in the order given."""
     lines = [
         f"{name} {base64.b64encode(codec.encode(key.to_cose())).decode()}\n"
-        for name, held in keys.items()
-        for key in held
+        for name, member_keys in keys.items()
+        for key in member_keys
     ]
     return "".join(lines).encode()
 
 
 def parse_keyring(data: bytes) -> dict[str, tuple[ReceiptKey, ...]]:
-    """Return the keys in a keys file, by validator. Empty lines and those that begin with ``#`` say nothing.
+    """Parse a keys file into keys by validator, ignoring empty lines and ``#`` comments.
 
     Raises:
-        DecodeError: RECEIPT-08, not such a file, or one key under two names; CBOR-nn or RECEIPT-07, one is no key.
+        DecodeError: RECEIPT-08 for a malformed file or a key under two names; CBOR-nn or RECEIPT-07 for an invalid key.
     """
     if len(data) > KEYRING_BYTES_MAX:
         raise DecodeError("RECEIPT-08", f"a keys file has at most {KEYRING_BYTES_MAX} bytes")
@@ -272,7 +274,9 @@ def parse_keyring(data: bytes) -> dict[str, tuple[ReceiptKey, ...]]:
             raise DecodeError("RECEIPT-08", f"the key in line {number} is not base64")
         key = ReceiptKey.from_cose(codec.decode(encoded, size_max=KEY_SET_BYTES_MAX))
         if owners.setdefault(key.kid, words[0]) != words[0]:
-            raise DecodeError("RECEIPT-08", f"line {number} has a key of {owners[key.kid]}: a key is one validator's")
+            raise DecodeError(
+                "RECEIPT-08", f"line {number} repeats a key of {owners[key.kid]}: validators cannot share a key"
+            )
         if key not in keys.get(words[0], ()):
             keys[words[0]] = (*keys.get(words[0], ()), key)
     if not keys:

@@ -1,8 +1,8 @@
-"""COSE receipts (RFC 9942): one validator's signature over a root, with the path from an entry to it.
+"""COSE receipts (RFC 9942): one validator's signature over a Merkle root, with a proof that leads to it.
 
-A receipt is one validator's word, never a quorum's: ``count_signers`` counts distinct validators by keys that the
-caller holds already (specs/receipts.md, R5). The bare root is all that the detached payload holds, so the protected
-header carries the checkpoint too, and a receipt whose checkpoint says another size or root is refused.
+A receipt speaks for one validator, never for a quorum; ``count_signers`` counts distinct validators by keys that the
+caller already trusts (specs/receipts.md, R5). The detached payload is only the root, so the protected header also
+carries the checkpoint, which must have the proof's size and root.
 """
 
 from __future__ import annotations
@@ -29,12 +29,12 @@ ISS, SUB = 1, 2
 CHECKPOINT_LABEL = "tlog-checkpoint"
 RFC9162_SHA256 = 1
 INCLUSION, CONSISTENCY = -1, -2
-_MEMBERS = {ALG, KID, CWT_CLAIMS, VDS, CHECKPOINT_LABEL}
+_LABELS = {ALG, KID, CWT_CLAIMS, VDS, CHECKPOINT_LABEL}
 
 
 @dataclass(frozen=True, slots=True)
 class CoseReceipt:
-    """One receipt, taken apart; ``parse`` checked its form and nothing of what it claims.
+    """A parsed, unverified COSE receipt.
 
     ``numbers`` is (tree size, leaf index) where ``kind`` is ``INCLUSION``, (older size, newer size) where it is
     ``CONSISTENCY``. ``checkpoint`` is the signed root's. ``signature`` covers ``protected`` and that root.
@@ -66,12 +66,12 @@ class CoseReceipt:
         """
         value = codec.decode(data, size_max=RECEIPT_BYTES_MAX, tags=(TAG,))
         if not isinstance(value, Tagged) or not isinstance(value.value, list) or len(value.value) != 4:
-            raise DecodeError("RECEIPT-01", "a receipt is tag 18 on an array of four")
+            raise DecodeError("RECEIPT-01", "the receipt is not tag 18 on an array of four items")
         protected, unprotected, payload, signature = value.value
         if not isinstance(protected, bytes) or payload is not None:
-            raise DecodeError("RECEIPT-01", "a receipt has a protected header and a detached payload")
+            raise DecodeError("RECEIPT-01", "the receipt lacks a protected header, or its payload is not detached")
         if not isinstance(signature, bytes) or len(signature) != SIGNATURE_BYTES:
-            raise DecodeError("RECEIPT-01", f"a receipt's signature has {SIGNATURE_BYTES} bytes")
+            raise DecodeError("RECEIPT-01", f"the receipt's signature does not have {SIGNATURE_BYTES} bytes")
         algorithm, kid, issuer, checkpoint = _read_protected(protected)
         kind, numbers, path = _read_proof(unprotected)
         return cls(protected, algorithm, kid, issuer, checkpoint, kind, numbers, path, signature)
@@ -113,7 +113,7 @@ class CoseReceipt:
 
 def _read_protected(data: bytes) -> tuple[int, bytes, str, Checkpoint]:
     headers = codec.decode(data, size_max=RECEIPT_BYTES_MAX)
-    if not isinstance(headers, dict) or set(headers) != _MEMBERS:
+    if not isinstance(headers, dict) or set(headers) != _LABELS:
         raise DecodeError("RECEIPT-02", "not the protected header of a receipt: other labels than 1, 4, 15, 395, text")
     algorithm, kid, claims, text = headers[ALG], headers[KID], headers[CWT_CLAIMS], headers[CHECKPOINT_LABEL]
     if type(algorithm) is not int or not isinstance(kid, bytes) or type(headers[VDS]) is not int:
@@ -142,7 +142,7 @@ def _read_proof(unprotected: Value) -> tuple[int, tuple[int, int], tuple[bytes, 
     if type(kind) is not int or kind not in (INCLUSION, CONSISTENCY):
         raise DecodeError("RECEIPT-03", "the proof of a receipt is neither of inclusion nor of consistency")
     if not isinstance(listed, list) or len(listed) != 1 or not isinstance(listed[0], bytes):
-        raise DecodeError("RECEIPT-03", "a receipt holds one proof, as a byte string")
+        raise DecodeError("RECEIPT-03", "the receipt does not hold exactly one proof as a byte string")
     proof = codec.decode(listed[0], size_max=RECEIPT_BYTES_MAX)
     if not isinstance(proof, list) or len(proof) != 3:
         raise DecodeError("RECEIPT-03", "the proof of a receipt is not two numbers and a path")
@@ -193,7 +193,7 @@ def with_proof(signed: CoseReceipt, kind: int, numbers: tuple[int, int], path: S
 
 @dataclass(frozen=True, slots=True)
 class Signers:
-    """The validators, by name and in order, whose receipts agree on one checkpoint and one place in it."""
+    """The validators, sorted by name, whose receipts agree on one checkpoint and one leaf index."""
 
     checkpoint: Checkpoint
     index: int
@@ -203,18 +203,18 @@ class Signers:
 def count_signers(
     receipts: Sequence[bytes], entry: bytes, origin: str, keys: Mapping[str, Sequence[ReceiptKey]], *, needed: int
 ) -> Signers:
-    """Count the distinct validators whose receipts put ``entry`` at one place of one checkpoint of ``origin`` (R5).
+    """Count the distinct validators whose receipts prove ``entry`` at one index of one checkpoint (R5).
 
-    ``keys`` holds, by validator, the keys that the caller trusts. A receipt that is unreadable, forged, of another
-    log or by a stranger counts for nothing and spoils nothing; a validator counts once, however often it signed.
+    ``keys`` are the trusted keys by validator. Receipts that are malformed, forged, by an unknown key or for a log
+    other than ``origin`` are ignored.
 
     Raises:
-        ProofError: RECEIPT-06, fewer than ``needed`` agree.
-        ValueError: ``needed`` is below 1, or two validators are given one key.
+        ProofError: RECEIPT-06 if fewer than ``needed`` validators agree.
+        ValueError: ``needed`` is below 1, or two validators share a key.
     """
-    owners = {key.kid: (name, key) for name, held in keys.items() for key in held}
-    if needed < 1 or len(owners) != len({(name, key.kid) for name, held in keys.items() for key in held}):
-        raise ValueError("a threshold is at least 1, and a key belongs to one validator")
+    owners = {key.kid: (name, key) for name, member_keys in keys.items() for key in member_keys}
+    if needed < 1 or len(owners) != len({(name, key.kid) for name, member_keys in keys.items() for key in member_keys}):
+        raise ValueError("the threshold is below 1, or two validators share a key")
     agreed: dict[tuple[Checkpoint, int], set[str]] = {}
     for data in receipts:
         try:

@@ -1,7 +1,7 @@
-"""Transparent Statements (RFC 9943 section 7): a Signed Statement that carries its receipts in its unprotected header.
+"""Transparent Statements (RFC 9943 section 7): Signed Statements with receipts in their unprotected header.
 
-The log has the Signed Statement alone, its unprotected header empty: what is signed is copied byte for byte and
-nothing else is, so that a statement is the same leaf whoever brings it, with receipts or without.
+The log stores only the signed parts, with an empty unprotected header, so a statement is the same leaf with or without
+receipts.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from glasslog.scitt.receipt import RECEIPT_BYTES_MAX
 from glasslog.wellformed import read_wellformed
 
 RECEIPTS = 394
-RECEIPTS_MAX = VALIDATORS_MAX  # one of each, since more of one count for nothing
+RECEIPTS_MAX = VALIDATORS_MAX  # one per validator, since more add nothing
 TRANSPARENT_BYTES_MAX = LEAF_BYTES_MAX + RECEIPTS_MAX * RECEIPT_BYTES_MAX
 CWT_CLAIMS, ISS, SUB = 15, 1, 2
 _BEGINNING = codec.encode_head(6, TAG) + codec.encode_head(4, 4)
@@ -26,7 +26,7 @@ _BEGINNING = codec.encode_head(6, TAG) + codec.encode_head(4, 4)
 
 @dataclass(frozen=True, slots=True)
 class TransparentStatement:
-    """``leaf`` is the Signed Statement as the log has it, ``receipts`` what came with it, unchecked."""
+    """A Signed Statement as the log stores it (``leaf``), with its unverified ``receipts``."""
 
     leaf: bytes
     receipts: tuple[bytes, ...]
@@ -46,7 +46,7 @@ class TransparentStatement:
 
     @classmethod
     def parse(cls, data: bytes) -> TransparentStatement:
-        """Take apart a COSE_Sign1 with any unprotected header; but for receipts nothing of that header is kept (E3).
+        """Parse a COSE_Sign1, keeping only the receipts from its unprotected header (E3).
 
         Raises:
             DecodeError: CBOR-nn, not well-formed; COSE-02 to COSE-05, not a signed statement that the log takes.
@@ -54,7 +54,7 @@ class TransparentStatement:
         if len(data) > TRANSPARENT_BYTES_MAX:
             raise DecodeError("CBOR-01", f"{len(data)} bytes, at most {TRANSPARENT_BYTES_MAX} allowed")
         if not data.startswith(_BEGINNING):
-            raise DecodeError("COSE-02", "a signed statement is tag 18 on an array of four")
+            raise DecodeError("COSE-02", "the signed statement is not tag 18 on an array of four items")
         parts: list[Value] = []
         at = len(_BEGINNING)
         for _ in range(4):
@@ -80,13 +80,13 @@ def _join(signed: SignedStatement, unprotected: bytes) -> bytes:
 
 
 def _receipts(listed: Value) -> tuple[bytes, ...]:
-    """Return those receipts that are byte strings (RFC 9942 section 4.1); others are nobody's word to us."""
+    """Return the receipts that are byte strings (RFC 9942 section 4.1), and ignore other items."""
     items = listed if isinstance(listed, list) else []
     return tuple(item for item in items[:RECEIPTS_MAX] if isinstance(item, bytes))
 
 
 def check_claims(leaf: bytes) -> None:
-    """Require what RFC 9943 requires of a Signed Statement's protected header: who says it, about what.
+    """Check that a Signed Statement's protected header names an issuer and a subject, as RFC 9943 requires.
 
     Raises:
         DecodeError: COSE-06, no CWT claims (RFC 9597) with an issuer and a subject.

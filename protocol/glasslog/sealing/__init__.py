@@ -1,4 +1,4 @@
-"""Content kept outside the log: committed to in a sealed entry, and opened later, whole or in part (specs/secrecy.md).
+"""Commit to private content in a sealed log entry, and reveal all or part of it later (specs/secrecy.md).
 
-Nothing here knows of proofs that the entry is in the log; ``glasslog.bundle`` stands on this.
+Proofs that the entry is in the log are in ``glasslog.bundle``, which builds on this package.
 """

@@ -1,9 +1,8 @@
-"""Sealed evaluation bars, visible as bars before they are opened (specs/secrecy.md, X11).
+"""Pre-registered evaluation thresholds that stay hidden until they are revealed (specs/secrecy.md, X11).
 
-The bar itself is sealed whole in a sealed entry. A public statement beside it, ``predicate.sealed = {commitment,
-openBy}``, says that this entry is a bar, so that anybody can count what was promised and never opened. What opens it
-is the bar in the clear, with one evidence descriptor more, ``{digest: {glasslogSealedV1}, annotations: {number,
-salt}}``.
+The threshold is committed in a sealed entry. A public attestation, ``predicate.sealed = {commitment, openBy}``,
+announces it, so that anybody can count the thresholds that were never revealed. The reveal is the threshold in the
+clear, with one more evidence descriptor, ``{digest: {glasslogSealedV1}, annotations: {number, salt}}``.
 """
 
 from __future__ import annotations
@@ -27,38 +26,38 @@ _DAY = re.compile(r"[0-9]{4}-[0-9]{2}-[0-9]{2}")
 
 
 def announce_bar(commitment: bytes, *, name: str, open_by: str) -> Statement:
-    """Return the public statement that a sealed entry is a bar, and that an unopened one counts from ``open_by`` on.
+    """Return the attestation that announces a hidden threshold, which is overdue from the day ``open_by`` on.
 
     Raises:
-        DecodeError: SEAL-14, ``open_by`` is no ``YYYY-MM-DD`` or the commitment not 32 bytes; STMT-nn.
+        DecodeError: SEAL-14 if ``open_by`` is not ``YYYY-MM-DD`` or the commitment is not 32 bytes; STMT-nn.
     """
     if not _DAY.fullmatch(open_by) or len(commitment) != 32:
-        raise DecodeError("SEAL-14", "a bar needs a commitment of 32 bytes and a day such as 2027-01-31")
+        raise DecodeError("SEAL-14", "a hidden threshold needs a commitment of 32 bytes and a day such as 2027-01-31")
     digest = {SEALED: commitment}
-    bar = EvaluationBar(sealed=SealedBar(commitment=Commitment(digest=digest), open_by=open_by))
-    return bar.statement(Subject(name, digest))
+    threshold = EvaluationBar(sealed=SealedBar(commitment=Commitment(digest=digest), open_by=open_by))
+    return threshold.statement(Subject(name, digest))
 
 
-def open_bar(bar: Statement, *, genesis_hash: bytes, author: str, number: int, salt: bytes) -> Statement:
-    """Return the bar in the clear, with what shows that it is the one in the author's sealed entry ``number``.
+def open_bar(threshold: Statement, *, genesis_hash: bytes, author: str, number: int, salt: bytes) -> Statement:
+    """Return the attestation that reveals the threshold committed in the author's sealed entry ``number``.
 
     Raises:
-        DecodeError: SEAL-14, it is no bar; STMT-nn.
+        DecodeError: SEAL-14 if the statement is not a threshold; STMT-nn.
     """
-    if bar.get("predicateType") != BAR_TYPE:
-        raise DecodeError("SEAL-14", f"the bar is not of the type {BAR_TYPE}")
-    commitment = compute_commitment(genesis_hash, author, number, salt, statement_root(encode_statement(bar)))
+    if threshold.get("predicateType") != BAR_TYPE:
+        raise DecodeError("SEAL-14", "the attestation is not an evaluation threshold")
+    commitment = compute_commitment(genesis_hash, author, number, salt, statement_root(encode_statement(threshold)))
     opens: Map = {"digest": {SEALED: commitment}, "annotations": {"number": number, "salt": salt.hex()}}
-    predicate = _map(bar.get("predicate"))
+    predicate = _map(threshold.get("predicate"))
     evidence = predicate.get("evidence", [])
     known = list(evidence) if isinstance(evidence, list) else []
-    statement: Statement = {**bar, "predicate": {**predicate, "evidence": [*known, opens]}}
+    statement: Statement = {**threshold, "predicate": {**predicate, "evidence": [*known, opens]}}
     check_statement(statement)
     return statement
 
 
 class BarState(Enum):
-    """What became of a sealed bar. UNOPENED may still be opened in time; OVERDUE counts against its author."""
+    """The status of a hidden threshold. UNOPENED can still be revealed in time; OVERDUE counts against its author."""
 
     UNOPENED = "unopened"
     OVERDUE = "overdue"
@@ -67,7 +66,7 @@ class BarState(Enum):
 
 
 class Logged(NamedTuple):
-    """A public statement in the log: leaf index, author, the day (UTC, ``YYYY-MM-DD``) of its checkpoint."""
+    """A public attestation with its leaf index, its author and its checkpoint's day (UTC, ``YYYY-MM-DD``)."""
 
     leaf: int
     author: str
@@ -77,7 +76,7 @@ class Logged(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Bar:
-    """A sealed bar: where it was announced, until when it was to be opened, and at which leaf it was."""
+    """A hidden threshold: the leaf that announced it, its deadline, its status and the leaf that revealed it."""
 
     leaf: int
     author: str
@@ -88,13 +87,12 @@ class Bar:
 
 
 def list_bars(log: Iterable[Logged], *, genesis_hash: bytes, today: str) -> list[Bar]:
-    """Return every sealed bar in the order of the log, each with what became of it by ``today``.
+    """Return every hidden threshold in log order, with its status on the day ``today``.
 
-    An opening counts for its own author, after the announcement, and only if it leads to the commitment. An
-    announcement whose form is broken is overdue at once, since nothing can open it; one repeated counts once, with the
-    day it had first.
+    A reveal counts only if it is by the same author, follows the announcement and matches the commitment. A malformed
+    announcement is overdue at once, since nothing can reveal it. A repeated one keeps its first deadline.
     """
-    bars: dict[tuple[str, bytes], Bar] = {}
+    thresholds: dict[tuple[str, bytes], Bar] = {}
     for entry in log:
         if entry.statement.get("predicateType") != BAR_TYPE:
             continue
@@ -103,18 +101,18 @@ def list_bars(log: Iterable[Logged], *, genesis_hash: bytes, today: str) -> list
             commitment, open_by = _read_announced(_map(sealed))
             state = BarState.OVERDUE if today >= open_by else BarState.UNOPENED
             key = entry.author, commitment or b"%d" % entry.leaf
-            bars.setdefault(key, Bar(entry.leaf, entry.author, commitment, open_by, state, None))
+            thresholds.setdefault(key, Bar(entry.leaf, entry.author, commitment, open_by, state, None))
             continue
         for commitment in _opened(entry, genesis_hash):
-            bar = bars.get((entry.author, commitment))
-            if bar is not None and bar.opened_at is None:
-                state = BarState.LATE if entry.day >= bar.open_by else BarState.OPENED
-                bars[entry.author, commitment] = replace(bar, state=state, opened_at=entry.leaf)
-    return sorted(bars.values(), key=lambda bar: bar.leaf)
+            threshold = thresholds.get((entry.author, commitment))
+            if threshold is not None and threshold.opened_at is None:
+                state = BarState.LATE if entry.day >= threshold.open_by else BarState.OPENED
+                thresholds[entry.author, commitment] = replace(threshold, state=state, opened_at=entry.leaf)
+    return sorted(thresholds.values(), key=lambda threshold: threshold.leaf)
 
 
 def _read_announced(sealed: Map) -> tuple[bytes, str]:
-    """Return commitment and day; an empty commitment and the earliest day where the form is broken."""
+    """Return an announcement's commitment and deadline; if it is malformed, empty bytes and the earliest day."""
     commitment = _digest(_map(sealed.get("commitment")))
     open_by = sealed.get("openBy")
     if len(commitment) != 32 or not isinstance(open_by, str) or not _DAY.fullmatch(open_by):
@@ -123,7 +121,7 @@ def _read_announced(sealed: Map) -> tuple[bytes, str]:
 
 
 def _opened(entry: Logged, genesis_hash: bytes) -> list[bytes]:
-    """Return the commitments that a bar in the clear really opens."""
+    """Return the commitments that a public threshold attestation validly reveals."""
     predicate = _map(entry.statement.get("predicate"))
     evidence = predicate.get("evidence")
     found: list[bytes] = []
@@ -135,9 +133,9 @@ def _opened(entry: Logged, genesis_hash: bytes) -> list[bytes]:
             continue
         rest = [*evidence[:place], *evidence[place + 1 :]]
         plain = {name: value for name, value in predicate.items() if name != "evidence"}
-        bar: Statement = {**entry.statement, "predicate": {**plain, "evidence": rest} if rest else plain}
+        threshold: Statement = {**entry.statement, "predicate": {**plain, "evidence": rest} if rest else plain}
         try:
-            root = statement_root(encode_statement(bar))
+            root = statement_root(encode_statement(threshold))
             if stated == compute_commitment(genesis_hash, entry.author, number, bytes.fromhex(salt), root):
                 found.append(stated)
         except (ProtocolError, ValueError):
@@ -149,6 +147,6 @@ def _map(value: Value) -> Map:
     return value if isinstance(value, dict) else {}
 
 
-def _digest(member: Map) -> bytes:
-    digest = _map(member.get("digest")).get(SEALED)
+def _digest(descriptor: Map) -> bytes:
+    digest = _map(descriptor.get("digest")).get(SEALED)
     return digest if isinstance(digest, bytes) else b""

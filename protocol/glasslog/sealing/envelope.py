@@ -1,8 +1,7 @@
-"""Envelopes: bytes for one named reader's eyes (specs/secrecy.md, X8).
+"""Hybrid post-quantum encryption of a disclosure to one named reader (specs/secrecy.md, X8).
 
-Two layers, each enough alone: inside a libsodium sealed box to the reader's X25519 key, around it a secret box whose
-key comes from ML-KEM-768 (FIPS 203). Whoever records envelopes today has to break both. What is random in making one
-is the caller's.
+An envelope has two layers, and an attacker must break both: a libsodium sealed box to the reader's X25519 key, inside a
+secret box keyed by ML-KEM-768 (FIPS 203). The caller supplies all randomness.
 """
 
 from __future__ import annotations
@@ -33,7 +32,7 @@ _PUBLIC, _PRIVATE = "glasslog-reader-key-v1", "PRIVATE+glasslog-reader-key-v1"
 
 @dataclass(frozen=True, slots=True)
 class Reader:
-    """Whom an envelope is for: a name, and raw X25519 and ML-KEM-768 public keys."""
+    """The recipient of an envelope: a name, and raw X25519 and ML-KEM-768 public keys."""
 
     name: str
     x25519: bytes
@@ -41,7 +40,7 @@ class Reader:
 
     @property
     def fingerprint(self) -> bytes:
-        """SHA-256 over the name and both keys: what people compare before they trust a key."""
+        """The SHA-256 of the name and both keys, to be compared manually before the key is trusted."""
         return sha256(codec.encode([_PUBLIC, self.name, self.x25519, self.mlkem])).digest()
 
     def format(self) -> str:
@@ -51,10 +50,10 @@ class Reader:
 
     @classmethod
     def parse(cls, text: str) -> Reader:
-        """Return the reader that a line names.
+        """Parse a reader's public key line.
 
         Raises:
-            DecodeError: SEAL-08, it is no such line, or its fingerprint is another's.
+            DecodeError: SEAL-08 if the line is malformed or its fingerprint does not match.
         """
         name, fingerprint, keys = _split_line(text, _PUBLIC, 3)
         raw = decode_base64(keys)
@@ -68,7 +67,7 @@ class Reader:
         try:
             MLKEM768PublicKey.from_public_bytes(reader.mlkem)
         except (ValueError, InvalidKey):
-            raise DecodeError("SEAL-08", f"the ML-KEM-768 key of {name} is none") from None
+            raise DecodeError("SEAL-08", f"the ML-KEM-768 key of {name} is invalid") from None
         return reader
 
 
@@ -82,7 +81,7 @@ class ReaderKey:
 
     @cached_property
     def public(self) -> Reader:
-        """What others encrypt to."""
+        """The reader's public keys."""
         mlkem = MLKEM768PrivateKey.from_seed_bytes(self.seed).public_key().public_bytes_raw()
         return Reader(self.name, bytes(PrivateKey(self.x25519).public_key), mlkem)
 
@@ -92,10 +91,10 @@ class ReaderKey:
 
     @classmethod
     def parse(cls, text: str) -> ReaderKey:
-        """Return the key that a line holds.
+        """Parse a reader's private key line.
 
         Raises:
-            DecodeError: SEAL-08, it is no such line.
+            DecodeError: SEAL-08 if the line is malformed.
         """
         name, keys = _split_line(text, _PRIVATE, 2)
         raw = decode_base64(keys)
@@ -106,11 +105,11 @@ class ReaderKey:
         return cls(name, raw[:X25519_BYTES], raw[X25519_BYTES:])
 
     def open(self, data: bytes, purpose: str) -> bytes:
-        """Return what an envelope of this purpose holds.
+        """Decrypt an envelope that was made for this purpose.
 
         Raises:
-            DecodeError: SEAL-06, it is no envelope, or one for another purpose.
-            ProofError: SEAL-07, it is for another key, or was changed.
+            DecodeError: SEAL-06 if the envelope is malformed or has another purpose.
+            ProofError: SEAL-07 if it is for another key, or was altered.
         """
         envelope = Envelope.decode(data)
         if envelope.purpose != purpose:
@@ -128,7 +127,7 @@ class ReaderKey:
 
 @dataclass(frozen=True, slots=True)
 class Envelope:
-    """``[domain, purpose, reader's name, fingerprint, ML-KEM ciphertext, box]``, canonical."""
+    """An encrypted file: the array ``[domain, purpose, reader's name, fingerprint, ML-KEM ciphertext, box]``."""
 
     purpose: str
     name: str
@@ -137,20 +136,20 @@ class Envelope:
     box: bytes
 
     def outer_key(self, shared: bytes) -> bytes:
-        """Return the outer box's key: everything in the clear goes into it, so that none of it can be changed."""
+        """Derive the outer box's key, which also authenticates all unencrypted fields."""
         clear = codec.encode([ENVELOPE_DOMAIN, self.purpose, self.name, self.fingerprint, self.encapsulated])
         return hmac.digest(shared, clear, "sha256")
 
     def encode(self) -> bytes:
-        """Return the file."""
+        """Return the envelope's canonical bytes."""
         return codec.encode([ENVELOPE_DOMAIN, self.purpose, self.name, self.fingerprint, self.encapsulated, self.box])
 
     @classmethod
     def decode(cls, data: bytes) -> Envelope:
-        """Return what the file holds in the clear.
+        """Decode an envelope, without decrypting it.
 
         Raises:
-            DecodeError: SEAL-06, it is no envelope.
+            DecodeError: SEAL-06 if it is malformed.
         """
         try:
             reader = ArrayReader.parse(data, "envelope", size_max=ENVELOPE_BYTES_MAX, domain=ENVELOPE_DOMAIN)
@@ -171,7 +170,7 @@ def make_envelope(
     reader: Reader, purpose: str, content: bytes, *, encapsulate: tuple[bytes, bytes], seal: Callable[[bytes], bytes],
     nonce: bytes,
 ) -> bytes:  # fmt: skip
-    """Return the envelope; ``encapsulate`` is ML-KEM's (shared secret, ciphertext), ``seal`` the sealed box."""
+    """Encrypt ``content``. ``encapsulate`` is ML-KEM's (shared secret, ciphertext); ``seal`` makes the sealed box."""
     shared, encapsulated = encapsulate
     envelope = Envelope(purpose, reader.name, reader.fingerprint, encapsulated, b"")
     box = bytes(SecretBox(envelope.outer_key(shared)).encrypt(seal(content), nonce))

@@ -1,7 +1,7 @@
-"""Escrow: shares of a secret, any k of n of which give it back (specs/secrecy.md, X12).
+"""The file format and checks for k-of-n secret shares held in escrow (specs/secrecy.md, X12).
 
-The arithmetic is a library's and the shell's; here is what a share is as a file, and when shares belong together.
-Every share names all shares by digest and the secret by a commitment: a wrong one is found before anything is joined.
+The caller does the secret sharing with a library. Each share lists the digests of all shares and a commitment to the
+secret, so a wrong share is detected before the shares are combined.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ _BYTES_MAX = 16_384
 
 @dataclass(frozen=True, slots=True)
 class Share:
-    """Share ``index``, from 1, of ``len(digests)``, any ``needed`` of which are enough. ``label`` says of what."""
+    """Share ``index``, from 1, of the secret named ``label``. Any ``needed`` of the shares recover the secret."""
 
     label: str
     needed: int
@@ -33,17 +33,17 @@ class Share:
     digests: tuple[bytes, ...]
 
     def encode(self) -> bytes:
-        """Return the share as a file: for its custodian's eyes only."""
+        """Return the share's file, which only its custodian may see."""
         return codec.encode(
             [SHARE_DOMAIN, self.label, self.needed, self.index, self.share, self.commitment, list(self.digests)]
         )
 
     @classmethod
     def decode(cls, data: bytes) -> Share:
-        """Return the share in a file.
+        """Decode a share.
 
         Raises:
-            DecodeError: SEAL-10, it is no share, or not the one that its digests name.
+            DecodeError: SEAL-10 if it is malformed or does not match its digest.
         """
         try:
             reader = ArrayReader.parse(data, "share", size_max=_BYTES_MAX, domain=SHARE_DOMAIN)
@@ -62,20 +62,20 @@ class Share:
 
 
 def digest_share(label: str, index: int, share: bytes) -> bytes:
-    """Return the digest by which the other shares know this one."""
+    """Return the digest by which the other shares authenticate this one."""
     return sha256(codec.encode([SHARE_DOMAIN, label, index, share])).digest()
 
 
 def commit_secret(label: str, secret: bytes) -> bytes:
-    """Return the digest by which the joined secret is known to be right. It tells nothing of 32 random bytes."""
+    """Return the commitment that verifies a recovered secret. It hides a secret of 32 random bytes."""
     return sha256(codec.encode(["glasslog/escrowed/v1", label, secret])).digest()
 
 
 def check_shares(shares: Sequence[Share]) -> Share:
-    """Return any one of shares that belong together and are enough.
+    """Check that the shares belong to one escrow and meet its threshold, and return the first.
 
     Raises:
-        ProofError: SEAL-11, they are of different escrows, or one stands twice; SEAL-12, too few.
+        ProofError: SEAL-11 for mixed or repeated shares; SEAL-12 for too few.
     """
     if not shares:
         raise ProofError("SEAL-12", "no shares")
@@ -86,18 +86,18 @@ def check_shares(shares: Sequence[Share]) -> Share:
         ):  # fmt: skip
             raise ProofError("SEAL-11", f"share {share.index} is of another escrow than share {first.index}")
     if len({share.index for share in shares}) != len(shares):
-        raise ProofError("SEAL-11", "a share stands twice")
+        raise ProofError("SEAL-11", "a share was given twice")
     if len(shares) < first.needed:
         raise ProofError("SEAL-12", f"{len(shares)} shares where {first.needed} are needed")
     return first
 
 
 def check_secret(first: Share, secret: bytes) -> bytes:
-    """Return the secret that was joined if it is the one that was split.
+    """Verify a recovered secret against the shares' commitment, and return it.
 
     Raises:
         ProofError: SEAL-13.
     """
     if commit_secret(first.label, secret) != first.commitment:
-        raise ProofError("SEAL-13", "what the shares give is not the secret that was split")
+        raise ProofError("SEAL-13", "the combined shares do not give the secret that was split")
     return secret

@@ -1,9 +1,8 @@
-"""A statement as fields, each openable alone (specs/log.md, L5; specs/secrecy.md, X4 to X6).
+"""Commit to a statement field by field, for selective disclosure (specs/log.md, L5; specs/secrecy.md, X4 to X6).
 
-A field's name is the RFC 6901 pointer to a value that holds no other: ``/subject/0/digest/sha256``. All salts come from
-one secret of 32 bytes, so that one secret is enough to keep and to erase; a salt tells nothing of another. Leaves
-stand in the order of their hashes, which salts make random, and are filled up to a power of two: neither the place of
-an opened field nor the count tells what the others are.
+A field's name is the RFC 6901 pointer to a scalar value, such as ``/subject/0/digest/sha256``. All salts are derived
+from one 32-byte secret, so there is only one secret to keep or erase, and no salt reveals another. Leaves are sorted by
+their salted hashes and padded to a power of two, so neither a field's position nor the count reveals the others.
 """
 
 from __future__ import annotations
@@ -42,11 +41,11 @@ MEMBER_DOMAIN = "glasslog/period-member/v1"
 
 
 def list_fields(statement: Statement) -> dict[str, Value]:
-    """Return the statement's fields by name; ``join_fields`` undoes it. Empty maps and lists are values.
+    """Flatten a statement into fields by name; the inverse of ``join_fields``. Empty maps and lists are values.
 
     Raises:
-        DecodeError: STMT-nn no statement; SEAL-02 a map whose keys read as a list's; SEAL-03 too many fields, or too
-            long a name. Such statements are sealed whole.
+        DecodeError: STMT-nn for an invalid statement. SEAL-02 if a map's keys look like list indexes, or SEAL-03 for
+            too many fields or too long a name; such a statement can only be committed as a whole.
     """
     check_statement(statement)
     fields: dict[str, Value] = {}
@@ -60,7 +59,7 @@ def _list_into(fields: dict[str, Value], path: str, value: Value) -> None:
     if isinstance(value, dict) and value:
         names = cast("Mapping[str, Value]", value)
         if _reads_as_list(names):
-            raise DecodeError("SEAL-02", f"the members of {path or 'the statement'} are numbered as a list's are")
+            raise DecodeError("SEAL-02", f"the keys of {path or 'the statement'} look like list indexes")
         for name, item in names.items():
             _list_into(fields, f"{path}/{name.replace('~', '~0').replace('/', '~1')}", item)
     elif isinstance(value, list) and value:
@@ -77,10 +76,10 @@ def _reads_as_list(names: Mapping[str, object]) -> bool:
 
 
 def join_fields(fields: Mapping[str, Value]) -> Statement:
-    """Return the statement of which these are all the fields.
+    """Rebuild a statement from all of its fields.
 
     Raises:
-        DecodeError: SEAL-05, they are not the fields of one value; STMT-nn, what they make is no statement.
+        DecodeError: SEAL-05 if the fields do not form one value; STMT-nn if that value is not a statement.
     """
     tree: dict[str, object] = {}
     for name, value in fields.items():
@@ -91,17 +90,17 @@ def join_fields(fields: Mapping[str, Value]) -> Statement:
         for part in parts[1:-1]:
             child = at.setdefault(part, {})
             if not isinstance(child, dict):
-                raise DecodeError("SEAL-05", f"{name[:80]!r} lies inside a field that holds a value")
+                raise DecodeError("SEAL-05", f"{name[:80]!r} is inside a field that holds a value")
             at = cast("dict[str, object]", child)
         if parts[-1] in at:
             raise DecodeError("SEAL-05", f"{name[:80]!r} is a value and holds others")
         at[parts[-1]] = _Leaf(value)
     statement = _build(tree)
     check_statement(statement)
-    made = cast("Statement", statement)
-    if list_fields(made) != dict(fields):
-        raise DecodeError("SEAL-05", "the fields are not spelt as those of a statement are")
-    return made
+    joined = cast("Statement", statement)
+    if list_fields(joined) != dict(fields):
+        raise DecodeError("SEAL-05", "the field names are not in canonical form")
+    return joined
 
 
 @dataclass(frozen=True, slots=True)
@@ -115,8 +114,8 @@ def _build(node: object) -> Value:
     children = cast("dict[str, object]", node)
     if _reads_as_list(children):
         return [_build(children[str(place)]) for place in range(len(children))]
-    members: Map = {name: _build(child) for name, child in children.items()}
-    return members
+    mapping: Map = {name: _build(child) for name, child in children.items()}
+    return mapping
 
 
 # --- sealing --------------------------------------------------------------------------------------
@@ -129,38 +128,38 @@ def derive_salt(secret: bytes) -> bytes:
 
 @dataclass(frozen=True, slots=True)
 class WholeContent:
-    """A statement to be sealed whole: opening any of it opens all. The root is hidden by the entry's salt only."""
+    """A statement committed as a whole, so that it can only be revealed as a whole. The entry's salt hides its root."""
 
     secret: bytes
     statement: bytes
 
     @property
     def item(self) -> bytes:
-        """What the node gets."""
+        """The salt and content root to submit to the node."""
         return encode_item(derive_salt(self.secret), statement_root(self.statement))
 
     @property
     def opening(self) -> StatementOpening:
-        """What opens it."""
+        """The opening that reveals the statement."""
         return StatementOpening(derive_salt(self.secret), self.statement)
 
 
 @dataclass(frozen=True, slots=True)
 class FieldContent:
-    """Fields to be sealed, at least one; what is committed to follows from ``secret`` and ``fields`` alone."""
+    """Fields that are committed individually. The commitment depends only on ``secret`` and ``fields``."""
 
     secret: bytes
     fields: Mapping[str, Value]
 
     @property
     def item(self) -> bytes:
-        """What the node gets."""
+        """The salt and content root to submit to the node."""
         leaves = self._leaves()
         root = merkle.root(hash_leaves([leaf for _, leaf in leaves]))
         return encode_item(derive_salt(self.secret), field_root(len(leaves), root))
 
     def openings(self, names: Iterable[str] | None = None) -> tuple[FieldOpening, ...]:
-        """Return what opens these fields, in their order; without names, all of them and the padding.
+        """Return the openings of the named fields, in that order; by default, of all fields and the padding.
 
         Raises:
             DecodeError: SEAL-25, there is no such field.
@@ -169,14 +168,14 @@ class FieldContent:
         places = {name: place for place, (name, _) in enumerate(leaves)}
         hashes = hash_leaves([leaf for _, leaf in leaves])
         root, salt = merkle.root(hashes), derive_salt(self.secret)
-        made: list[FieldOpening] = []
+        result: list[FieldOpening] = []
         for name in places if names is None else names:
             if name not in places:
                 raise DecodeError("SEAL-25", f"there is no field {name[:80]!r}")
             place = places[name]
             path = b"".join(merkle.prove_leaf(place, hashes))
-            made.append(FieldOpening(salt, len(leaves), root, place, leaves[place][1], path))
-        return tuple(made)
+            result.append(FieldOpening(salt, len(leaves), root, place, leaves[place][1], path))
+        return tuple(result)
 
     def _leaves(self) -> list[tuple[str, bytes]]:
         """Return every leaf with its name, padding too, in the order of the hashes (X5)."""
@@ -192,16 +191,16 @@ class FieldContent:
 
 
 def padded(count: int) -> int:
-    """Return how many leaves stand for so many fields: a power of two, at least 8."""
+    """Return the padded number of leaves for ``count`` fields: a power of two, at least 8."""
     return max(FIELDS_MIN, 1 << (count - 1).bit_length()) if count else FIELDS_MIN
 
 
 def seal_statement(statement: Statement, secret: bytes, *, whole: bool = False) -> WholeContent | FieldContent:
-    """Return the statement as content to be sealed, by fields or whole.
+    """Prepare a statement for commitment, field by field or as a whole.
 
     Raises:
-        DecodeError: STMT-nn no statement; SEAL-02 or SEAL-03, it has to be sealed whole.
-        ValueError: the secret is not 32 bytes.
+        DecodeError: STMT-nn for an invalid statement; SEAL-02 or SEAL-03 if it can only be committed as a whole.
+        ValueError: The secret is not 32 bytes.
     """
     if len(secret) != SECRET_BYTES:
         raise ValueError("the secret is not 32 bytes")
@@ -213,19 +212,18 @@ def seal_statement(statement: Statement, secret: bytes, *, whole: bool = False) 
 
 
 def commit_member(salt: bytes, content_root: bytes) -> bytes:
-    """Return what a period says of one member: SHA-256 over the salt and the content root of its sealed item."""
+    """Return the commitment to one item in a period's batch: the SHA-256 of its salt and content root."""
     return sha256(codec.encode([MEMBER_DOMAIN, salt, content_root])).digest()
 
 
 def seal_period(items: Sequence[bytes], secret: bytes) -> FieldContent:
-    """Return the content of a period, given the sealed items of its members: any number of them, also none (X10).
+    """Commit to all sealed items of one period as a batch, which may be empty (X10).
 
-    Its fields are the members, ``/0``, ``/1`` and so on. A period in which nothing happened is a tree of padding, and
-    from outside nobody can tell the two.
+    The batch's fields are the items, ``/0``, ``/1`` and so on. An empty batch is all padding, and looks like any other.
 
     Raises:
-        DecodeError: SEAL-03, more members than a tree holds; SEAL-01, one is no sealed item.
+        DecodeError: SEAL-03 for too many items; SEAL-01 for a malformed item.
     """
     if len(items) > FIELDS_MAX:
-        raise DecodeError("SEAL-03", f"{len(items)} members in one period, at most {FIELDS_MAX}")
+        raise DecodeError("SEAL-03", f"{len(items)} items in one period, at most {FIELDS_MAX}")
     return FieldContent(secret, {f"/{place}": commit_member(*decode_item(item)) for place, item in enumerate(items)})

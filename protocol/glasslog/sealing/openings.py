@@ -1,4 +1,4 @@
-"""What openings of one entry show together, and openings as a file (specs/secrecy.md, X6)."""
+"""Combine the openings that reveal a sealed entry, and encode them as a file (specs/secrecy.md, X6)."""
 
 from __future__ import annotations
 
@@ -26,10 +26,11 @@ OPENINGS_BYTES_MAX = 8 << 20
 
 @dataclass(frozen=True, slots=True)
 class Opened:
-    """What openings of one entry show: ``content_root`` is still to be held against the entry's commitment.
+    """The content revealed by an entry's openings. The caller must check ``content_root`` against the commitment.
 
-    ``count`` are the leaves of the field tree, padding among them; 0 where the statement was sealed whole.
-    ``complete``: every leaf is open; ``statement`` is what they make together, where they make one (a period's do not).
+    ``count`` is the number of leaves in the field tree, padding included, or 0 for a statement committed as a whole.
+    ``complete`` is True if every leaf is revealed; ``statement`` is then their statement, unless they are a period's
+    batch.
     """
 
     salt: bytes
@@ -40,7 +41,7 @@ class Opened:
     statement: Statement | None
 
     def render(self) -> str:
-        """Return what is open in words, one field a line."""
+        """Format the revealed fields, one per line."""
         if not self.count:
             return f"{len(self.fields)} fields, all opened"
         lines = [f"{name} = {_show(value)}" for name, value in sorted(self.fields.items())]
@@ -53,11 +54,11 @@ def _show(value: Value) -> str:
 
 
 def read_openings(openings: Sequence[StatementOpening | FieldOpening]) -> Opened:
-    """Return what openings of one entry show together.
+    """Verify that openings belong to one entry, and return the content that they reveal.
 
     Raises:
-        ProtocolError: SEAL-05, they are not of one entry, or name a field twice; PROOF-nn, CBOR-nn or WIRE-01, one
-            does not hold; STMT-nn, what was sealed whole is no statement.
+        ProtocolError: SEAL-05 for mixed entries or a repeated field; PROOF-nn, CBOR-nn or WIRE-01 for an invalid
+            opening; STMT-nn if the revealed content is not a statement.
     """
     first = openings[0] if openings else None
     if first is None:
@@ -78,7 +79,7 @@ def read_openings(openings: Sequence[StatementOpening | FieldOpening]) -> Opened
             raise DecodeError("SEAL-05", "the openings are not of one entry")
         root, (name, value) = open_field(opening)
         if name in fields or opening.place in places:
-            raise DecodeError("SEAL-05", f"the field {name[:80]!r} stands twice")
+            raise DecodeError("SEAL-05", f"the field {name[:80]!r} appears twice")
         places.add(opening.place)
         if name.startswith(PADDING) and value is None:
             padding += 1
@@ -89,10 +90,10 @@ def read_openings(openings: Sequence[StatementOpening | FieldOpening]) -> Opened
 
 
 def open_member(period: Opened, name: str, openings: Sequence[Opening]) -> Opened:
-    """Return what openings of a member show; ``period`` are the period's own openings, checked against its entry.
+    """Return the revealed content of one item of a period's batch; ``period`` is the batch's verified content.
 
     Raises:
-        ProtocolError: SEAL-15, the period does not hold this member under that name; as ``read_openings``.
+        ProtocolError: SEAL-15 if the batch does not have this item under ``name``; otherwise as ``read_openings``.
     """
     opened = read_openings(openings)
     if period.fields.get(name) != commit_member(opened.salt, opened.content_root):
@@ -123,10 +124,10 @@ def encode_openings(openings: Sequence[Opening]) -> bytes:
 
 
 def decode_openings(data: bytes) -> tuple[Opening, ...]:
-    """Return the openings of a file; at least one, all of one entry.
+    """Decode a file of one or more openings of the same entry.
 
     Raises:
-        DecodeError: SEAL-04, it is no file of openings, or one in it does not hold.
+        DecodeError: SEAL-04 if the file is malformed or an opening is invalid.
     """
     try:
         reader = ArrayReader.parse(data, "openings", size_max=OPENINGS_BYTES_MAX, domain=OPENINGS_DOMAIN)

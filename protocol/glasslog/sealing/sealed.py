@@ -1,4 +1,4 @@
-"""Sealed entries: what their commitment covers, and the openings that show it later (specs/log.md, L5)."""
+"""The hash commitment in a sealed entry, and the openings that reveal its content (specs/log.md, L5)."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from glasslog.merkle import hash_leaf
 
 SEAL_DOMAIN = "glasslog/seal/v1"
 SEALED_ITEM = b"\x82\x58\x20"
-"""How a sealed item begins; a statement is a map and a signed statement a tag, so no other item begins so (X2)."""
+"""The first bytes of a sealed item, unlike those of a statement (a map) or a signed statement (a tag) (X2)."""
 _ITEM_BYTES = 69  # an array of two byte strings of 32
 FIELDS_MAX = 4_096
 FIELD_NAME_BYTES_MAX = 1_024
@@ -22,7 +22,7 @@ FIELD_NAME_BYTES_MAX = 1_024
 
 @dataclass(frozen=True, slots=True)
 class StatementOpening:
-    """Opens a whole sealed statement: the 32-byte salt, and the statement's canonical CBOR."""
+    """The opening of a whole statement: the 32-byte salt and the statement's canonical CBOR."""
 
     salt: bytes
     statement: bytes
@@ -30,7 +30,7 @@ class StatementOpening:
 
 @dataclass(frozen=True, slots=True)
 class FieldOpening:
-    """Opens one field: ``field`` is ``[32-byte salt, name, value]``; ``path`` leads to ``root``, over ``count``."""
+    """The opening of one field, ``[32-byte salt, name, value]``, with its path to the ``root`` of ``count`` leaves."""
 
     salt: bytes
     count: int
@@ -44,12 +44,12 @@ Opening: TypeAlias = StatementOpening | FieldOpening
 
 
 def compute_commitment(genesis_hash: bytes, author: str, number: int, salt: bytes, content_root: bytes) -> bytes:
-    """Return what a sealed entry states about content that is kept outside the log."""
+    """Return a sealed entry's commitment to its content, bound to the network, author and entry number."""
     return sha256(codec.encode([SEAL_DOMAIN, genesis_hash, author, number, salt, content_root])).digest()
 
 
 def encode_item(salt: bytes, content_root: bytes) -> bytes:
-    """Return what a lab hands its node to be sealed: ``[salt, content-root]``, 69 bytes (specs/secrecy.md, X2).
+    """Encode the item that a lab submits for a sealed entry: ``[salt, content-root]``, 69 bytes (specs/secrecy.md, X2).
 
     Raises:
         ValueError: either is not 32 bytes.
@@ -88,7 +88,7 @@ def statement_root(statement: bytes) -> bytes:
 def field_root(count: int, root: bytes) -> bytes:
     """Return the content root of ``count`` fields under an RFC 9162 root.
 
-    The count is hashed with it: an RFC 9162 path alone can hold for a neighbouring tree size.
+    The count is hashed with it: an RFC 9162 path alone can also verify for a neighbouring tree size.
     """
     return sha256(b"\x02" + count.to_bytes(8, "big") + root).digest()
 
@@ -111,14 +111,14 @@ def open_field(opening: FieldOpening) -> tuple[bytes, tuple[str, Value]]:
 
 
 def opening_value(opening: Opening) -> Value:
-    """Return an opening as it stands in files."""
+    """Return an opening as a CBOR array."""
     if isinstance(opening, StatementOpening):
         return [0, opening.salt, opening.statement]
     return [1, opening.salt, opening.count, opening.root, opening.place, opening.field, opening.path]
 
 
 def read_opening(r: ArrayReader) -> Opening:
-    """Return the opening that an array holds.
+    """Read an opening from a CBOR array.
 
     Raises:
         DecodeError: WIRE-01.

@@ -1,1 +1,1 @@
-"""The search index that lies beside a log's tiles: a function of the leaves alone (specs/search.md)."""
+"""A static, verifiable search index, computed from a log's leaves and served beside its tiles (specs/search.md)."""

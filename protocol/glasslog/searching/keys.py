@@ -1,4 +1,8 @@
-"""The keys by which a leaf is found (specs/search.md, J2 and J3). They know no predicate, and may never change."""
+"""Derive a leaf's search keys from its digests, names, author and type (specs/search.md, J2 to J4).
+
+The derivation ignores predicate types and must never change. Characters are given by code point, so that no Unicode
+version changes an index.
+"""
 
 from __future__ import annotations
 
@@ -25,7 +29,7 @@ _REMEMBERED_CHARACTERS_MAX = 256
 
 
 class Role(IntEnum):
-    """What a key's value is to a leaf."""
+    """The role in which a search key occurs in a leaf."""
 
     SUBJECT = 0
     MENTION = 1
@@ -46,31 +50,31 @@ def make_key(role: Role, value: bytes) -> bytes:
     return sha256(_KINDS[role] + value).digest()[:KEY_BYTES]
 
 
-def _begin_mark(role: Role, value: bytes) -> bytes:
+def _term_prefix(role: Role, value: bytes) -> bytes:
     return make_key(role, value) + _ROLES[role]
 
 
 _CLOSING = {
-    HEADER_START: _begin_mark(Role.CLOSING, b"header") + _NO_TYPE,
-    ENDING_START: _begin_mark(Role.CLOSING, b"ending") + _NO_TYPE,
+    HEADER_START: _term_prefix(Role.CLOSING, b"header") + _NO_TYPE,
+    ENDING_START: _term_prefix(Role.CLOSING, b"ending") + _NO_TYPE,
 }
 
 
 def list_marks(leaf: bytes) -> set[bytes]:
-    """Return a leaf's marks: each is the first bytes of a key, its role, and the first bytes of the type's key."""
+    """Return a leaf's index terms: each is a truncated key, its role, and the truncated key of the leaf's type."""
     if leaf[:2] in _CLOSING:
         return {_CLOSING[leaf[:2]]}
     match read_entry(leaf):
         case (author, bytes() as commitment, _) if leaf.startswith(SEALED_START):
-            return {_begin_mark(Role.SEALER, author.encode()) + _NO_TYPE, _begin_mark(Role.ID, commitment) + _NO_TYPE}
+            return {_term_prefix(Role.SEALER, author.encode()) + _NO_TYPE, _term_prefix(Role.ID, commitment) + _NO_TYPE}
         case (author, dict() as statement, at) if leaf.startswith(STATEMENT_START):
             if not isinstance(kind := statement.get("predicateType"), str):
                 return set()
-            (of_type,) = _mark_text(Role.TYPE, kind)
-            begun = [of_type, *_mark_text(Role.AUTHOR, author), _begin_mark(Role.ID, sha256(leaf[at:]).digest())]
-            begun += _mark_content(statement)
+            (of_type,) = _text_terms(Role.TYPE, kind)
+            prefixes = [of_type, *_text_terms(Role.AUTHOR, author), _term_prefix(Role.ID, sha256(leaf[at:]).digest())]
+            prefixes += _content_terms(statement)
             tag = of_type[:TYPE_BYTES]
-            return {one + tag for one in begun}
+            return {prefix + tag for prefix in prefixes}
         case _:
             return set()
 
@@ -91,12 +95,12 @@ def read_entry(leaf: bytes) -> tuple[str, Value, int] | None:
             return None
 
 
-def _mark_content(statement: Map) -> Iterator[bytes]:
+def _content_terms(statement: Map) -> Iterator[bytes]:
     for role, value in list_searchable(statement):
         if isinstance(value, str):
-            yield from _mark_text(role, value)
+            yield from _text_terms(role, value)
         else:
-            yield _begin_mark(role, value)
+            yield _term_prefix(role, value)
 
 
 def list_searchable(statement: Map) -> Iterator[tuple[Role, bytes | str]]:
@@ -111,7 +115,7 @@ def list_searchable(statement: Map) -> Iterator[tuple[Role, bytes | str]]:
         if isinstance(name := predicate.get("name"), str):
             yield Role.WORD, name
         inner: list[Value] = [predicate]
-        for value in inner:  # it grows
+        for value in inner:  # grows during the loop
             if isinstance(value, dict):
                 inner += value.values()
                 if "digest" in value:
@@ -128,12 +132,12 @@ def _list_digests(role: Role, digests: Value) -> Iterator[tuple[Role, bytes]]:
             yield role, bytes.fromhex(digest) if _HEX.fullmatch(digest) else digest.encode()
 
 
-def _mark_text(role: Role, text: str) -> tuple[bytes, ...]:
-    return (_mark_known if len(text) <= _REMEMBERED_CHARACTERS_MAX else _mark_anew)(role, text)
+def _text_terms(role: Role, text: str) -> tuple[bytes, ...]:
+    return (_cached_terms if len(text) <= _REMEMBERED_CHARACTERS_MAX else _compute_terms)(role, text)
 
 
-def _mark_anew(role: Role, text: str) -> tuple[bytes, ...]:
-    return tuple(_begin_mark(role, one.encode()) for one in (list_words(text) if role is Role.WORD else (text,)))
+def _compute_terms(role: Role, text: str) -> tuple[bytes, ...]:
+    return tuple(_term_prefix(role, word.encode()) for word in (list_words(text) if role is Role.WORD else (text,)))
 
 
-_mark_known = lru_cache(4096)(_mark_anew)  # most entries repeat an author, a type and a name
+_cached_terms = lru_cache(4096)(_compute_terms)  # most entries repeat an author, a type and a name

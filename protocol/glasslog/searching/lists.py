@@ -1,4 +1,4 @@
-"""Lists of ranges, what validators state of them, and the head that says where (specs/search.md, J7 to J9)."""
+"""The search index's lists of ranges, validators' attestations of them, and its head (specs/search.md, J7 to J9)."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ _TYPE_BYTES = _TYPE.encode()
 
 @dataclass(frozen=True, slots=True)
 class Listed:
-    """What a list says of a range: the root over its shards, and how many of its entries show no content."""
+    """A range's entry in a list: the root over its shards, and its counts of sealed and third-party entries."""
 
     root: bytes
     sealed: int
@@ -32,18 +32,18 @@ class Listed:
 
 
 def list_path(size: int) -> str:
-    """Return where the list of this size lies."""
+    """Return the path of the list for this log size."""
     return f"index/list/{size}"
 
 
 def encode_list(size: int, ranges: Iterable[Listed]) -> bytes:
     """Return the list of a size, from its ranges in the order of the log."""
-    return codec.encode([_LIST, size, [[one.root, one.sealed, one.signed] for one in ranges]])
+    return codec.encode([_LIST, size, [[summary.root, summary.sealed, summary.signed] for summary in ranges]])
 
 
 @dataclass(frozen=True, slots=True)
 class Stated:
-    """A validator says, in the entry at ``index``, that the list of ``size`` has this SHA-256."""
+    """A validator's attestation, at leaf ``index``, that the list for ``size`` leaves has this SHA-256."""
 
     author: str
     index: int
@@ -52,13 +52,13 @@ class Stated:
 
     @property
     def is_possible(self) -> bool:
-        """Whether there was such a list when it was said."""
+        """Whether a list of this size could exist when the attestation was logged."""
         return self.size % SMALL == 0 and self.size <= self.index
 
 
 @dataclass(slots=True)
 class Head:
-    """What the first ``read`` leaves say: who the validators are, and the last list that each stated."""
+    """The index's state after ``read`` leaves: the validators, and the last list that each attested."""
 
     read: int = 0
     last_hash: bytes = bytes(merkle.HASH_BYTES)
@@ -73,11 +73,11 @@ class Head:
 
     @property
     def stated(self) -> list[Stated]:
-        """The validators' last statements."""
+        """The current validators' last attestations."""
         return [self.last[name] for name in self.validators if name in self.last]
 
     def take(self, leaves: Iterable[bytes]) -> list[Stated]:
-        """Go on by the next leaves, and return the validators' statements among them."""
+        """Process the next leaves, and return the validators' index attestations among them."""
         found: list[Stated] = []
         leaf = None
         for leaf in leaves:
@@ -94,21 +94,28 @@ class Head:
 
     def _admit(self, admitted: MembershipLeaf) -> None:
         if admitted.epoch != self.epoch:
-            self.epoch, self.validators, self.last = admitted.epoch, [], {one.author: one for one in self.stated}
+            self.epoch, self.validators, self.last = (
+                admitted.epoch,
+                [],
+                {attestation.author: attestation for attestation in self.stated},
+            )
         if admitted.member.role is Role.VALIDATOR:
             self.validators.append(admitted.member.name)
 
     def encode(self) -> bytes:
-        """Return the file."""
-        last: list[Value] = [[name, one.index, one.size, one.digest] for name, one in sorted(self.last.items())]
+        """Return the head file's bytes."""
+        last: list[Value] = [
+            [name, attestation.index, attestation.size, attestation.digest]
+            for name, attestation in sorted(self.last.items())
+        ]
         return codec.encode([_HEAD, self.read, self.last_hash, self.epoch, [*self.validators], last])
 
     @classmethod
     def parse(cls, data: bytes) -> Head:
-        """Return what the file says.
+        """Parse a head file.
 
         Raises:
-            DecodeError: CBOR-nn or WIRE-01, it is no head.
+            DecodeError: CBOR-nn or WIRE-01 if it is malformed.
         """
         r = ArrayReader.parse(data, "head of a search index", size_max=HEAD_BYTES_MAX, domain=_HEAD)
         head = cls(r.uint("read"), r.bytes("last-hash", exactly=merkle.HASH_BYTES), r.uint("epoch"))
@@ -121,7 +128,7 @@ class Head:
             stated = Stated(r.name("author"), r.uint("index"), r.uint("size"), r.bytes("digest", exactly=32))
             r.end()
             if not stated.is_possible or stated.index >= head.read:
-                raise DecodeError("WIRE-01", f"the head names a statement of {stated.author} that there cannot be")
+                raise DecodeError("WIRE-01", f"the head names an impossible attestation by {stated.author}")
             head.last[stated.author] = stated
         return head
 

@@ -1,4 +1,4 @@
-"""Parsing the search index's lists and shards, and deciding which ranges validators attested (specs/search.md, J15)."""
+"""Parse the search index's lists and shards, and find the ranges that validators attested (specs/search.md, J15)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Ranges of leaves, and the shards in which their keys stand (specs/search.md, J1, J5 and J6)."""
+"""Split a log into ranges, and build each range's shards of search keys (specs/search.md, J1, J5 and J6)."""
 
 from __future__ import annotations
 
@@ -16,20 +16,20 @@ SMALL = 1 << 12
 LARGE = 1 << 16
 
 _LEAVES_PER_SHARD = 64
-_POSTING = Struct(f">{MARK_BYTES}sBB")  # a mark, an entry bundle within the range, and its leaves with the mark less 1
+_POSTING = Struct(f">{MARK_BYTES}sBB")  # a term, an entry bundle within the range, and its matching leaves minus 1
 _COUNTS = Struct(">HB")
 
 
 @dataclass(frozen=True, slots=True, order=True)
 class Range:
-    """``SMALL`` or ``LARGE`` leaves from a multiple of that number on."""
+    """An aligned range of ``SMALL`` or ``LARGE`` leaves."""
 
     start: int
     leaves: int
 
     @property
     def end(self) -> int:
-        """The index of the first leaf behind it."""
+        """The index of the first leaf after the range."""
         return self.start + self.leaves
 
     @property
@@ -39,12 +39,12 @@ class Range:
 
     @property
     def shards(self) -> int:
-        """How many shards it has."""
+        """The range's number of shards."""
         return self.leaves // _LEAVES_PER_SHARD
 
     @property
     def folder(self) -> str:
-        """Where its shards lie, each under its number."""
+        """The folder of the range's shards, which are named by number."""
         return f"index/{self.leaves}/{self.start // self.leaves}"
 
 
@@ -58,26 +58,26 @@ def cut_ranges(size: int) -> list[Range]:
 
 
 def post_bundle(span: Range, bundle: int, leaves: Sequence[bytes]) -> Iterator[tuple[int, bytes]]:
-    """Yield what an entry bundle adds to its range: postings, each with the number of its shard."""
+    """Yield an entry bundle's postings, each with the number of its shard."""
     counts: Counter[bytes] = Counter()
     for leaf in leaves:
         counts.update(list_marks(leaf))
     place, shards = bundle - span.bundles.start, span.shards
-    for mark, count in counts.items():
-        yield (mark[0] << 8 | mark[1]) * shards >> 16, _POSTING.pack(mark, place, count - 1)
+    for term, count in counts.items():
+        yield (term[0] << 8 | term[1]) * shards >> 16, _POSTING.pack(term, place, count - 1)
 
 
 def make_rows(postings: bytes) -> bytes:
     """Return a shard's rows, from all its postings joined in any order."""
     rows = bytearray()
-    for mark, group in groupby(sorted(_POSTING.iter_unpack(postings)), key=lambda posting: posting[0]):
+    for term, group in groupby(sorted(_POSTING.iter_unpack(postings)), key=lambda posting: posting[0]):
         _, places, counts = zip(*group, strict=True)
-        rows += mark[1:] + _COUNTS.pack(sum(counts) + len(places) - 1, len(places) - 1) + bytes(places)
+        rows += term[1:] + _COUNTS.pack(sum(counts) + len(places) - 1, len(places) - 1) + bytes(places)
     return bytes(rows)
 
 
 def make_paths(hashes: bytes) -> tuple[bytes, list[bytes]]:
-    """Return a range's root and what each shard begins with, from the leaf hashes of the shards' rows."""
+    """Return a range's Merkle root and each shard's inclusion proof, from the shards' leaf hashes."""
     levels: list[list[bytes]] = []
     count = len(hashes) // merkle.HASH_BYTES
     while len(hashes) > merkle.HASH_BYTES:

@@ -1,13 +1,8 @@
-"""The words of a name (specs/search.md, J4).
-
-Every character is named by its number, so that no version of Unicode changes an index. Nothing here may change.
-"""
-
 from __future__ import annotations
 
 import re
 
-# What U+00C0 to U+017F become.
+# The folded forms of U+00C0 to U+017F.
 _LATIN = (
     "aaaaaaæceeeeiiiiðnooooo ouuuuyþßaaaaaaæceeeeiiiiðnooooo ouuuuyþyaaaaaaccccccccddddeeeeeeeeeegggg"
     "gggghhhhiiiiiiiiiiĳĳjjkkĸllllllllllnnnnnnŉŋŋooooooœœrrrrrrssssssssttttttuuuuuuuuuuuuwwyyyzzzzzzs"
@@ -40,7 +35,7 @@ _HUMP = re.compile(r"(?<=[a-z])(?=[A-Z])")
 
 
 def list_words(name: str) -> set[str]:
-    """Return the words by which a name is found."""
+    """Split a name into its normalised search words (J4)."""
     plain = _DROPPED.sub("", name).translate(_NARROWED)
     words: set[str] = set()
     for run in _RUN.finditer(f"{plain} {_HUMP.sub(' ', plain)}".translate(_FOLDED)):
