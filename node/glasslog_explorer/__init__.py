@@ -1,1 +1,1 @@
-"""The explorer: a page that verifies a log in its reader's browser, and what a copy of the log needs for it."""
+"""The explorer: a web page that verifies a log in the browser, and the search index that is served with it."""

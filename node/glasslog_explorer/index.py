@@ -1,4 +1,4 @@
-"""Writes the search index below a mirror's ``index/``, and checks one that is served (specs/search.md)."""
+"""Write the static search index in a mirror's ``index/`` folder, and verify a served index (specs/search.md)."""
 
 from __future__ import annotations
 
@@ -29,24 +29,24 @@ from glasslog_host.files import give_reason, sync_folder
 from glasslog_host.log_folder import LogFolder
 
 ReadBundle: TypeAlias = Callable[[int], Sequence[bytes]]
-"""The number of an entry bundle to its verified leaves."""
+"""A function that returns the verified leaves of the entry bundle with a given number."""
 ReadFile: TypeAlias = Callable[[str, int], bytes | None]
-"""A path and the most bytes that are expected, to the file or more than that of it; None where there is none."""
+"""A function that reads a path, given a size limit. It may return more than the limit; None if the file is missing."""
 Progress: TypeAlias = Callable[[int, int], None]
-"""Is told how many leaves are done, of how many."""
+"""A progress callback, called with the number of leaves done and the total."""
 
-_MEMORY_BYTES = 16 << 20  # of postings, and as much again of rows; more waits in a temporary file
+_MEMORY_BYTES = 16 << 20  # for postings, and again for rows; the excess spills to a temporary file
 _LIST_BYTES_MAX = 1 << 26
 _SUMMARY, _SUMMARY_BYTES_MAX = "summary", 256
 _UNFINISHED = "index/.unfinished"
-_SYNCING_THREADS = 16  # a disk makes many files durable in the time of one
+_SYNCING_THREADS = 16  # concurrent fsyncs take about as long as a single fsync
 _NUMBER = "(?:0|[1-9][0-9]{0,18})"
 _IMMUTABLE = re.compile(f"index/(?:list/{_NUMBER}|(?:{SMALL}|{LARGE})/{_NUMBER}/{_NUMBER})")
 
 
 @dataclass(frozen=True, slots=True)
 class Indexed:
-    """The newest list: how many leaves it covers, and its SHA-256. ``stated`` has each validator's last statement."""
+    """The size and SHA-256 of the newest index list, with each validator's latest index attestation in ``stated``."""
 
     size: int
     digest: bytes
@@ -54,58 +54,58 @@ class Indexed:
 
 
 def state_index(indexed: Indexed, *further: Subject) -> Statement:
-    """Return the statement by which a validator vouches for an index (J8); ``further`` may name the page."""
+    """Return a validator's attestation of a search index (J8). ``further`` adds subjects, such as the page."""
     listed = Subject(list_path(indexed.size), {"sha256": indexed.digest})
     return SearchIndex(size=indexed.size).statement(listed, *further)
 
 
 def judge_path(path: str) -> Literal["immutable", "changing"] | None:
-    """Say how a file of the index may be cached; None for every other path. Paths begin with ``index/``."""
+    """Return the cache policy for an index file's path, which starts with ``index/``; None for other paths."""
     return "changing" if path == HEAD_PATH else "immutable" if _IMMUTABLE.fullmatch(path) else None
 
 
-# --- making ---------------------------------------------------------------------------------------
+# --- building -------------------------------------------------------------------------------------
 
 
-class _Heaps:
-    """Bytes that are gathered for each shard, in memory while they are few."""
+class _ShardBuffers:
+    """One byte buffer per shard. The buffers spill to a temporary file when they exceed a memory limit."""
 
     def __init__(self, count: int, file: IO[bytes]) -> None:
         self._file = file
-        self._held = [bytearray() for _ in range(count)]
-        self._held_bytes = 0
-        self._places: list[list[tuple[int, int]]] = [[] for _ in range(count)]
+        self._buffers = [bytearray() for _ in range(count)]
+        self._buffered_bytes = 0
+        self._extents: list[list[tuple[int, int]]] = [[] for _ in range(count)]
 
     def add(self, pieces: Iterable[tuple[int, bytes]]) -> None:
         for shard, piece in pieces:
-            self._held[shard] += piece
-            self._held_bytes += len(piece)
-            if self._held_bytes > _MEMORY_BYTES:
-                self._put_away()
+            self._buffers[shard] += piece
+            self._buffered_bytes += len(piece)
+            if self._buffered_bytes > _MEMORY_BYTES:
+                self._spill()
 
-    def _put_away(self) -> None:
+    def _spill(self) -> None:
         self._file.seek(0, os.SEEK_END)
-        for held, places in zip(self._held, self._places, strict=True):
-            if held:
-                places.append((self._file.tell(), len(held)))
-                self._file.write(held)
-                held.clear()
-        self._held_bytes = 0
+        for buffer, extents in zip(self._buffers, self._extents, strict=True):
+            if buffer:
+                extents.append((self._file.tell(), len(buffer)))
+                self._file.write(buffer)
+                buffer.clear()
+        self._buffered_bytes = 0
 
     def __iter__(self) -> Iterator[bytes]:
-        for held, places in zip(self._held, self._places, strict=True):
+        for buffer, extents in zip(self._buffers, self._extents, strict=True):
             pieces: list[bytes] = []
-            for at, length in places:
+            for at, length in extents:
                 self._file.seek(at)
                 pieces.append(self._file.read(length))
-            yield b"".join([*pieces, held])
+            yield b"".join([*pieces, buffer])
 
 
-def _make_range(span: Range, read_bundle: ReadBundle, give: Callable[[int, bytes], None] | None = None) -> Listed:
-    """Work out a range from its leaves, and give each shard away with its number."""
+def _make_range(span: Range, read_bundle: ReadBundle, on_shard: Callable[[int, bytes], None] | None = None) -> Listed:
+    """Build the index of a range of leaves, and pass each shard's number and bytes to ``on_shard``."""
     sealed = signed = 0
     with SpooledTemporaryFile(1) as for_postings, SpooledTemporaryFile(1) as for_rows:
-        postings, rows = _Heaps(span.shards, for_postings), _Heaps(span.shards, for_rows)
+        postings, rows = _ShardBuffers(span.shards, for_postings), _ShardBuffers(span.shards, for_rows)
         for bundle in span.bundles:
             leaves = read_bundle(bundle)
             postings.add(post_bundle(span, bundle, leaves))
@@ -113,14 +113,17 @@ def _make_range(span: Range, read_bundle: ReadBundle, give: Callable[[int, bytes
             signed += sum(leaf.startswith(SIGNED_START) for leaf in leaves)
         rows.add(enumerate(map(make_rows, postings)))
         root, paths = make_paths(merkle.hash_leaves(rows))
-        if give is not None:
+        if on_shard is not None:
             for shard, (path, content) in enumerate(zip(paths, rows, strict=True)):
-                give(shard, path + content)
+                on_shard(shard, path + content)
     return Listed(root, sealed, signed)
 
 
 def _cut_to(size: int, read_bundle: ReadBundle) -> ReadBundle:
-    """Return a reader that gives exactly the leaves below ``size``: an index of fewer would be false for ever."""
+    """Wrap a bundle reader so that it returns exactly the leaves below ``size``.
+
+    Index files are immutable, so an index built from too few leaves would stay wrong.
+    """
 
     def read(bundle: int) -> Sequence[bytes]:
         leaves, width = read_bundle(bundle), tile_width(size, 0, bundle)
@@ -132,7 +135,7 @@ def _cut_to(size: int, read_bundle: ReadBundle) -> ReadBundle:
 
 
 def _advance(head: Head, size: int, read_bundle: ReadBundle) -> list[Stated]:
-    """Bring a head up to ``size``, and return the validators' statements on the way."""
+    """Advance the index head to ``size``, and return the validators' index attestations in the new leaves."""
     found: list[Stated] = []
     while head.read < size:
         bundle, at = divmod(head.read, TILE_WIDTH)
@@ -147,27 +150,29 @@ def _read_head(read: ReadFile) -> Head | None:
 
 
 def _list_sizes(head: Head) -> set[int]:
-    """Return the sizes whose lists the readers of a head need (J10)."""
-    return {head.size, *(one.size for one in head.stated)}
+    """Return the sizes of the index lists that readers of this head need (J10)."""
+    return {head.size, *(attested.size for attested in head.stated)}
 
 
 def _list_ranges(head: Head, make_list: Callable[[int], bytes]) -> set[Range]:
-    """Return the ranges that they need: those of the newest list, and of the largest that is truly stated (J10)."""
-    true = [one.size for one in head.stated if sha256(make_list(one.size)).digest() == one.digest]
-    return {*cut_ranges(head.size), *cut_ranges(max(true, default=0))}
+    """Return the ranges of the newest list and of the largest correctly attested list, which readers need (J10)."""
+    correct = [
+        attested.size for attested in head.stated if sha256(make_list(attested.size)).digest() == attested.digest
+    ]
+    return {*cut_ranges(head.size), *cut_ranges(max(correct, default=0))}
 
 
 # --- writing --------------------------------------------------------------------------------------
 
 
 def update_index(folder: Path, size: int, read_bundle: ReadBundle, progress: Progress | None = None) -> Indexed:
-    """Bring ``folder / "index"`` up to a log of ``size`` leaves (J10). The caller keeps other writers away.
+    """Update ``folder / "index"`` to a log of ``size`` leaves (J10). The caller must exclude other writers.
 
-    Call it whenever the log has grown, also by less than a range: the head says where the newest statements stand.
-    A run that is ended at any moment leaves the index as it was, and the next goes on with the ranges that are whole.
+    Call this whenever the log has grown, even by less than a range, because the head locates the newest attestations.
+    An interrupted update leaves the index unchanged, and the next update reuses the completed ranges.
 
     Raises:
-        StoreError: MIRROR-06.
+        StoreError: MIRROR-06 if the folder cannot be read or written.
     """
     try:
         return _Writer(LogFolder(folder), size, _cut_to(size, read_bundle)).update(progress)
@@ -181,7 +186,7 @@ class _Writer:
         self._size = size
         self._read_bundle = read_bundle
         self._before = self._find_head()
-        self._vouched_for = {span for one in _list_sizes(self._before) for span in cut_ranges(one)}
+        self._vouched_for = {span for list_size in _list_sizes(self._before) for span in cut_ranges(list_size)}
         self._listed: dict[Range, Listed] = {}
         self._lists: dict[int, bytes] = {}
 
@@ -206,7 +211,7 @@ class _Writer:
         return Indexed(head.size, sha256(self._lists[head.size]).digest(), tuple(head.stated))
 
     def _find_head(self) -> Head:
-        """Return the folder's head if it is of this log, else that of no leaves."""
+        """Return the folder's index head if it belongs to this log, otherwise an empty head."""
         head = _read_head(self._folder.read)
         if head is None or not 0 < head.read <= self._size:
             return Head()
@@ -221,11 +226,13 @@ class _Writer:
         return self._folder.read(list_path(size), _LIST_BYTES_MAX) or b""
 
     def _find_list(self, size: int) -> bytes:
-        """Return a list. One that an earlier run made is taken as it is, if a validator stated just that."""
+        """Return the index list for a size, reusing the stored list if a validator attested exactly those bytes."""
         if size not in self._lists:
-            kept = self._read_list(size)
-            is_known = any((one.size, one.digest) == (size, sha256(kept).digest()) for one in self._before.stated)
-            self._lists[size] = kept if is_known else self._make_list(size)
+            stored = self._read_list(size)
+            is_known = any(
+                (attested.size, attested.digest) == (size, sha256(stored).digest()) for attested in self._before.stated
+            )
+            self._lists[size] = stored if is_known else self._make_list(size)
         return self._lists[size]
 
     def _make_list(self, size: int) -> bytes:
@@ -243,7 +250,7 @@ class _Writer:
         return state.digest()
 
     def _read_summary(self, span: Range) -> Listed | None:
-        """Return what an earlier run made of a range. What no head vouches for may be of another log's leaves."""
+        """Return a range's stored summary, or None if it is damaged or was built from another log's leaves."""
         data = self._folder.read(f"{span.folder}/{_SUMMARY}", _SUMMARY_BYTES_MAX) or b""
         check, summary = data[: merkle.HASH_BYTES], data[merkle.HASH_BYTES :]
         if check != sha256(span.folder.encode() + summary).digest():
@@ -253,28 +260,28 @@ class _Writer:
         return listed if span in self._vouched_for or leaves == self._hash_range(span) else None
 
     def _write_range(self, span: Range) -> Listed:
-        """Write a range's folder under another name, so that it is whole and durable when it gets its own."""
+        """Write a range into a temporary folder, sync it and rename it, so that the range appears atomically."""
         target = self._folder.path / span.folder
         self._remove(target)
-        with self._unfinished() as making:
+        with self._unfinished() as staging:
 
             def write(name: int | str, data: bytes) -> None:
-                (making / str(name)).write_bytes(data)
+                (staging / str(name)).write_bytes(data)
 
             listed = _make_range(span, self._read_bundle, write)
             summary = codec.encode([listed.root, listed.sealed, listed.signed, self._hash_range(span)])
             write(_SUMMARY, sha256(span.folder.encode() + summary).digest() + summary)
             with ThreadPoolExecutor(_SYNCING_THREADS) as threads:
-                list(threads.map(_sync_file, making.iterdir()))
-            sync_folder(making)
+                list(threads.map(_sync_file, staging.iterdir()))
+            sync_folder(staging)
             target.parent.mkdir(exist_ok=True)
-            making.replace(target)
+            staging.replace(target)
         self._folder.settle(span.folder)
         return listed
 
     @contextmanager
     def _unfinished(self) -> Generator[Path]:
-        """Give an empty folder that no reader knows, and remove what is left of it."""
+        """Yield an empty temporary folder that readers ignore, and remove it afterwards."""
         path = self._folder.path / _UNFINISHED
         shutil.rmtree(path, ignore_errors=True)
         path.mkdir(parents=True)
@@ -284,7 +291,7 @@ class _Writer:
             shutil.rmtree(path, ignore_errors=True)
 
     def _remove(self, range_folder: Path) -> None:
-        """Remove a range at once: half of one must never pass for all of it."""
+        """Remove a range atomically, so that a partly deleted range is never mistaken for a complete range."""
         if range_folder.exists():
             with self._unfinished() as bin_folder:
                 range_folder.replace(bin_folder / "removed")
@@ -309,7 +316,7 @@ def _sync_file(path: Path) -> None:
 
 @dataclass(frozen=True, slots=True)
 class Checked:
-    """What ``check_index`` found. ``size`` leaves have a served index that was compared, in so many ``files``."""
+    """The result of ``check_index``: ``size`` is the number of leaves covered, ``files`` the number compared."""
 
     size: int
     files: int
@@ -320,19 +327,19 @@ class Checked:
 
     @property
     def is_sound(self) -> bool:
-        """Whether every file is there and right, and no validator stated anything false."""
+        """True if every file is present and correct, and no validator attested a wrong index."""
         return not (self.missing or self.differing or self.false_statements)
 
 
 def check_index(
     served: Path | ReadFile, size: int, read_bundle: ReadBundle, progress: Progress | None = None
 ) -> Checked:
-    """Make the index again from the leaves, and compare the served files and every validator's statement (J11).
+    """Rebuild the index from the leaves, and compare it with the served files and all attestations (J11).
 
-    A head that is ahead of ``size`` is not judged, and neither is anything else above ``size``.
+    A head that is ahead of ``size`` is not checked, nor is anything else above ``size``.
 
     Raises:
-        StoreError: MIRROR-06, a folder cannot be read.
+        StoreError: MIRROR-06 if the folder cannot be read.
     """
     comparer = _Comparer(LogFolder(served).read if isinstance(served, Path) else served, _cut_to(size, read_bundle))
     return comparer.check(size, progress)
@@ -349,12 +356,12 @@ class _Comparer:
 
     def check(self, size: int, progress: Progress | None) -> Checked:
         served = self._read(HEAD_PATH, HEAD_BYTES_MAX)
-        told = _read_head(lambda _path, _most: served)
+        served_head = _read_head(lambda _path, _most: served)
         head = Head()
-        statements = _advance(head, min(size, told.read) if told else size, self._read_bundle)
-        is_ahead = told is not None and told.read > size
+        statements = _advance(head, min(size, served_head.read) if served_head else size, self._read_bundle)
+        is_ahead = served_head is not None and served_head.read > size
         if not is_ahead:
-            self._judge(HEAD_PATH, served, head.encode())
+            self._record(HEAD_PATH, served, head.encode())
         ranges = [] if served is None else cut_ranges(head.size)
         ranges = [span for span in ranges if not is_ahead or span.leaves == LARGE]
         for span in ranges:
@@ -364,15 +371,15 @@ class _Comparer:
         if served is not None and not is_ahead:
             for span in sorted(_list_ranges(head, self._make_list).difference(ranges)):
                 self._compare_range(span)
-            for one in sorted(_list_sizes(head)):
-                self._compare(list_path(one), self._make_list(one))
+            for list_size in sorted(_list_sizes(head)):
+                self._compare(list_path(list_size), self._make_list(list_size))
         statements += _advance(head, size, self._read_bundle)
-        sizes = {one.size for one in statements if one.is_possible}
-        digests = {one: sha256(self._make_list(one)).digest() for one in sizes}
-        true = {one for one in statements if one.is_possible and digests[one.size] == one.digest}
+        sizes = {claim.size for claim in statements if claim.is_possible}
+        digests = {list_size: sha256(self._make_list(list_size)).digest() for list_size in sizes}
+        correct = {claim for claim in statements if claim.is_possible and digests[claim.size] == claim.digest}
         return Checked(
             ranges[-1].end if ranges else 0, self._files, tuple(self._missing), tuple(self._differing),
-            tuple(one for one in statements if one in true), tuple(one for one in statements if one not in true),
+            tuple(one for one in statements if one in correct), tuple(one for one in statements if one not in correct),
         )  # fmt: skip
 
     def _make_list(self, size: int) -> bytes:
@@ -385,10 +392,10 @@ class _Comparer:
             span, self._read_bundle, lambda shard, data: self._compare(f"{span.folder}/{shard}", data)
         )
 
-    def _compare(self, path: str, made: bytes) -> None:
-        self._judge(path, self._read(path, len(made)), made)
+    def _compare(self, path: str, expected: bytes) -> None:
+        self._record(path, self._read(path, len(expected)), expected)
 
-    def _judge(self, path: str, served: bytes | None, made: bytes) -> None:
+    def _record(self, path: str, served: bytes | None, made: bytes) -> None:
         self._files += 1
         if served != made:
             (self._missing if served is None else self._differing).append(path)

@@ -1,6 +1,6 @@
-"""The explorer of one network: the release's page, told whom to believe and where copies are (specs/mirror.md, P11).
+"""Build a network's explorer page: the release's HTML plus its trust policy and mirrors (specs/mirror.md, P11).
 
-Nothing of a machine, a time or an institute goes into it, so that everybody makes the same bytes.
+The page depends on no machine, time or institute, so everybody builds identical bytes.
 """
 
 from __future__ import annotations
@@ -32,19 +32,19 @@ _ADDRESS = re.compile(
     rf"(https?)://({_LABEL}(?:\.{_LABEL})*)(?::([1-9][0-9]{{0,4}}))?((?:/(?!\.\.?(?:/|$))[\w.~-]+)*)/?",
     re.ASCII | re.IGNORECASE,
 )
-_NUMBER = re.compile(r"[0-9]+|0x[0-9a-f]*")  # a host that ends so is an IPv4 address to browsers
+_NUMBER = re.compile(r"[0-9]+|0x[0-9a-f]*")  # browsers parse a host with such a last label as an IPv4 address
 _PORTS = {"http": "80", "https": "443"}
 
 
 class Copy(NamedTuple):
-    """Who serves a copy of the log, and the address below which its ``checkpoint`` lies."""
+    """A copy of the log: its operator's name, and the base URL under which ``checkpoint`` is served."""
 
     name: str
     address: str
 
 
 class Network(NamedTuple):
-    """All that a page knows before it asks anybody."""
+    """The network settings that are embedded in an explorer page."""
 
     policy: str
     genesis: bytes
@@ -53,11 +53,11 @@ class Network(NamedTuple):
 
 
 def make_page(policy: str, genesis: bytes, origin: str, copies: Iterable[Copy] = ()) -> bytes:
-    """Return the page of the network with this policy, genesis hash and origin.
+    """Return the explorer page for the network with this trust policy, genesis hash and origin.
 
     Raises:
-        ValueError: a copy has an address that ``spell_address`` refuses.
-        OperatingError: FILE-01, the release's page is not installed.
+        ValueError: if ``normalize_address`` rejects the address of a copy.
+        OperatingError: FILE-01 if the release's page is not installed.
     """
     listed = sorted({Copy(name, spell_address(address)) for name, address in copies})
     network = {
@@ -70,72 +70,72 @@ def make_page(policy: str, genesis: bytes, origin: str, copies: Iterable[Copy] =
         b"@NETWORK@": json.dumps(network, sort_keys=True, separators=(",", ":")).translate(_MARKUP),
         b"@COPIES@": "".join(f" {copy.address}" for copy in listed),
     }
-    built = read_small(BUILT, PAGE_BYTES_MAX, "install glasslog again")
-    assert sorted(_PLACEHOLDER.findall(built)) == sorted(filling), "the build leaves each place once"
+    built = read_small(BUILT, PAGE_BYTES_MAX, "reinstall glasslog")
+    assert sorted(_PLACEHOLDER.findall(built)) == sorted(filling), "the built page has each placeholder exactly once"
     return _PLACEHOLDER.sub(lambda place: filling[place[0]].encode("ascii"), built)
 
 
 def find_network(page: bytes) -> Network | None:
-    """Return what a page of any release was made from; None where it is no explorer, or a damaged one."""
+    """Extract the network settings from an explorer page of any release; None if it is not a valid page."""
     found = _FILLED.search(page) if len(page) <= PAGE_BYTES_MAX else None
     try:
-        told = json.loads(found[1] if found else b"")
-        copies = tuple([Copy(copy["name"], spell_address(copy["address"])) for copy in told["copies"]])
-        if len(copies) > COPIES_MAX or not all(is_name(name) for name, _ in copies) or not told["policy"].isascii():
+        settings = json.loads(found[1] if found else b"")
+        copies = tuple([Copy(copy["name"], spell_address(copy["address"])) for copy in settings["copies"]])
+        if len(copies) > COPIES_MAX or not all(is_name(name) for name, _ in copies) or not settings["policy"].isascii():
             return None
-        return Network(told["policy"], bytes.fromhex(told["genesis"]), told["origin"], copies)
+        return Network(settings["policy"], bytes.fromhex(settings["genesis"]), settings["origin"], copies)
     except (ValueError, KeyError, TypeError, AttributeError, RecursionError):
         return None
 
 
 def spell_address(text: str) -> str:
-    """Return an address in its one spelling, which means the same in JSON and in a content policy.
+    """Return a copy's URL in canonical form, which is safe in both JSON and a Content-Security-Policy.
 
     Raises:
-        ValueError: it cannot be a copy's; the text goes on from "the address".
+        ValueError: if the URL is unusable. The message continues the phrase "the address".
     """
     found = _ADDRESS.fullmatch(text) if len(text) <= _ADDRESS_CHARS_MAX else None
     if found is None:
         if "://[" in text:
-            raise ValueError("has an IPv6 number, which no content policy can name: give the host's name")
+            raise ValueError("is an IPv6 address, which a Content-Security-Policy cannot list: give the host's name")
         raise ValueError("is not https://HOST[:PORT][/PATH], in ASCII letters, digits and . _ ~ -")
     scheme, host, port = found[1].lower(), found[2].lower(), found[3]
-    is_near = _read_number(host).is_loopback if _NUMBER.fullmatch(host.rpartition(".")[2]) else host == "localhost"
-    if scheme == "http" and not is_near:
-        raise ValueError("is http, which browsers do not ask from a page that came by https: give the https address")
+    is_local = _parse_ipv4(host).is_loopback if _NUMBER.fullmatch(host.rpartition(".")[2]) else host == "localhost"
+    if scheme == "http" and not is_local:
+        raise ValueError("is http, which browsers block on an https page: give the https address")
     if port is not None and int(port) > 65_535:
         raise ValueError("has a port above 65535")
-    path = re.sub(r"/(?:checkpoint|index\.html)$", "", found[4])  # as it is copied from a browser
+    path = re.sub(r"/(?:checkpoint|index\.html)$", "", found[4])  # accept a URL copied from a browser
     return f"{scheme}://{host}{'' if port in (None, _PORTS[scheme]) else f':{port}'}{path}/"
 
 
-def _read_number(host: str) -> IPv4Address:
+def _parse_ipv4(host: str) -> IPv4Address:
     try:
         return IPv4Address(host)
     except ValueError:
-        raise ValueError("has neither a host's name nor an IPv4 number") from None
+        raise ValueError("has neither a host name nor an IPv4 address") from None
 
 
 def read_copies(path: Path) -> tuple[Copy, ...]:
-    """Return the copies that a file lists, by name.
+    """Read a file that lists copies of the log, and return them sorted by name.
 
     Raises:
-        OperatingError: FILE-01 or FILE-09 it cannot be read; SITE-01 it is no such list.
+        OperatingError: FILE-01 or FILE-09 if the file cannot be read; SITE-01 if it is invalid.
     """
     return parse_copies(read_small(path, COPIES_BYTES_MAX), str(path))
 
 
 def parse_copies(data: bytes, where: str) -> tuple[Copy, ...]:
-    """Return the copies of lines ``NAME ADDRESS``, by name; ``where`` names the file in a refusal.
+    """Parse ``NAME ADDRESS`` lines into copies, sorted by name. ``where`` names the file in errors.
 
     Raises:
-        OperatingError: SITE-01, it is no such list.
+        OperatingError: SITE-01 if the list is invalid.
     """
     try:
         lines = decode_text(data).split("\n")
     except TextError as error:
         refuse("SITE-01", f"{where} {error.fact}", error.next_step)
-    first = dict[str, tuple[int, Copy]]()  # by name, and by address
+    first = dict[str, tuple[int, Copy]]()  # keyed by both name and address
     for number, line in enumerate(lines, 1):
         words = _COMMENT.sub("", line).split()
         if not words:
@@ -147,7 +147,7 @@ def parse_copies(data: bytes, where: str) -> tuple[Copy, ...]:
                 refuse("SITE-01", f"{where} has {word} in line {before} and in line {number}", "keep one of the two")
     copies = sorted({copy for _, copy in first.values()})
     if len(copies) > COPIES_MAX:
-        refuse("SITE-01", f"{where} lists {len(copies)} copies, and a page knows {COPIES_MAX} at most", "list fewer")
+        refuse("SITE-01", f"{where} lists {len(copies)} copies, but the limit is {COPIES_MAX}", "list fewer")
     return tuple(copies)
 
 

@@ -1,4 +1,4 @@
-"""What makes a copy of the log a site besides the search index: the page and the policy (specs/mirror.md, P11)."""
+"""Build and attest the explorer page and trust policy file that a mirror serves (specs/mirror.md, P11)."""
 
 from __future__ import annotations
 
@@ -21,30 +21,30 @@ POLICY = "policy"
 
 
 class Front(NamedTuple):
-    """The two files, which are the same wherever the same release makes them for one epoch and one list of copies."""
+    """The explorer page and trust policy file. They depend only on the release, the epoch and the list of copies."""
 
     page: bytes
     policy: bytes
 
 
 def make_front(genesis: Genesis, tenure: Tenure, copies: Iterable[Copy]) -> Front:
-    """Return the page and the policy of an epoch."""
+    """Return the explorer page and the trust policy file for an epoch."""
     policy = format_policy(genesis, tenure)
     return Front(make_page(policy.decode(), tenure.members.genesis_hash, genesis.origin, copies), policy)
 
 
 def format_policy(genesis: Genesis, tenure: Tenure) -> bytes:
-    """Return the policy of an epoch as its leaves have it: without addresses or witnesses."""
+    """Return an epoch's trust policy as derived from the log, without addresses or witnesses."""
     return make_policy(genesis.origin, genesis.network, tenure.members).format()
 
 
 def state_site(indexed: Indexed, page: bytes) -> Statement:
-    """Return the statement by which a validator vouches for an index, and for the page that it serves (P16)."""
+    """Return a validator's attestation of a search index and of the page that it serves (P16)."""
     return state_index(indexed, Subject(PAGE, {"sha256": sha256(page).digest()}))
 
 
 def names_page(statement: bytes, digest: bytes) -> bool:
-    """Say whether a statement of the index also vouches for the page with this SHA-256."""
+    """Return whether an index attestation also covers the page with this SHA-256."""
     match decode_statement(statement):
         case {"subject": [_, {"name": name, "digest": {"sha256": stated}}, *_]}:
             return (name, stated) == (PAGE, digest)
@@ -53,9 +53,10 @@ def names_page(statement: bytes, digest: bytes) -> bool:
 
 
 def choose_tenure(genesis: Genesis, tenures: Tenures, size: int, note: bytes) -> Tenure:
-    """Return the newest epoch of a log with this published note; where one ends, the next once its validators signed.
+    """Return the epoch whose trust policy verifies the published checkpoint ``note``.
 
-    A page with the next policy could not verify the last note of the epoch before.
+    At an epoch boundary this is the new epoch only once its validators have signed, because a page with the new policy
+    could not verify the previous epoch's last checkpoint.
     """
     *ending, newest = list_signing(tenures, size)
     if not ending:

@@ -1,4 +1,4 @@
-"""What each code of an error means, and what to do about it: one table, ``codes.toml``, for messages and the manual."""
+"""Load ``codes.toml``, the table of error codes with their meanings and next steps, for messages and the manual."""
 
 from __future__ import annotations
 
@@ -6,18 +6,18 @@ from collections.abc import Mapping
 from functools import cache
 from typing import Any, NamedTuple
 
-_ELSEWHERE = "get it again from where it came from; if it comes out the same, ask whoever made it"
+_FALLBACK_STEP = "download it again; if the error persists, contact its publisher"
 
 
 class Code(NamedTuple):
-    """What a code means, and what to do where its message knows nothing better."""
+    """An error code's meaning and its default next step."""
 
     meaning: str
     next_step: str
 
 
 class Family(NamedTuple):
-    """Codes that begin with the same word, and what they are about. ``former`` codes lead to those of today."""
+    """The error codes that share a prefix. ``former`` maps each retired code to its replacement."""
 
     about: str
     codes: Mapping[str, Code]
@@ -26,21 +26,21 @@ class Family(NamedTuple):
 
 @cache
 def list_families() -> Mapping[str, Family]:
-    """Return the table, by the word that codes begin with."""
-    import tomllib  # not above: every module imports errors, and few errors are made
+    """Return all error code families, keyed by prefix."""
+    import tomllib  # imported lazily: every module imports errors, but few runs raise any
     from importlib.resources import files
 
     table: dict[str, dict[str, Any]] = tomllib.loads((files(__name__) / "codes.toml").read_text("utf-8"))
-    return {name: _read_family(members.pop("about"), members) for name, members in table.items()}
+    return {name: _read_family(fields.pop("about"), fields) for name, fields in table.items()}
 
 
-def _read_family(about: str, members: Mapping[str, Any]) -> Family:
-    codes = {code: Code(*said) for code, said in members.items() if isinstance(said, list)}
-    return Family(about, codes, {code: said for code, said in members.items() if code not in codes})
+def _read_family(about: str, fields: Mapping[str, Any]) -> Family:
+    codes = {code: Code(*value) for code, value in fields.items() if isinstance(value, list)}
+    return Family(about, codes, {code: value for code, value in fields.items() if code not in codes})
 
 
 def find_next_step(code: str) -> str:
-    """Return what to do about an error of which nothing more is known than its code."""
+    """Return the default next step for an error code."""
     family = list_families().get(code.partition("-")[0])
     found = None if family is None else family.codes.get(code)
-    return (found and found.next_step) or _ELSEWHERE
+    return (found and found.next_step) or _FALLBACK_STEP

@@ -1,7 +1,9 @@
-"""Sentences for people, by name: one JSON file for each language, which programs in other languages read too (G11).
+"""The message catalogue for reports, commands and the explorer, with one JSON file per language (G11).
 
-A sentence is a text with ``{names}`` that are filled in, or an object of such texts by plural form: ``by`` is the name
-whose number chooses, the other members are the categories of Unicode's CLDR (``one``, ``other`` and so on).
+A sentence is a template with ``{placeholders}``, or an object of templates by plural form. In such an object, ``by``
+names the placeholder whose number selects the form, and the other keys are Unicode CLDR plural categories.
+
+``en.json`` is the source. The other languages are model-translated, and no person has checked them.
 """
 
 from __future__ import annotations
@@ -16,18 +18,18 @@ Sentence: TypeAlias = "str | Mapping[str, str]"
 
 
 @cache
-def _read() -> Mapping[str, Sentence]:
+def _load_english() -> Mapping[str, Sentence]:
     return cast("Mapping[str, Sentence]", json.loads((files(__name__) / "en.json").read_text("utf-8")))
 
 
 def say(name: str, /, **values: object) -> str:
-    """Return a sentence with its names filled in. It takes them all, and no other."""
-    sentence = _read()[name]
+    """Return the English sentence with this name, with its placeholders filled from ``values``."""
+    sentence = _load_english()[name]
     if not isinstance(sentence, str):
         sentence = sentence["one" if values[sentence["by"]] == 1 else "other"]
     return sentence.format_map({key: str(value) for key, value in values.items()})
 
 
 def show_places(indices: Sequence[int]) -> str:
-    """Return log indices as they stand behind a sentence, nothing where there are none."""
+    """Format log indices as a parenthesised suffix for a sentence; empty if there are none."""
     return f" ({say('what.place', indices=', '.join(map(str, indices)))})" if indices else ""
