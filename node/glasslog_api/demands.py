@@ -1,4 +1,4 @@
-"""What a verifier demands of a release besides its files: publisher, name, licence, and parts of the lineage."""
+"""Check a release against the caller's requirements: publisher, name, licence, and parts of the lineage."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ class Demands:
 
     @classmethod
     def parse(cls, publisher: str, name: str | None, licenses: Sequence[str], require: Sequence[str]) -> Demands:
-        """Check the options. An empty value is an error, so that an unset shell variable demands no less.
+        """Validate the options. An empty value is an error, so that an unset shell variable cannot weaken the check.
 
         Raises:
             OperatingError: VERIFY-06.
@@ -56,11 +56,11 @@ class Demands:
         return not self.required.isdisjoint({"run", "replay"})
 
     def check(self, released: Released, entries: Sequence[Entry], is_offline: bool) -> Iterator[Reason]:
-        """Yield a reason for each demand that a release does not meet."""
+        """Yield a reason for each requirement that a release does not meet."""
         release, step = released.release, "do not load it; it is not the release that you asked for"
         if self.name not in (None, released.model.name) or self.version not in (None, release.version):
-            wanted = "@".join(filter(None, (self.name, self.version)))
-            yield Reason("wrong-name", f"it was released as {quote(released.title)}, not {quote(wanted)}", step)
+            required_name = "@".join(filter(None, (self.name, self.version)))
+            yield Reason("wrong-name", f"it was released as {quote(released.title)}, not {quote(required_name)}", step)
         if self.licenses and not _list_offers(release.license).intersection(self.licenses):
             yield Reason("wrong-license", f"its licence is {release.license}, not {' or '.join(self.licenses)}", step)
         step = "do not load it; ask the publisher for it"
@@ -68,7 +68,9 @@ class Demands:
         if self.needs_run and (fact := _check_run(released, entries)) is not None:
             yield Reason("no-run", fact, step)
         if "evaluation" in self.required and not released.list_evaluations(entries):
-            yield Reason("no-evaluation", "the release cites no evaluation of these weights that still stands", step)
+            yield Reason(
+                "no-evaluation", "the release cites no evaluation of these weights that has not been withdrawn", step
+            )
         if "replay" in self.required and (fact := _check_replay(released, entries)) is not None:
             yield Reason("no-replay", fact, step)
 
@@ -82,7 +84,7 @@ def _check_license(text: str) -> str:
 
 
 def _list_offers(expression: str) -> set[str]:
-    """Return the expression and, if it is a plain choice, each alternative."""
+    """Return a licence expression and, if it is a plain OR, each of its alternatives."""
     return {expression} if "(" in expression else {expression, *expression.split(" OR ")}
 
 
@@ -104,7 +106,9 @@ def _check_run(released: Released, entries: Sequence[Entry]) -> str | None:
     if path is None or path.doubts or path.new_parameters:
         return "the release cites a run, but no checked derivation leads from that run to these weights"
     for run in own:
-        is_comparable = all(read_digest(state, TENSORS) for state in (run.said.parent, run.said.initial_weights))
+        is_comparable = all(
+            read_digest(state, TENSORS) for state in (run.predicate.parent, run.predicate.initial_weights)
+        )
         if is_comparable and derive_start(claims, run) is None:
             return "its run fails the custody rule parent-mismatch: it does not begin with its parent's weights"
         if (found := find_break(run, list_segments(claims, run))) is not None:

@@ -1,4 +1,4 @@
-"""A release among verified log entries: its model attestation, its withdrawals, and a summary of its lineage."""
+"""Find releases among verified log entries, with their model attestations, withdrawals and lineage."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ from glasslog_api.verdict import ReleaseFacts, WeightsClaim
 from glasslog_host.texts import quote
 from glasslog_reader.searching.query import Entry
 
-ATTESTATION_ONLY = ("error", "superseded")  # reasons that say nothing against the same weights under another name
+ATTESTATION_ONLY = ("error", "superseded")  # withdrawal reasons that do not affect the same weights under another name
 _P = TypeVar("_P", bound=Predicate)
 
 
@@ -69,14 +69,17 @@ class Released:
 
     @property
     def title(self) -> str:
-        """``NAME@VERSION``."""
+        """The release's name as ``NAME@VERSION``."""
         return f"{self.model.name}@{self.release.version}"
 
     def list_withdrawals(self, entries: Sequence[Entry]) -> list[tuple[Entry, Withdrawal]]:
         """Return the publisher's withdrawals of this version, of its model attestation, or of its weights."""
         found = [*find_withdrawals(self.entry, entries), *find_withdrawals(self.model_entry, entries)]
         for entry, release in select(entries, Release, self.entry.author):
-            if (release.version, release.model) == (self.release.version, self.release.model):  # with other results
+            if (release.version, release.model) == (
+                self.release.version,
+                self.release.model,
+            ):  # the same release with other evaluations
                 found += [pair for pair in find_withdrawals(entry, entries) if pair[1].reason != "error"]
         for entry, _ in select(entries, Model, self.entry.author):
             if self.root in list_subject_digests(entry, TENSORS):  # another name for the same weights
@@ -101,7 +104,9 @@ class Released:
             entry.id: evaluation
             for entry, evaluation in select(entries, Evaluation)
             if entry.id in cited
-            and (entry.id not in own or entry.author == self.entry.author)  # another author's copy does not stand in
+            and (
+                entry.id not in own or entry.author == self.entry.author
+            )  # another author's copy of the publisher's evaluation does not count
             and (self.root is None or self.root in list_subject_digests(entry, TENSORS))
             and not find_withdrawals(entry, entries)
         }
@@ -120,7 +125,7 @@ class Released:
         claims = tuple(
             WeightsClaim(
                 author=claim.author, name=claim.name, licenses=claim.licences, log_index=claim.first.index,
-                withdrawn=claim.withdrawals[0].said.reason if claim.withdrawals else None,
+                withdrawn=claim.withdrawals[0].predicate.reason if claim.withdrawals else None,
             )
             for claim in found
         )  # fmt: skip
@@ -135,12 +140,12 @@ class Released:
 
         lineage = follow(make_claims(entries, {}).effective().by(self.entry.author), self.root)
         for node in lineage.withdrawn_sources:
-            for reason in dict.fromkeys(withdrawal.said.reason for withdrawal in node.withdrawals):
+            for reason in dict.fromkeys(withdrawal.predicate.reason for withdrawal in node.withdrawals):
                 what = f"the {node.kind.name.lower()} {quote(node.name)} in its lineage"
                 yield f"{node.author} withdrew {what}, reason: {reason}."
 
     def summarize(self, entries: Sequence[Entry]) -> ReleaseFacts:
-        """Return the release with its direct lineage, in the publisher's own words."""
+        """Return the release and its direct lineage, as the publisher attested them."""
         author, runs = self.entry.author, [run for _, run in self.list_runs(entries)]
         bases = [*filter(None, (run.parent for run in runs)), *self.model.base_model]
         data = {read_digest(dataset, RECORDS): dataset for run in runs for dataset in run.datasets}

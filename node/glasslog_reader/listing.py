@@ -209,7 +209,7 @@ class CheckedLog:
         return None if found is None else merge(*found, key=lambda places: places.start, reverse=True)
 
     def find_statements(self, kinds: Sequence[str]) -> Iterator[range] | None:
-        """Yield the unindexed tail, then the indices of attestations of these types, newest first; None without an index."""
+        """Yield the index ranges that may have these attestation types, newest first; None without a type index."""
         found = self._ask_tables(self._source.statements_of, kinds)
         if found is None:
             return None

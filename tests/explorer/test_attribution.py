@@ -51,7 +51,7 @@ class Log:
         lineage = self.trace(weights, publisher)
         claims = self.judgement.claims
         own = [claim for claim in claims.about(TENSORS, lineage.root) if claim.author == lineage.publisher]
-        withdrawals = {w.index for claim in own for w in claims.withdrawing(claim) if w.said.reason != "error"}
+        withdrawals = {w.index for claim in own for w in claims.withdrawing(claim) if w.predicate.reason != "error"}
         withdrawals |= {w.index for node in lineage.withdrawn_sources for w in node.withdrawals[:1]}
         references = [
             [edge.index, edge.basis.value, edge.attestation and edge.attestation.index, edge.called, edge.candidates]

@@ -338,7 +338,9 @@ def test_every_kind_of_entry_has_its_sentence(
 
 def test_entries_are_told_as_a_report_tells_them(told: dict[str, Told]) -> None:
     claims: Claims = make_files().tell().claims
-    compared = [one for one in claims.all() if say_claim(one.said) and not isinstance(one.said, TrainingSegment)]
-    assert len({type(one.said) for one in compared}) == 8
+    compared = [
+        one for one in claims.all() if say_claim(one.predicate) and not isinstance(one.predicate, TrainingSegment)
+    ]
+    assert len({type(one.predicate) for one in compared}) == 8
     for one in compared:
-        assert told["files"]("entry", one.index)["said"].startswith(say_claim(one.said))
+        assert told["files"]("entry", one.index)["said"].startswith(say_claim(one.predicate))

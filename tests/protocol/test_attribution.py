@@ -90,7 +90,7 @@ def test_what_a_cited_author_logs_later_changes_nothing() -> None:
     story.copy("fork", "base-1", flop="7").add("undo", Step(OTHER_LAB, told.withdrawal_of("base")))
     assessment = assess_story(story, "tuned")
     assert assessment.status == 0
-    assert [found.said.reason for found in assessment.lineage.nodes[root("base")].withdrawals] == ["error"]
+    assert [found.predicate.reason for found in assessment.lineage.nodes[root("base")].withdrawals] == ["error"]
 
 
 def test_a_cited_ancestors_failure_counts_and_names_its_model_and_author() -> None:

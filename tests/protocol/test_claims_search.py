@@ -199,7 +199,7 @@ def test_a_trained_part_leaves_the_rest_to_be_said() -> None:
     part = Operation(name="part", parameters={"below": "net.", "others": 7}, repeated="exact")
     story = Story().add("whole", Step(LAB, model("whole", recorded=(state,), operations=(part,))))
     lineage = lineage_of(story, "whole")
-    assert [run.said.name for run in lineage.runs.values()] == ["tune-run", "base-run"]
+    assert [run.predicate.name for run in lineage.runs.values()] == ["tune-run", "base-run"]
     assert [fact for fact, _ in lineage.missing] == [
         "no run and no base model is stated that 7 tensors of whole come from"
     ]

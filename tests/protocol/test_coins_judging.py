@@ -484,7 +484,7 @@ def test_a_secret_that_was_announced_under_seal_makes_no_case() -> None:
     """Of such announcements an owner could have any number, and open the one that suits it."""
     trial, coins, _ = begin()
     case = trial.make_case(coins)
-    said = next(one for one in trial.hear().every(Coins)).said
+    said = next(one for one in trial.hear().every(Coins)).predicate
     statement = said.statement(Subject("secret", dict(said.secret.digest)))
     _, opening, index = trial.seal_statement(statement, OWNER)
     trial.draw()

@@ -307,7 +307,7 @@ def test_withdrawn_model_is_known_and_a_gap_until_it_is_attested_again() -> None
     story = make_published().add("gone", by_content("tuned", TENSORS, "error"))
     assessment = assess_story(story)
     assert (assessment.known, assessment.status, assessment.lineage.releases) == (True, 3, [])
-    assert [entry.claim.said.NAME for entry in assessment.lineage.withdrawn] == ["model", "release"]
+    assert [entry.claim.predicate.NAME for entry in assessment.lineage.withdrawn] == ["model", "release"]
     assert assessment.lineage.missing[0][0].endswith("was withdrawn as an error")
     assert "Reason: error." in assessment.answers[0].more[-1]
     story = make_published().add("gone", by_content("tuned", TENSORS, "error"))

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import multiprocessing
+import os
 import re
 import signal
 import sqlite3
@@ -33,9 +34,10 @@ from glasslog.predicates.values import HEAD, STATEMENT, Resource
 from glasslog.predicates.withdrawal import Withdrawal
 from glasslog.statement import decode_statement
 from glasslog_host.errors import OperatingError, StoreError
-from glasslog_host.processors import open_cluster
+from glasslog_host.executors import InlineExecutor, open_cluster
+from glasslog_host.process_pool import open_process_pool
 from glasslog_reader.auditing.auditor import Means, open_auditor
-from glasslog_reader.auditing.scouting import Scouts, open_processes
+from glasslog_reader.auditing.scouting import Scouts
 from glasslog_reader.auditing.shelf import SqliteShelf
 from glasslog_reader.sources import open_source
 from glasslog_trials.bench.replica import make_replica
@@ -147,8 +149,8 @@ with open_source(target) as source, open_auditor(Means(1, None, Path({str(state)
     killed = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, check=False)
     assert killed.returncode == -signal.SIGKILL, killed.stderr
     went_on = audit(replica, "--processes", "1", "--state", str(state))
-    (notice,) = [one for one in went_on["notices"] if "and not again" in one]
-    read = re.match(r"leaves 0 to (\d+) were read by an audit of ", notice)
+    (notice,) = [one for one in went_on["notices"] if "not read again" in one]
+    read = re.match(r"leaves 0 to (\d+) were verified by the audit of ", notice)
     assert read is not None, notice
     assert 60_000 < int(read[1]) <= 110_000, "all but what it was at when it was killed"
     went_on["notices"].remove(notice)
@@ -171,6 +173,16 @@ def test_audit_whose_processes_are_killed_walks_on_by_itself(replica: Path) -> N
     with open_auditor(Means(2), log=target) as auditor, open_source(target) as source:
         report = auditor.audit(source, target, policy, auditor.claims(), kill_all)
     assert (report.size, report.findings.count) == (source.size, 0)
+
+
+def test_task_that_falls_back_to_the_main_process_does_not_open_the_log_again(tmp_path: Path) -> None:
+    story = Story()
+    story.grow()
+    write_tiles_folder(story.world, tmp_path)
+    with open_source(str(tmp_path)) as source:
+        task = Errand(read_founding(source), source.size, None)
+        results = list(Scouts(str(tmp_path), source.size, InlineExecutor(), os.getpid()).stretches(task))
+        assert results == [(source.size, None)]
 
 
 @pytest.mark.processes
@@ -197,7 +209,7 @@ print(result.verdict, max(workers))
 @pytest.mark.processes
 def test_daemonic_process_gets_no_workers(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(multiprocessing.current_process(), "daemon", True)
-    with open_processes(2) as workers:
+    with open_process_pool(2) as workers:
         assert workers is None
 
 
@@ -243,10 +255,10 @@ def cluster() -> Iterator[str]:
 def test_cluster_of_two_workers_says_the_same(replica: Path, cluster: str) -> None:
     assert audit(replica, "--scheduler", cluster) == audit(replica, "--processes", "1")
     target = str(replica / "replica")
-    with open_source(target) as source, open_cluster(cluster) as (executor, count_threads):
+    with open_source(target) as source, open_cluster(cluster) as executor:
         errand = Errand(read_founding(source), source.size, None)
-        walked = list(Scouts(target, source.size, executor, threads := count_threads()).stretches(errand))
-    assert threads == 2
+        walked = list(Scouts(target, source.size, executor).stretches(errand))
+        assert executor.prefetch == 2 * 2 + 2, "two worker threads"
     edges = [(stretch.start.edge.size, stretch.end.edge.size) for _, stretch in walked if stretch is not None]
     assert [end for _, end in edges] == [*[start for start, _ in edges[1:]], source.size], (
         "nothing is left to the audit"
@@ -269,10 +281,10 @@ def test_audit_whose_cluster_ends_walks_on_by_itself(replica: Path, what: str) -
 
 @pytest.mark.parametrize(
     ("address", "fact"),
-    [("tcp://127.0.0.1:9", "no Dask scheduler answers"), ("foo", "is no scheduler's address"), ("tcp://x:y", "is no")],
+    [("tcp://127.0.0.1:9", "no Dask scheduler answers"), ("foo", "is not a scheduler address"), ("tcp://x:y", "is no")],
 )
 def test_absent_cluster_is_said(address: str, fact: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("glasslog_host.processors.CONNECT_SECONDS", 0.5)
+    monkeypatch.setattr("glasslog_host.executors.CONNECT_SECONDS", 0.5)
     with pytest.raises(OperatingError, match=f"CLUSTER-02 .*{fact}"), open_cluster(address):
         pass
 
@@ -360,7 +372,7 @@ def test_processes_of_a_killed_audit_end_too(replica: Path) -> None:
 import os, signal
 from glasslog_reader.auditing.auditor import Means, open_auditor
 with open_auditor(Means(2), log={str(replica / "replica")!r}) as auditor:
-    helpers = [auditor.processes.submit(os.getpid).result() for _ in range(20)]
+    helpers = [auditor.processes.start(os.getpid)() for _ in range(20)]
     print(*set(helpers), flush=True)
     os.kill(os.getpid(), signal.SIGKILL)
 """

@@ -170,12 +170,12 @@ class Trial:
         """Make the owner's case out of the log."""
         claims = claims or self.hear()
         reader = self.world.reader()
-        commitment = next(one.said.secret.digest[SEALED] for one in claims.every(Coins) if one.id == coins)
+        commitment = next(one.predicate.secret.digest[SEALED] for one in claims.every(Coins) if one.id == coins)
         assert isinstance(commitment, bytes)
         opening = self.secrets[commitment]
         places = find_case(claims, coins, lambda at: fits(make_dated_bundle(reader, at), opening))
         secret = open_bundle(make_dated_bundle(reader, places.secret), opening)
-        plan, announced = (make_dated_bundle(reader, at) for at in (places.plan, places.coins))
+        plan, announced = (make_dated_bundle(reader, at) for at in (places.plan, places.commitment))
         drawn, logged = (
             tuple([make_dated_bundle(reader, at) for at in some]) for some in (places.drawn, places.logged)
         )

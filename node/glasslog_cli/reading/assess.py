@@ -1,4 +1,4 @@
-"""``glasslog assess``: one model: what it comes from, which rules hold, what is missing."""
+"""``glasslog model assess``: print a model's lineage, failed custody rules and missing documentation."""
 
 from __future__ import annotations
 
@@ -22,30 +22,42 @@ from glasslog.report.attribution import show_claims
 from glasslog.sentences import say, show_places
 from glasslog_api.assessing import AssessDetails, assess
 from glasslog_api.proving import Proof, describe_proofs
-from glasslog_cli.location_parameters import location_argument
-from glasslog_cli.output import print_json, print_line
-from glasslog_cli.reading.attribution import Publisher, describe_claims
+from glasslog_cli.lab.lookup import LogOption, PolicyOption, Publisher
+from glasslog_cli.options import JsonFlag, location_argument
+from glasslog_cli.output import (
+    print_json,
+    print_lines,
+)
+from glasslog_cli.reading.attribution import describe_claims
 from glasslog_cli.reading.audit import describe_answers, describe_judgement, show_audit_progress
-from glasslog_cli.reading.find import LOG_HELP, POLICY_HELP
 from glasslog_host.commands import spell_command
 
-_LINES_MAX = 2_000  # of a lineage, a terminal's worth and more: what is cut off is said
-_MARKS = {Coverage.STATED: "stated", Coverage.MISSING: "MISSING"}
+_LINES_MAX = 2_000  # the longest lineage that is printed; the output says if it is truncated
+_COVERAGE_LABELS = {Coverage.STATED: "attested", Coverage.MISSING: "MISSING"}
 
 
 def command(
     model: Annotated[str, location_argument("A model, or its content root in hexadecimal.")],
-    log: Annotated[str, typer.Option("--in", "--log", metavar="PATH|URL", help=LOG_HELP)],
-    policy: Annotated[Path | None, typer.Option(help=POLICY_HELP)] = None,
-    at: Annotated[int | None, typer.Option(metavar="SIZE", help="As of this size of the log; left out: now.")] = None,
-    profile: Annotated[str | None, typer.Option(help=f"What the law asks for: {', '.join(PROFILES)}.")] = None,
-    proofs: Annotated[
-        Path | None, typer.Option(metavar="DIR", help="Write a bundle for each statement that this rests on.")
+    log: LogOption,
+    policy: PolicyOption = None,
+    at: Annotated[
+        int | None, typer.Option(metavar="SIZE", help="Use the log as of this size. Default: the whole log.")
     ] = None,
-    json: Annotated[bool, typer.Option("--json", help="Print one JSON object.")] = False,
+    profile: Annotated[
+        str | None,
+        typer.Option(help=f"Also check the documentation that a regulation requires: {', '.join(PROFILES)}."),
+    ] = None,
+    proofs: Annotated[
+        Path | None,
+        typer.Option(metavar="DIR", help="Write a proof bundle for each attestation that the assessment uses."),
+    ] = None,
+    json: JsonFlag = False,
     publisher: Publisher = None,
 ) -> None:
-    """Assess one model. Status: 0 consistent, 1 contradictory, 2 unreadable, 3 incomplete or contested."""
+    """Check a model's lineage in a log for contradictions and gaps.
+
+    Exit status: 0 consistent, 1 contradictory, 2 the log was not read completely, 3 incomplete or contested.
+    """
     with show_audit_progress() as on_progress:
         result = assess(
             model, log=log, policy=policy, publisher=publisher, at=at, profile=profile, proofs=proofs,
@@ -54,14 +66,13 @@ def command(
     if json:
         print_json(result.to_dict())
     else:
-        search = spell_command("find", result.content_root, log=log, policy=policy)
-        for line in [*describe(result.details, search), *_describe_written(result.details.proofs, policy)]:
-            print_line(line)
+        search = spell_command("log", "search", result.content_root, log=log, policy=policy)
+        print_lines([*describe(result.details, search), *_describe_written(result.details.proofs, policy)])
     raise typer.Exit(result.status)
 
 
 def describe(details: AssessDetails, search: str) -> list[str]:
-    """Return the assessment for people; ``search`` is the command that looks for the model in every leaf."""
+    """Format an assessment as text. ``search`` is the command to suggest if the log does not know the model."""
     assessment = details.assessment
     report = assessment.judgement.report
     ledger = [] if report.next_step is None else [report.sentence, f"Next: {report.next_step}"]
@@ -85,7 +96,7 @@ def describe(details: AssessDetails, search: str) -> list[str]:
 def describe_lineage(
     lineage: Lineage, terms: Mapping[bytes, Terms], examinations: Iterable[Examination], date: DateOf
 ) -> list[str]:
-    """Return the tree, the releases, the links that tests found (specs/findings.md, Z8), withdrawals and gaps."""
+    """Format the lineage tree, releases, links found by tests (specs/findings.md, Z8), withdrawals and gaps."""
     return [
         *draw_text(lineage, terms, date),
         *describe_releases(lineage, date),
@@ -96,31 +107,31 @@ def describe_lineage(
 
 
 def _describe_tests(examinations: Iterable[Examination]) -> list[str]:
-    """Return graded findings with what each rests on (specs/findings.md, Z3)."""
+    """Format graded findings with their supporting facts (specs/findings.md, Z3)."""
     lines: list[str] = []
-    for found in group_examinations(examinations):
-        first = found[0]
+    for group in group_examinations(examinations):
+        first = group[0]
         names = {"suspect": first.suspect_called, "examiner": first.examiner, "author": first.author}
         lines.append(say("finding.group", **names))
-        for one in found:
-            lines.append(f"  {one.brief}{show_places([one.index])}")
-            lines += [f"    {fact}" for fact in one.facts]
-            lines.append(f"    {say('finding.says')} “{one.says}”")
-            lines.append(f"    {say('finding.does-not-show')} “{one.does_not_show}”")
+        for examination in group:
+            lines.append(f"  {examination.brief}{show_places([examination.index])}")
+            lines += [f"    {fact}" for fact in examination.facts]
+            lines.append(f"    {say('finding.says')} “{examination.says}”")
+            lines.append(f"    {say('finding.does-not-show')} “{examination.does_not_show}”")
     return lines
 
 
 def _describe_written(proofs: Mapping[int, Proof], policy: Path | None) -> list[str]:
     if not proofs:
         return []
-    lines = ["proofs of all that this rests on"]
+    lines = ["proof bundles of the attestations used"]
     for index, proof in sorted(proofs.items()):
         lines.append(f"  log index {index}  {proof.path if proof.path is not None else f'no bundle: {proof.missing}'}")
     return [*lines, describe_proofs(proofs, policy)]
 
 
 def _describe_documented(assessment: Assessment) -> list[str]:
-    """Return what is stated or missing, what is not asked for each reason, and what the log cannot answer."""
+    """Format the regulatory checklist: attested or missing items, exempt ones, and those outside the log's scope."""
     lines: list[str] = []
     beyond: list[str] = []
     unasked: dict[str, list[str]] = {}
@@ -132,29 +143,29 @@ def _describe_documented(assessment: Assessment) -> list[str]:
         elif answer.coverage is Coverage.NOT_ASKED:
             unasked.setdefault(note, []).append(requirement.name)
         else:
-            lines.append(f"  {_MARKS[answer.coverage]:<9} {asked}{note}")
-    lines += [f"  not asked {', '.join(names)}{note}" for note, names in unasked.items()]
+            lines.append(f"  {_COVERAGE_LABELS[answer.coverage]:<9} {asked}{note}")
+    lines += [f"  exempt    {', '.join(names)}{note}" for note, names in unasked.items()]
     if lines:
-        lines.insert(0, "documentation that the law asks for, as far as it is stated here")
+        lines.insert(0, "documentation required by law, as far as it is attested in this log")
     if beyond:
         beyond.insert(0, "not assessed: the log cannot answer these")
     return lines + beyond
 
 
 def _title(node: Node, date: DateOf) -> str:
-    """Return what a node is called: kind, name, the beginning of its digest, who entered it, and when."""
+    """Return a lineage node's label: kind, name, digest prefix, author and date."""
     is_named_by_pin = node.pin is not None and node.name == node.pin.base.repository
     name = f" {node.name}" if node.name and not is_named_by_pin else ""
-    facts = [] if node.leaf is None else [f"entered by {node.author} on {date(node.leaf, node.time)}"]
+    facts = [] if node.leaf is None else [f"logged by {node.author} on {date(node.leaf, node.time)}"]
     facts += [] if node.pin is None else [str(node.pin)]
-    facts += [f"entered by {', '.join(node.candidates)}, and none is cited"] if node.candidates else []
-    return f"{node.kind.value}{name} {node.digest.hex()[:16]}, {', '.join(facts) or 'no attestation to follow'}"
+    facts += [f"logged by {', '.join(node.candidates)}, none of whom is cited"] if node.candidates else []
+    return f"{node.kind.label}{name} {node.digest.hex()[:16]}, {', '.join(facts) or 'no attestation to follow'}"
 
 
 def _label(edge: Derivation, source: Node, *, is_shared: bool) -> str:
-    """Return an edge, with its author's own name for the source if the node shows another.
+    """Return a lineage edge's label, with the author's own name for the source if the node shows another.
 
-    It names its author if the target ``is_shared``: followed through several authors.
+    The label names the author if the target ``is_shared`` by several authors' lineages.
     """
     is_other = edge.called not in ("", source.name) and edge.pin is None
     called = f", which {edge.author} calls “{cut(edge.called)}”" if is_other else ""
@@ -164,7 +175,7 @@ def _label(edge: Derivation, source: Node, *, is_shared: bool) -> str:
 
 
 def draw_text(lineage: Lineage, terms: Mapping[bytes, Terms], date: DateOf) -> list[str]:
-    """Return the lines, with the terms of each thing. What was shown before is named again and not followed again."""
+    """Draw the lineage as an indented tree with licence terms. A repeated node is not expanded again."""
     above: dict[bytes, list[tuple[str, Node | None]]] = {}
     for edge in lineage.tree_edges:
         source, is_shared = lineage.find_source(edge), len(lineage.views.get(edge.target, ())) > 1
@@ -180,16 +191,16 @@ def draw_text(lineage: Lineage, terms: Mapping[bytes, Terms], date: DateOf) -> l
             lines.append(f"{'  ' * depth}{label}")
             continue
         digest = node.digest
-        again = digest in shown and digest in above
+        is_repeated = digest in shown and digest in above
         is_new = (digest, node.author) not in described
         described.add((digest, node.author))
-        said = f": {terms[digest]}" if is_new and digest in terms and node is lineage.nodes[digest] else ""
+        suffix = f": {terms[digest]}" if is_new and digest in terms and node is lineage.nodes[digest] else ""
         for claim in node.withdrawals[:1] if is_new else ():
-            said += f"; WITHDRAWN since {claim.said.since}, reason: {claim.said.reason}{show_places([claim.index])}"
-        lines.append(f"{'  ' * depth}{label}{_title(node, date)}{' (see above)' if again else ''}{said}")
-        if not again:
+            suffix += f"; WITHDRAWN since {claim.predicate.since}, reason: {claim.predicate.reason}{show_places([claim.index])}"
+        lines.append(f"{'  ' * depth}{label}{_title(node, date)}{' (see above)' if is_repeated else ''}{suffix}")
+        if not is_repeated:
             shown.add(digest)
             waiting += [(depth + 1, *source) for source in reversed(above.get(digest, []))]
     if waiting:
-        lines.append(f"and more: {_LINES_MAX} lines are shown")
+        lines.append(f"truncated after {_LINES_MAX} lines")
     return lines

@@ -1,4 +1,4 @@
-"""``glasslog find``: everything that a log says about a file or a digest."""
+"""``glasslog log search``: find every attestation about a file or a digest."""
 
 from __future__ import annotations
 
@@ -19,32 +19,38 @@ from glasslog_api.auditing import run_audit
 from glasslog_api.calling import OnProgress
 from glasslog_api.identifying import Digests, read_sought
 from glasslog_api.proving import Proof, describe_proofs, require_policy, write_proofs
-from glasslog_cli.location_parameters import location_argument
-from glasslog_cli.output import print_json, print_line
+from glasslog_cli.lab.lookup import LogOption, PolicyOption
+from glasslog_cli.options import JsonFlag, location_argument
+from glasslog_cli.output import (
+    print_json,
+    print_lines,
+)
 from glasslog_cli.reading.attribution import describe_claims
 from glasslog_cli.reading.audit import show_audit_progress
 from glasslog_host.commands import spell_command
 from glasslog_host.contexts import PolicyUsed, describe_policy
 from glasslog_reader.auditing.auditor import open_auditor
 
-_SHOWN = 200  # on a terminal; JSON has up to ten thousand
-POLICY_HELP = "The policy: whose signatures you trust."
-LOG_HELP = "A replica's folder, a folder of tiles, a URL."
+_SHOWN = 200  # hits printed as text; JSON has up to 10,000
 
 
 def command(
-    sought: Annotated[str, location_argument("A digest, [ALGORITHM:]HEX, or weights.", metavar="FILE|DIGEST")],
-    log: Annotated[str, typer.Option("--in", "--log", metavar="PATH|URL", help=LOG_HELP)],
-    policy: Annotated[Path | None, typer.Option(help=POLICY_HELP)] = None,
+    sought: Annotated[str, location_argument("A digest as [ALGORITHM:]HEX, or weights.", metavar="FILE|DIGEST")],
+    log: LogOption,
+    policy: PolicyOption = None,
     proofs: Annotated[
-        Path | None, typer.Option(metavar="DIR", help="Write a bundle for each statement found; verify reads them.")
+        Path | None,
+        typer.Option(metavar="DIR", help="Write a proof bundle for each attestation found, for `glasslog verify`."),
     ] = None,
-    json: Annotated[bool, typer.Option("--json", help="Print one JSON object.")] = False,
+    json: JsonFlag = False,
 ) -> None:
-    """Search every leaf of a log for what it says about a file or a digest, while it is audited.
+    """Find every attestation about a file or a digest.
 
-    With --proofs each statement found can be verified offline, one by one, without the log. Status: 0 found, 1 the log
-    is broken, 2 not read whole, 3 found, but whose log it is cannot be said, 4 not found.
+    The whole log is audited during the search, so no entry can be hidden from it. With --proofs, each hit can later be
+    verified offline.
+
+    Exit status: 0 found, 1 the log is broken, 2 the log was not read completely, 3 found in a log that the trust policy
+    does not confirm, 4 not found.
     """
     require_policy(policy, proofs)
     used = describe_policy(policy)
@@ -52,25 +58,22 @@ def command(
         digests, algorithm = read_sought(sought, on_progress)
         search = Search(digests.values(), algorithm)
         report, _ = run_audit(log, policy, (), search, on_progress=on_progress)
-        rivals, claims = _read_rivals(search, report, log, policy, on_progress)
+        claim_lines, claims = _read_competing_claims(search, report, log, policy, on_progress)
     status = 4 if not search.count and report.verdict is Verdict.INTACT else report.status
     written = write_proofs(log, policy, {hit.index for hit in search.hits}, proofs)
     if json:
         print_json(_to_value(digests, search, report, status, written) | claims | {"trust_policy": used.to_value()})
     else:
-        for line in rivals:
-            print_line(line)
-        for line in _describe(digests, search, report, written, used):
-            print_line(line)
-        for line in _list_steps(digests, search, written, log, policy, proofs):
-            print_line(line)
+        print_lines(claim_lines)
+        print_lines(_describe(digests, search, report, written, used))
+        print_lines(_list_steps(digests, search, written, log, policy, proofs))
     raise typer.Exit(status)
 
 
-def _read_rivals(
+def _read_competing_claims(
     search: Search, report: Report, log: str, policy: Path | None, on_progress: OnProgress | None
 ) -> tuple[list[str], dict[str, object]]:
-    """Return the claims on the sought weights as lines and as JSON fields, if several authors entered them.
+    """Return the competing claims on the weights as lines and as JSON fields, if several authors logged them.
 
     A search keeps no attestations, so the log is read a second time in that case.
     """
@@ -87,25 +90,25 @@ def _read_rivals(
         if len(sought) != 1 or (root := sought.pop()) is None:
             return [], {}
         lineage = trace(claims, root)
-    step = spell_command("assess", root.hex(), "--publisher", "NAME", log=log, policy=policy)
+    step = spell_command("model", "assess", root.hex(), "--publisher", "NAME", log=log, policy=policy)
     value = lineage.to_value(report.date)
     lines = describe_claims(show_claims(lineage, report), f"Assess one claim with: {step}")
     return lines, {"claims": value["claims"], "contested": value["contested"]}
 
 
 def describe_completeness(search: Search, report: Report) -> str:
-    """Return whether a search saw all there is, in a sentence."""
+    """Return a sentence that says whether the search covered the whole log."""
     if report.verdict is Verdict.BROKEN:
-        return "incomplete: this replica is broken, and nothing follows from what is not found in it"
-    whole = f"complete up to size {report.size}: every leaf was searched"
+        return "incomplete: this copy of the log is broken, so a missing result proves nothing"
+    sentence = f"complete up to size {report.size}: every leaf was searched"
     if report.is_partial:
-        return "incomplete: this copy is not whole, and what is not found in it may stand in the rest"
+        return "incomplete: this copy of the log is partial, and the rest may have more results"
     if report.verdict is Verdict.UNABLE:
-        whole += ", in a log whose origin nothing confirms"
+        sentence += ", in a log that no trust policy confirms"
     if search.sealed:
         entries = "1 sealed entry" if search.sealed == 1 else f"{search.sealed} sealed entries"
-        whole += f"; what is in {entries} cannot be searched"
-    return f"{whole}. What other logs say, or this one later, is not in it"
+        sentence += f"; the contents of {entries} cannot be searched"
+    return f"{sentence}. Other logs and later entries are not covered"
 
 
 def _to_value(
@@ -134,7 +137,7 @@ def _to_value(
                 "subject": hit.subject,
                 "digest": hit.digest.hex(),
                 "statement": hit.id.hex(),
-                **({} if hit.said is None else {"said": hit.said}),
+                **({} if hit.summary is None else {"said": hit.summary}),
                 **_dates(hit, report),
                 "sentence": _sentence(hit, report),
                 **({} if hit.index not in proofs else proofs[hit.index].to_value()),
@@ -148,14 +151,14 @@ def _describe(
     digests: Digests, search: Search, report: Report, proofs: Mapping[int, Proof], policy: PolicyUsed
 ) -> list[str]:
     lines = [f"sought {name:<18} {digest.hex()}" for name, digest in digests.items()]
-    count = "1 statement" if search.entries == 1 else f"{search.entries} statements"
-    lines.append(f"found  {count} in {report.origin or 'a log without origin'}, ledger {report.verdict.value}")
+    count = "1 attestation" if search.entries == 1 else f"{search.entries} attestations"
+    lines.append(f"found  {count} in {report.origin or 'a log without origin'}, log {report.verdict.value}")
     once = {hit.index: hit for hit in reversed(search.hits)}  # weights have several digests
     for _, hit in sorted(once.items())[:_SHOWN]:
-        date = report.date(hit.index, hit.time) if hit.time else "in no height that has ended"
+        date = report.date(hit.index, hit.time) if hit.time else "not finalized yet"
         about = f"about {hit.subject}" if hit.subject is not None else "refers to it"
         lines.append(f"  log index {hit.index}  {date}  {hit.author}  {hit.kind}  {about}")
-        lines += [] if hit.said is None else [f"    {hit.said}"]
+        lines += [] if hit.summary is None else [f"    {hit.summary}"]
         if (proof := proofs.get(hit.index)) is not None:
             lines.append(f"    {proof.path}" if proof.path is not None else f"    no bundle: {proof.missing}")
     if search.entries > _SHOWN:
@@ -171,20 +174,20 @@ def _describe(
 def _list_steps(
     digests: Digests, search: Search, proofs: Mapping[int, Proof], log: str, policy: Path | None, folder: Path | None
 ) -> list[str]:
-    """Return what else there is to look for, each with its command."""
+    """Return follow-up searches, each with its command."""
     lines: list[str] = []
     if search.elsewhere:
-        where = "1 other statement has" if search.elsewhere == 1 else f"{search.elsewhere} other statements have"
+        where = "1 other attestation has" if search.elsewhere == 1 else f"{search.elsewhere} other attestations have"
         for digest in digests.values():
-            step = spell_command("find", digest.hex(), log=log, policy=policy)
-            lines.append(f"{where} it under another algorithm or none. Next: {step}")
+            step = spell_command("log", "search", digest.hex(), log=log, policy=policy)
+            lines.append(f"{where} this digest under another algorithm's name, or none. Next: {step}")
     if proofs:
         lines.append(describe_proofs(proofs, policy))
     traced = next((hit.digest.hex() for hit in search.hits if hit.tells_origin), None)
     if traced is not None:
-        lines.append("What this model was made from, and by what right, stands in statements that do not name it.")
+        lines.append("This model's sources and their licences are in other attestations, which do not name it.")
         kept = [] if folder is None else ["--proofs", folder]
-        lines.append(f"Next: {spell_command('assess', traced, *kept, log=log, policy=policy)}")
+        lines.append(f"Next: {spell_command('model', 'assess', traced, *kept, log=log, policy=policy)}")
     return lines
 
 
@@ -198,6 +201,6 @@ def _dates(hit: Hit, report: Report) -> dict[str, object]:
 
 def _sentence(hit: Hit, report: Report) -> str:
     if hit.index >= report.published:
-        return f"Log index {hit.index} is not yet under a published checkpoint: nothing is shown of it."
-    said = f"statement {hit.id.hex()[:16]} (log index {hit.index})"
-    return standing_sentence(report, leaf=hit.index, time=hit.time, author=hit.author, said=said)
+        return f"Log index {hit.index} is not in a published checkpoint yet, so nothing is proved about it."
+    what = f"attestation {hit.id.hex()[:16]} (log index {hit.index})"
+    return standing_sentence(report, leaf=hit.index, time=hit.time, author=hit.author, said=what)

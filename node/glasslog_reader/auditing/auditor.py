@@ -2,31 +2,25 @@
 
 from __future__ import annotations
 
+import os
 import sqlite3
 from collections.abc import Callable, Generator
-from concurrent.futures import Executor
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from hashlib import file_digest, sha256
 from importlib import import_module
+from importlib.util import find_spec
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-import glasslog
-import glasslog_host
-import glasslog_node
-import glasslog_reader
 from glasslog.audit import Ahead, Listener, Report, Source, audit
 from glasslog.claims import Claims
 from glasslog.policy import Policy
-from glasslog_host.processors import can_fork, count_processors, open_cluster
-from glasslog_reader.auditing.scouting import (
-    WORTH_LEAVES,
-    PackingReader,
-    Scouts,
-    open_processes,
-)
+from glasslog_host.executors import Executor, open_cluster
+from glasslog_host.process_pool import can_fork, open_process_pool
+from glasslog_host.processors import count_processors
+from glasslog_reader.auditing.scouting import WORTH_LEAVES, PackingReader, Scouts
 from glasslog_reader.auditing.shelf import SqliteShelf
 from glasslog_reader.auditing.state import AuditState, open_database
 
@@ -34,6 +28,7 @@ if TYPE_CHECKING:
     from glasslog.report.document import Software
 
 _LARGE_BYTES = 4 << 20  # store size at which forking workers pays off: a few thousand attestations
+_NO_WORKERS_SECONDS = 5.0  # short, because the audit can continue without the cluster
 _LEAF_BYTES = 128  # a low estimate of a leaf's size
 
 
@@ -48,8 +43,9 @@ def measure_software() -> Software:
     from glasslog_host.version import NAME, read_version
 
     lines: list[tuple[bytes, bytes]] = []
-    for package in (glasslog, glasslog_host, glasslog_node, glasslog_reader):
-        top = Path(str(package.__file__)).parent
+    for package in ("glasslog", "glasslog_host", "glasslog_reader", "glasslog_store"):
+        spec = find_spec(package)  # without importing it: a report on a mirror needs no LMDB
+        top = Path(str(spec and spec.origin)).parent
         for path in top.rglob("*"):
             name = path.relative_to(top.parent).as_posix().encode()
             if path.is_file() and "__pycache__" not in path.parts and path.suffix != ".pyc":
@@ -127,13 +123,13 @@ class Auditor:
 
     def _start_workers(self, stack: ExitStack, source: Source, target: str) -> Scouts | None:
         if self.means.scheduler is not None:
-            executor, count_threads = stack.enter_context(open_cluster(self.means.scheduler))
-            return Scouts(target, source.size, executor, count_threads(), count_threads)
+            cluster = stack.enter_context(open_cluster(self.means.scheduler, patience=_NO_WORKERS_SECONDS))
+            return Scouts(target, source.size, cluster)
         count = self.means.count
         if count == 1 or (self.processes is None and source.size < WORTH_LEAVES):
             return None
-        processes = self.processes or stack.enter_context(open_processes(count))
-        return None if processes is None else Scouts(target, source.size, processes, count)
+        processes = self.processes or stack.enter_context(open_process_pool(count))
+        return None if processes is None else Scouts(target, source.size, processes, os.getpid())
 
     def _state_key(self) -> str:
         """Return the key of a resumable state file: the software digest, and whether attestations are collected."""
@@ -152,7 +148,7 @@ def open_auditor(means: Means | None = None, *, log: str = "") -> Generator[Audi
         is_large = _is_large(log)
         if is_large:
             import_module("glasslog_reader.sources.replica")  # import once, before forking
-        processes = stack.enter_context(open_processes(means.count)) if means.count > 1 and is_large else None
+        processes = stack.enter_context(open_process_pool(means.count)) if means.count > 1 and is_large else None
         database = stack.enter_context(open_database(means.state))
         yield Auditor(means, processes, database, SqliteShelf(database))
 

@@ -21,7 +21,7 @@ from glasslog_explorer.site import PAGE, POLICY, choose_tenure, make_front, name
 from glasslog_host.errors import refuse
 from glasslog_host.texts import plain_lines
 from glasslog_reader.mirror.epochs import Epochs
-from glasslog_reader.mirror.side_files import Fault, VoteFinder, judge_dates, judge_epochs, judge_witnessed
+from glasslog_reader.mirror.side_files import Fault, VoteFinder, check_dates, check_epochs, check_witnessed
 from glasslog_reader.mirror.site import list_stated
 from glasslog_reader.mirror.verified import VerifiedCopy
 from glasslog_reader.sources import open_source
@@ -119,7 +119,7 @@ def _check(
     stated_by = () if digest is None else _list_vouching(copy, index.true_statements, digest, tenure)
     is_this_release = page == make_front(genesis, tenure, copies).page
     faults = [*_check_index(index, head, copy.size), *_check_policy(POLICY, policy, genesis, tenures, tenure)]
-    faults += [*judge_dates(copy, epochs, dates, votes.finish()), *judge_epochs(copy, epochs), *judge_witnessed(copy)]
+    faults += [*check_dates(copy, epochs, dates, votes.finish()), *check_epochs(copy, epochs), *check_witnessed(copy)]
     if network is None:
         faults.append(Fault("SITE-04", f"{PAGE} is {'missing' if page is None else 'damaged, or not the explorer'}"))
     elif (network.origin, network.genesis) != (genesis.origin, tenure.members.genesis_hash):

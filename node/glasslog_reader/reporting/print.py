@@ -301,8 +301,8 @@ def _log(out: _ReportPdf, document: ReportDocument) -> None:
     contents = f"{log.heights} heights, {log.blocks} signed blocks, {log.entries} entries, {log.sealed} of them sealed"
     facts = [
         ("Origin", show(log.origin or "unknown")), ("Network", show(log.network or "unknown")),
-        ("Genesis hash", log.genesis or "none"), ("Size", str(log.size)), ("Root hash", log.root), ("Contents", contents),
-        ("Date of its last height", words.describe_newest(log)),
+        ("Genesis hash", log.genesis or "none"), ("Size", str(log.size)), ("Root hash", log.root),
+        ("Contents", contents), ("Date of its last height", words.describe_newest(log)),
         ("Trust policy, SHA-256", policy.digest), ("Policy source (self-reported)", show(policy.source)),
         ("Required signatures", f"{policy.quorum} of {policy.validators} validators"),
         ("Policy confirms this log", "yes" if policy.confirms else "no"),
@@ -328,7 +328,8 @@ def _comparisons(out: _ReportPdf, document: ReportDocument) -> None:
         return
     rows = [
         (
-            f"{pair.first}: {pair.first_digest or 'no checkpoint'}\n{pair.second}: {pair.second_digest or 'no checkpoint'}",
+            f"{pair.first}: {pair.first_digest or 'no checkpoint'}\n"
+            f"{pair.second}: {pair.second_digest or 'no checkpoint'}",
             words.COMPARED[pair.result], show(pair.fact),
         )
         for pair in document.comparisons

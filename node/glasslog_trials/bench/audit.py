@@ -7,7 +7,6 @@ import subprocess
 import sys
 import time
 from collections.abc import Callable
-from concurrent.futures import Executor
 from dataclasses import dataclass
 from pathlib import Path
 from statistics import median
@@ -15,8 +14,9 @@ from statistics import median
 from glasslog.merkle import hash_leaves
 from glasslog.tiles import split_entries
 from glasslog_host.errors import OperatingError
+from glasslog_host.executors import Executor
+from glasslog_host.process_pool import open_process_pool
 from glasslog_host.processors import count_processors
-from glasslog_reader.auditing.scouting import open_processes
 from glasslog_reader.sources import open_source
 from glasslog_trials.bench.gauges import anonymous_rss, list_family
 
@@ -50,7 +50,7 @@ def measure_audits(folder: Path, attestations: int, rounds: int, tell: Callable[
     counts = sorted({1, count_processors()})
     hashing, auditing = ({count: list[float]() for count in counts} for _ in range(2))
     peaks = dict.fromkeys(counts, 0)
-    with open_processes(counts[-1]) as executor:
+    with open_process_pool(counts[-1]) as executor:
         if executor is None:
             raise OperatingError("BENCH-03", "no process can be started", "raise the limits of this container")
         for number in range(rounds):
@@ -76,8 +76,8 @@ def measure_audits(folder: Path, attestations: int, rounds: int, tell: Callable[
 def _hash_all(executor: Executor, count: int, replica: Path) -> float:
     """Return the seconds that ``count`` processes take to hash the leaves, each its part."""
     start = time.monotonic()
-    for part in [executor.submit(_hash_part, replica, number, count) for number in range(count)]:
-        part.result()
+    for part in [executor.start(_hash_part, replica, number, count) for number in range(count)]:
+        part()
     return time.monotonic() - start
 
 

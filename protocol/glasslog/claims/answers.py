@@ -12,6 +12,7 @@ from glasslog.claims.findings import Examination
 from glasslog.claims.ledger import Claims
 from glasslog.claims.lineage import Derivation, Lineage, NamedSource, PartKind
 from glasslog.claims.terms import list_terms
+from glasslog.detection.telling import cut
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.evaluation import Evaluation, EvaluationBar
@@ -25,7 +26,6 @@ _LISTED = 4  # items listed in one answer; the rest are counted
 _WEIGHT = {"evidence": 0, "lead": 1, "nothing": 2}
 _CITED = (Basis.ID, Basis.OWN)
 _RELATIONS = {"continued-from": "base", "trained-on": "data"}  # a run's relations, as keys of the origin phrases
-_NAME_MAX = 80  # characters of a name inside a sentence
 
 
 @dataclass(frozen=True, slots=True)
@@ -68,8 +68,8 @@ def answer_about(
         more += [say("model.sealed", count=claims.sealed_entries)] if claims.sealed_entries else []
         return (Answer(say("model.same"), say("model.cannot"), tuple(more), is_answered=False),)
     own = [claim for claim in stated if claim.author == lineage.publisher] or stated
-    candidates = sorted(own, key=lambda claim: (not effective.counts(claim), not isinstance(claim.said, Model)))
-    first = next((claim for claim in candidates if isinstance(claim.said, Model)), candidates[0])
+    candidates = sorted(own, key=lambda claim: (not effective.counts(claim), not isinstance(claim.predicate, Model)))
+    first = next((claim for claim in candidates if isinstance(claim.predicate, Model)), candidates[0])
     looked_for = [test for test in examinations if test.reference.digest == lineage.root and not test.is_tested_later]
     used = _collect(say("model.used"), _describe_tests(looked_for))
     return (
@@ -84,7 +84,7 @@ def answer_about(
 
 def describe_base(relation: str, base: Resource) -> str:
     """Return a stated base model as a phrase, such as "fine-tuned from X, by name only"."""
-    origin = say(f"model.origin.{relation}", name=_cut(call_reference(base)) or _name(base))
+    origin = say(f"model.origin.{relation}", name=cut(call_reference(base)) or _name(base))
     is_identified = digest_of(base, TENSORS) or digest_of(base, STATEMENT)
     return origin if is_identified else say("model.origin.by-name", origin=origin)
 
@@ -92,16 +92,16 @@ def describe_base(relation: str, base: Resource) -> str:
 def describe_named(source: NamedSource) -> str:
     """Return a source that has only a name or URL as a phrase."""
     key = "base" if source.key in ("generated-by", "made-from") else _RELATIONS.get(source.key, source.key)
-    return say("model.origin.by-name", origin=say(f"model.origin.{key}", name=_cut(source.name)))
+    return say("model.origin.by-name", origin=say(f"model.origin.{key}", name=cut(source.name)))
 
 
 _Sentence = tuple[str, int]  # a sentence, and the log index that supports it
 
 
-def _collect(question: str, told: Iterator[_Sentence] | Sequence[_Sentence]) -> Answer:
+def _collect(question: str, sentences: Iterator[_Sentence] | Sequence[_Sentence]) -> Answer:
     """Build an answer from sentences: drop duplicates, keep the first few, and count the rest."""
     places: dict[str, int] = {}
-    for sentence, index in told:
+    for sentence, index in sentences:
         places.setdefault(sentence, index)
     if not places:
         return Answer(question, say("model.silent"), is_answered=False)
@@ -115,23 +115,23 @@ def _answer_same(
     claims: Claims, report: Report, lineage: Lineage, first: Claim[Predicate], own: Sequence[Claim[Predicate]]
 ) -> Answer:
     """Report who attested the weights, and any withdrawals by that author or the authors it cites (Q6)."""
-    if isinstance(first.said, Model):
-        says = say("model.same.named", author=first.author, name=_cut(first.said.name))
+    if isinstance(first.predicate, Model):
+        says = say("model.same.named", author=first.author, name=cut(first.predicate.name))
     else:
         says = say("model.same.stated", author=first.author)
     others = [claimant.author for claimant in lineage.claimants if claimant.author != first.author]
     more = [say("model.same.date", date=report.date(first.index, first.time))]
     more += [say("model.same.others", names=", ".join(others[:_LISTED]))] if others else []
-    works = [claim for claim in own if isinstance(claim.said, Model | Release)]
-    withdrawals = {claim.index: claim.said for work in works for claim in claims.withdrawing(work)}
+    works = [claim for claim in own if isinstance(claim.predicate, Model | Release)]
+    withdrawals = {claim.index: claim.predicate for work in works for claim in claims.withdrawing(work)}
     notices = [
         (say("model.same.withdrawn", author=first.author, since=withdrawal.since, reason=withdrawal.reason), index)
         for index, withdrawal in sorted(withdrawals.items())
     ]
     for node in lineage.withdrawn_sources:
         for claim in node.withdrawals[:1]:
-            values = {"since": claim.said.since, "reason": claim.said.reason}
-            sentence = say("model.same.cited-withdrawn", name=_cut(node.name), author=node.author, **values)
+            values = {"since": claim.predicate.since, "reason": claim.predicate.reason}
+            sentence = say("model.same.cited-withdrawn", name=cut(node.name), author=node.author, **values)
             notices.append((sentence, claim.index))
     more += [sentence for sentence, _ in notices[:_LISTED]]
     more += [] if report.verdict is Verdict.INTACT else [say("model.unconfirmed")]
@@ -154,7 +154,7 @@ def _answer_data(lineage: Lineage) -> Answer:
         (own if model == lineage.root else ancestors).extend((sentence, edge.index) for sentence in sentences)
     answer = _collect(say("model.data"), [*own, *_describe_operations(lineage), *ancestors])
     untrained = lineage.untrained[:_LISTED]
-    unknown = tuple(say("model.data.unstated", author=node.author, name=_cut(node.name)) for node in untrained)
+    unknown = tuple(say("model.data.unstated", author=node.author, name=cut(node.name)) for node in untrained)
     if not unknown or answer.is_answered:
         return replace(answer, more=(*answer.more, *unknown))
     return Answer(answer.question, unknown[0], unknown[1:], is_answered=False)
@@ -168,11 +168,13 @@ def _describe_source(lineage: Lineage, edge: Derivation, model: bytes) -> Iterat
     if model != edge.target and any((other.source, other.target) == (edge.source, model) for other in lineage.edges):
         return  # the model's own attestation names the base that its run started from
     pin = edge.pin or (source.pin.base if source.pin and edge.basis is Basis.PIN else None)
-    name = str(pin) if pin else _cut(edge.called) or f"{source.digest.hex()[:16]}…"
+    name = str(pin) if pin else cut(edge.called) or f"{source.digest.hex()[:16]}…"
     if source.kind is PartKind.DATASET and found is None:
         origin = say("model.origin.undescribed", name=name)
-    elif found and isinstance(found.said, Dataset) and found.said.records is not None and edge.basis in _CITED:
-        origin = say("model.origin.counted", name=name, count=found.said.records)
+    elif (
+        found and isinstance(found.predicate, Dataset) and found.predicate.records is not None and edge.basis in _CITED
+    ):
+        origin = say("model.origin.counted", name=name, count=found.predicate.records)
     else:
         origin = say(f"model.origin.{_RELATIONS.get(edge.key, edge.key)}", name=name)
     told = say("model.data.stated", author=edge.author, name=_name_node(lineage, model, edge.author), origin=origin)
@@ -181,7 +183,7 @@ def _describe_source(lineage: Lineage, edge: Derivation, model: bytes) -> Iterat
     elif edge.candidates:
         told = say("model.data.ambiguous", told=told, names=", ".join(edge.candidates[:_LISTED]))
     elif found and edge.basis is Basis.DIGEST:
-        told = say("model.data.matched", told=told, name=_cut(found.said.name), author=found.author)
+        told = say("model.data.matched", told=told, name=cut(found.predicate.name), author=found.author)
     yield told
 
 
@@ -195,13 +197,15 @@ def _name_node(lineage: Lineage, digest: bytes, author: str, default: str = "") 
     """Return one author's own name for a node, else ``default``, else the start of its digest."""
     runs = [lineage.runs[digest]] if digest in lineage.runs else []
     works = (*lineage.models.get(digest, ()), *lineage.datasets.get(digest, ()), *runs)
-    return next((_cut(work.said.name) for work in works if work.author == author), default or f"{digest.hex()[:16]}…")
+    return next(
+        (cut(work.predicate.name) for work in works if work.author == author), default or f"{digest.hex()[:16]}…"
+    )
 
 
 def _describe_operations(lineage: Lineage) -> Iterator[_Sentence]:
     """Describe the operations that changed the weights after training, and whether they were verified."""
     for claim in lineage.models.get(lineage.root, ()):
-        for one in claim.said.operations:
+        for one in claim.predicate.operations:
             if one.name not in ("tied", "renamed", "part", "adapter"):  # these change no weight
                 what = say(f"model.operation.{one.name}")
                 yield say(f"model.made.{one.repeated}", author=claim.author, what=what), claim.index
@@ -215,7 +219,7 @@ def _answer_licences(claims: Claims, lineage: Lineage) -> Answer:
             told.append((say("model.right.pinned", name=node.pin.base), node.pin.index))
         if node.kind is PartKind.RUN or node.leaf is None:
             continue
-        name, found = _cut(node.name), terms[node.digest]
+        name, found = cut(node.name), terms[node.digest]
         for licence, author in found.licences.items():
             index = found.licensed_at[licence]
             called = _name_node(lineage, node.digest, author, _name_subject(claims.at(index), node.digest))
@@ -226,7 +230,7 @@ def _answer_licences(claims: Claims, lineage: Lineage) -> Answer:
         if found.sources:
             told.append((say("model.right.source", name=name, author=node.author, sources=found.source), node.leaf))
         for one in found.grants:
-            whom, by = _cut(one.to or say("model.right.everybody")), _cut(one.by)
+            whom, by = cut(one.to or say("model.right.everybody")), cut(one.by)
             stated = by if by == one.author else say("model.right.as-stated", by=by, author=one.author)
             if one.author == node.author:
                 told.append((say("model.right.grant", name=name, by=stated, to=whom), one.index))
@@ -239,15 +243,15 @@ def _answer_licences(claims: Claims, lineage: Lineage) -> Answer:
 def _name_subject(claim: Claim[Predicate] | None, digest: bytes) -> str:
     """Return an attestation's name for its subject of this digest, else the start of the digest."""
     names = (subject.name for subject in (claim.subjects if claim else ()) if digest in subject.digest.values())
-    return _cut(next(names, None) or "") or f"{digest.hex()[:16]}…"
+    return cut(next(names, None) or "") or f"{digest.hex()[:16]}…"
 
 
 def _list_results(claims: Claims, author: str, stated: Sequence[Claim[Predicate]]) -> Iterator[_Sentence]:
     """Yield the model's evaluation results, starting with those that ``author`` cites in a release."""
-    released = {reference.digest.get(STATEMENT) for release in filter(claims.counts, stated)
-                if isinstance(release.said, Release)
-                for reference in release.said.evaluations if reference.digest is not None and release.author == author}  # fmt: skip
-    results = [claim for claim in stated if isinstance(claim.said, Evaluation)]
+    releases = [claim.predicate for claim in stated if claim.author == author and claims.counts(claim)]
+    cited = (reference for release in releases if isinstance(release, Release) for reference in release.evaluations)
+    released = {digest_of(reference, STATEMENT) for reference in cited}
+    results = [claim for claim in stated if isinstance(claim.predicate, Evaluation)]
     results.sort(key=lambda claim: (bool(claims.withdrawing(claim)), claim.id not in released, claim.author != author))
     yield from _describe_checks(claims, results)
 
@@ -255,7 +259,7 @@ def _list_results(claims: Claims, author: str, stated: Sequence[Claim[Predicate]
 def _describe_checks(claims: Claims, stated: Iterable[Claim[Predicate]]) -> Iterator[_Sentence]:
     """Describe evaluations, replays, ungraded findings and audit reports, noting any that were withdrawn."""
     for one in stated:
-        match said := one.said:
+        match said := one.predicate:
             case Evaluation():
                 told = _describe_result(claims, one, said)
             case Replay():
@@ -268,19 +272,25 @@ def _describe_checks(claims: Claims, stated: Iterable[Claim[Predicate]]) -> Iter
             case _:
                 continue
         for gone in claims.withdrawing(one)[:1]:
-            told = say("model.withdrawn", author=one.author, since=gone.said.since, reason=gone.said.reason, told=told)
+            told = say(
+                "model.withdrawn",
+                author=one.author,
+                since=gone.predicate.since,
+                reason=gone.predicate.reason,
+                told=told,
+            )
         yield told, one.index
 
 
 def _describe_result(claims: Claims, claim: Claim[Predicate], said: Evaluation) -> str:
     values = {
-        "author": claim.author, "metric": _cut(said.metric), "value": said.value, "data": _name(said.dataset),
+        "author": claim.author, "metric": cut(said.metric), "value": said.value, "data": _name(said.dataset),
         "threshold": said.threshold,
     }  # fmt: skip
     if said.passed is None or said.threshold is None:
         return say("model.quality.measured", **values)
     bar = None if said.bar is None else claims.stated(EvaluationBar, (said.bar.digest or {}).get(STATEMENT))
-    is_fixed = bar is not None and bar.index < claim.index and bar.said.threshold == said.threshold
+    is_fixed = bar is not None and bar.index < claim.index and bar.predicate.threshold == said.threshold
     fixed = ".fixed" if is_fixed else ""
     return say(f"model.quality.{'met' if said.passed else 'missed'}{fixed}", **values)
 
@@ -289,10 +299,10 @@ def _answer_checked(
     claims: Claims, lineage: Lineage, stated: Sequence[Claim[Predicate]], examinations: Sequence[Examination]
 ) -> Answer:
     """Report third parties' checks of the model, strongest first. The publisher's own checks are labelled as such."""
-    entered = {claim.author for claim in stated if isinstance(claim.said, Model | Release)}
+    entered = {claim.author for claim in stated if isinstance(claim.predicate, Model | Release)}
     owners = entered | {run.author for run in lineage.runs.values()}
     replays = [replay for head in lineage.runs for replay in claims.of(Replay, HEAD, head)]
-    checks = [claim for claim in stated if not isinstance(claim.said, Replay)]
+    checks = [claim for claim in stated if not isinstance(claim.predicate, Replay)]
     tests = [test for test in examinations if test.suspect.digest in lineage.nodes and not test.is_tested_later]
     sentences = _describe_tests([test for test in tests if test.author not in owners])
     sentences += _describe_checks(claims, [claim for claim in (*replays, *checks) if claim.author not in owners])
@@ -314,8 +324,4 @@ def _describe_tests(examinations: Iterable[Examination]) -> list[_Sentence]:
 
 def _name(resource: Resource) -> str:
     digest = next(iter((resource.digest or {}).values()), b"")
-    return _cut(resource.name or "") or f"{(digest.hex() if isinstance(digest, bytes) else digest)[:16]}…"
-
-
-def _cut(name: str) -> str:
-    return name if len(name) <= _NAME_MAX else name[: _NAME_MAX - 1] + "…"
+    return cut(resource.name or "") or f"{(digest.hex() if isinstance(digest, bytes) else digest)[:16]}…"

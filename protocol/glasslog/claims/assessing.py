@@ -122,7 +122,7 @@ def assess(
     lineage = trace(claims, root, publisher=publisher)
     own = claims.by(lineage.publisher or "")
     cases = _list_cases(own, report, lineage)
-    documented = tuple((requirement, requirement.judge(own, lineage)) for requirement in profile)
+    documented = tuple((requirement, requirement.check(own, lineage)) for requirement in profile)
     judgement = replace(
         judge_cases(claims, report, cases),
         contested=(root,) if publisher is None and lineage.conflicts else (),
@@ -157,12 +157,14 @@ def _list_about(view: Claims, node: Node, lineage: Lineage) -> Iterator[Claim[Pr
     """Yield one author's attestations about a node and those linked to them by id, but not the node's other uses."""
     algorithm = node.kind.algorithm
     for claim in (*view.about(algorithm, node.digest), *view.mentioning(Rights, algorithm, node.digest)):
-        named = (view.by_id(mention.digest) for mention in list_mentions(claim.said) if mention.algorithm == STATEMENT)
+        named = (
+            view.by_id(mention.digest) for mention in list_mentions(claim.predicate) if mention.algorithm == STATEMENT
+        )
         yield claim
         for other in (*view.naming(STATEMENT, claim.id), *named):
-            if other is not None and not isinstance(other.said, Model | Dataset | TrainingRun | Release):
+            if other is not None and not isinstance(other.predicate, Model | Dataset | TrainingRun | Release):
                 yield other
-        for reference in claim.said.evaluations if isinstance(claim.said, Release) else ():
+        for reference in claim.predicate.evaluations if isinstance(claim.predicate, Release) else ():
             yield from filter(None, [find_cited(view, claim, Evaluation, reference)])
     for run in view.of(TrainingRun, HEAD, node.digest) if node.kind is PartKind.RUN else ():
         yield from list_segments(view, run)

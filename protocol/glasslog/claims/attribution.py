@@ -84,7 +84,7 @@ def resolve(claims: Claims, by: Claim[Predicate], kind: type[Work], reference: o
     digest, identifier = digest_of(reference, algorithm), digest_of(reference, STATEMENT)
     pin = read_pin(reference) if kind is Model and isinstance(reference, Resource) else None
     for view in (own, earlier) if identifier is not None else ():
-        entries = [entry for entry in view.logged.entries_of(identifier) if isinstance(entry.said, kind)]
+        entries = [entry for entry in view.logged.entries_of(identifier) if isinstance(entry.predicate, kind)]
         roots = entries[0].digests(algorithm) if entries else []
         if roots and digest in (None, *roots):
             digest = digest or roots[0]
@@ -148,18 +148,18 @@ def list_makers(own: Claims, root: bytes) -> list[tuple[Resolved[TrainingRun], C
     another author's run.
     """
     named: list[tuple[object, Claim[Predicate]]] = [
-        (seg.said.run, seg) for seg in own.of(TrainingSegment, TENSORS, root)
+        (seg.predicate.run, seg) for seg in own.of(TrainingSegment, TENSORS, root)
     ]
-    named += [(run, release) for release in own.of(Release, TENSORS, root) for run in release.said.runs]
+    named += [(run, release) for release in own.of(Release, TENSORS, root) for run in release.predicate.runs]
     for model in own.of(Model, TENSORS, root):
-        for state in model.said.recorded:
+        for state in model.predicate.recorded:
             runs = own.of(TrainingRun, HEAD, digest_of(state.run, HEAD)) if state.step else []
             if any(digest_of(state.params_root, TENSORS) in list_outputs(own, run) for run in runs):
                 named.append((state.run, model))
     found: dict[bytes | None, tuple[Resolved[TrainingRun], Claim[Predicate]]] = {}
     for reference, by in named:
         run = resolve(own, by, TrainingRun, reference)
-        if run.candidates and (isinstance(by.said, Release) or run.candidates[0].author == by.author):
+        if run.candidates and (isinstance(by.predicate, Release) or run.candidates[0].author == by.author):
             found.setdefault(run.candidates[0].attestations[0].digest(HEAD), (run, by))
     return list(found.values())
 
@@ -185,17 +185,19 @@ class Claimant:
     @property
     def name(self) -> str:
         """The author's name for the weights."""
-        return self.models[0].said.name if self.models else self.releases[0].subjects[0].called
+        return self.models[0].predicate.name if self.models else self.releases[0].subjects[0].called
 
     @property
     def licences(self) -> tuple[str, ...]:
         """The distinct licences that the author declares."""
-        return tuple(dict.fromkeys(claim.said.license for claim in self._attestations if claim.said.license))
+        return tuple(dict.fromkeys(claim.predicate.license for claim in self._attestations if claim.predicate.license))
 
     @property
     def bases(self) -> list[tuple[str, Resource]]:
         """The declared base models, as pairs of relation (such as ``finetune``) and reference."""
-        return [(m.said.base_model_relation or "base", base) for m in self.models for base in m.said.base_model]
+        return [
+            (m.predicate.base_model_relation or "base", base) for m in self.models for base in m.predicate.base_model
+        ]
 
     @property
     def _attestations(self) -> list[Claim[Model] | Claim[Release]]:
@@ -211,7 +213,7 @@ class Claimant:
             "index": self.first.index,
             **date(self.first.index, self.first.time).to_value(),
             "released": bool(self.releases),
-            "runs": [{"name": run.said.name, "index": run.index} for run in self.runs],
+            "runs": [{"name": run.predicate.name, "index": run.index} for run in self.runs],
             "bases": [{"relation": relation, "name": call_reference(base) or None} for relation, base in self.bases],
             "withdrawals": [describe_withdrawal(withdrawal) for withdrawal in self.withdrawals],
         }
@@ -224,7 +226,7 @@ def call_reference(reference: Resource) -> str:
 
 def describe_withdrawal(withdrawal: Claim[Withdrawal]) -> dict[str, object]:
     """Return the JSON object of a report."""
-    return {"index": withdrawal.index, "reason": withdrawal.said.reason, "since": withdrawal.said.since}
+    return {"index": withdrawal.index, "reason": withdrawal.predicate.reason, "since": withdrawal.predicate.since}
 
 
 def list_claimants(claims: Claims, root: bytes) -> list[Claimant]:
@@ -266,7 +268,7 @@ def find_first_entries(claims: Claims, root: bytes) -> dict[str, Claim[Model] | 
 
 
 def list_conflicts(claimants: Sequence[Claimant]) -> tuple[str, ...]:
-    """Return why weights are contested: ``licences`` if these differ, ``runs`` if several authors claim the training."""
+    """Return why weights are contested: ``licences`` if they differ, ``runs`` if several authors claim training."""
     licences = {frozenset(claimant.licences) for claimant in claimants if claimant.licences}
     counts = {"licences": len(licences), "runs": sum(bool(claimant.runs) for claimant in claimants)}
     return tuple(reason for reason, count in counts.items() if count > 1)
@@ -293,7 +295,7 @@ def choose_publisher(claims: Claims, root: bytes, claimants: Sequence[Claimant],
         ProtocolError: ASSESS-03, other authors attest the weights and ``publisher`` does not.
     """
     attested = claims.everyone.logged.about(TENSORS, root)
-    others = [claim.author for claim in attested if isinstance(claim.said, Model | Release | TrainingSegment)]
+    others = [claim.author for claim in attested if isinstance(claim.predicate, Model | Release | TrainingSegment)]
     authors = list(dict.fromkeys([*(claimant.author for claimant in claimants), *others]))
     if authors and publisher is not None and publisher not in authors:
         raise ProtocolError(

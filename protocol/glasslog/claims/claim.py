@@ -44,7 +44,7 @@ class Claim(Generic[P_co]):
     time: int
     id: bytes
     subjects: tuple[Subject, ...]
-    said: P_co
+    predicate: P_co
 
     @property
     def day(self) -> str:

@@ -43,19 +43,21 @@ def find_case(claims: Claims, watermark_id: bytes, opens: Callable[[int], bool] 
     stated = [claim for claim in claims.every(Coins) if claim.id == watermark_id]
     if not stated:
         raise MissingError("COINS-15", f"the log has no watermark key commitment with id {watermark_id.hex()}")
-    plan = claims.stated(CoinsPlan, digest_of(stated[0].said.plan, STATEMENT))
-    commitment = digest_of(stated[0].said.secret, SEALED) or b""
+    plan = claims.stated(CoinsPlan, digest_of(stated[0].predicate.plan, STATEMENT))
+    commitment = digest_of(stated[0].predicate.secret, SEALED) or b""
     sealed = [(claim, at) for claim in stated if (at := claims.shelf.sealed(claim.author, commitment)) is not None]
     if plan is None or not sealed:
         what = "plan" if plan is None else "sealed entry"
         raise MissingError("COINS-15", f"the log does not have the {what} that the watermark key commitment names")
     announced, secret = next((pair for pair in sealed if opens(pair[1])), sealed[0])
-    drawn = [beacon.index for beacon in _list_drawn(claims, announced.said.institute, announced.index)]
-    if announced.said.institute is not None and not drawn:
-        fact = f"the log has no randomness beacon from {announced.said.institute} after the key commitment"
+    drawn = [beacon.index for beacon in _list_drawn(claims, announced.predicate.institute, announced.index)]
+    if announced.predicate.institute is not None and not drawn:
+        fact = f"the log has no randomness beacon from {announced.predicate.institute} after the key commitment"
         raise MissingError("COINS-15", fact)
     if len(drawn) == 1:
-        fact = f"the randomness beacon at log index {drawn[0]} follows no earlier one from {announced.said.institute}"
+        fact = (
+            f"the randomness beacon at log index {drawn[0]} follows no earlier one from {announced.predicate.institute}"
+        )
         step = "commit a new key, with an institute that has already published a beacon"
         raise MissingError("COINS-15", f"{fact}, so no key can be verified", step)
     measured = {
@@ -63,8 +65,12 @@ def find_case(claims: Claims, watermark_id: bytes, opens: Callable[[int], bool] 
         for of in (watermark_id, plan.id)
         for claim in claims.mentioning(GradedFinding, STATEMENT, of)
     }
-    pending = [claim for claim in measured.values() if claim.said.test == "coins" and claim.said.outcome == "pending"]
-    firsts = [first for claim in pending if (first := _find_first(claims, _digests(claim.said.suspect))) is not None]
+    pending = [
+        claim for claim in measured.values() if claim.predicate.test == "coins" and claim.predicate.outcome == "pending"
+    ]
+    firsts = [
+        first for claim in pending if (first := _find_first(claims, _digests(claim.predicate.suspect))) is not None
+    ]
     logged = sorted({claim.index for claim in (*pending, *firsts)})
     return Places(plan.index, announced.index, secret, tuple(drawn), tuple(logged[-LOGGED_MAX:]))
 
@@ -100,7 +106,9 @@ def _count_tables(claims: Claims, case: OpenedCase, until: int) -> int:
         for of in (case.announced.id, case.plan_id)
         for finding in claims.mentioning(GradedFinding, STATEMENT, of)
     )
-    return len({digest_of(finding.said.measurement, "sha256") for finding in found if finding.index < until} - {None})
+    return len(
+        {digest_of(finding.predicate.measurement, "sha256") for finding in found if finding.index < until} - {None}
+    )
 
 
 def _list_drawn(claims: Claims, institute: str | None, commitment: int) -> list[Claim[Beacon]]:
@@ -113,8 +121,8 @@ def _list_drawn(claims: Claims, institute: str | None, commitment: int) -> list[
     for beacon in claims.every(Beacon):
         if height is None or beacon.author != institute:
             continue
-        if beacon.said.seen_at(beacon.index) >= height.size:
-            before = entered.get(digest_of(beacon.said.previous, STATEMENT) or b"")
+        if beacon.predicate.seen_at(beacon.index) >= height.size:
+            before = entered.get(digest_of(beacon.predicate.previous, STATEMENT) or b"")
             return [beacon] if before is None else [beacon, before]
         entered.setdefault(beacon.id, beacon)
     return []
@@ -128,10 +136,10 @@ def _list_openings(claims: Claims, case: OpenedCase) -> Iterator[int]:
     if case.key is not None:
         shown = sha256(case.key).digest()
         for finding in claims.mentioning(GradedFinding, STATEMENT, case.announced.id):
-            if shown in [digest_of(named, "sha256") for named in finding.said.evidence]:
+            if shown in [digest_of(named, "sha256") for named in finding.predicate.evidence]:
                 yield finding.index
     for revealed in claims.every(CoinsSecret):
-        if revealed.said.secret == case.secret:
+        if revealed.predicate.secret == case.secret:
             yield revealed.index
 
 
@@ -152,7 +160,7 @@ def _list_owners(claims: Claims, owner: str) -> set[str]:
     """Return the authors that declare the same organisation as the owner, by name, domain or legal identifier."""
     known: dict[str, set[str]] = {owner: {owner}}
     for claim in claims.every(Author):
-        organisation = claim.said.organisation
+        organisation = claim.predicate.organisation
         names = {
             name.casefold() for name in (organisation.name, organisation.domain, organisation.lei) if name is not None
         }
@@ -163,7 +171,7 @@ def _list_owners(claims: Claims, owner: str) -> set[str]:
 def _find_first(claims: Claims, digests: Mapping[str, bytes], besides: Collection[str] = ()) -> Claim[Predicate] | None:
     """Return the earliest attestation of these digests that is not a finding and not by an author in ``besides``."""
     about = (claim for name, digest in digests.items() for claim in claims.about(name, digest))
-    found = (claim for claim in about if not isinstance(claim.said, GradedFinding) and claim.author not in besides)
+    found = (claim for claim in about if not isinstance(claim.predicate, GradedFinding) and claim.author not in besides)
     return min(found, key=lambda claim: claim.index, default=None)
 
 
@@ -172,4 +180,4 @@ def _digests(resource: Resource) -> Mapping[str, bytes]:
 
 
 def _enter(claim: Claim[Predicate]) -> Entry:
-    return Entry(claim.index, claim.author, claim.time, claim.id, claim.subjects, claim.said)
+    return Entry(claim.index, claim.author, claim.time, claim.id, claim.subjects, claim.predicate)

@@ -51,7 +51,7 @@ def derives(
             continue
         visited.add(root)
         for model in claims.of(Model, TENSORS, root):
-            for source, doubt in _list_sources(model.said, strict=strict) if model.author in authors else ():
+            for source, doubt in _list_sources(model.predicate, strict=strict) if model.author in authors else ():
                 longer, pushed = _extend(path, model, doubt), pushed + 1
                 heapq.heappush(queue, (len(longer.doubts), longer.new_parameters, pushed, source, longer))
     return None
@@ -59,7 +59,7 @@ def derives(
 
 def derive_start(claims: Claims, run: Claim[TrainingRun]) -> DerivationPath | None:
     """Return the best path from a run's parent to its initial weights, if any."""
-    parent, first = digest_of(run.said.parent, TENSORS), digest_of(run.said.initial_weights, TENSORS)
+    parent, first = digest_of(run.predicate.parent, TENSORS), digest_of(run.predicate.initial_weights, TENSORS)
     if parent is None or first is None:
         return None
     return derives(claims, {parent}, first, authors={run.author}, strict=True)
@@ -68,10 +68,10 @@ def derive_start(claims: Claims, run: Claim[TrainingRun]) -> DerivationPath | No
 def is_first_state(claims: Claims, model: Claim[Model]) -> bool:
     """Return whether an attestation only links a run of its author to the run's parent, and publishes no model."""
     claims, root = claims.by(model.author), model.digest(TENSORS)
-    if model.said.derivation is None or _is_trained(model.said) or claims.of(Release, TENSORS, root):
+    if model.predicate.derivation is None or _is_trained(model.predicate) or claims.of(Release, TENSORS, root):
         return False
     return any(
-        digest_of(run.said.initial_weights, TENSORS) == root != digest_of(run.said.parent, TENSORS)
+        digest_of(run.predicate.initial_weights, TENSORS) == root != digest_of(run.predicate.parent, TENSORS)
         for run in claims.logged.mentioning(TrainingRun, TENSORS, root)
     )
 
@@ -81,12 +81,12 @@ def _is_trained(model: Model) -> bool:
 
 
 def _extend(path: DerivationPath, model: Claim[Model], doubt: str | None) -> DerivationPath:
-    derivation = model.said.derivation
+    derivation = model.predicate.derivation
     return DerivationPath(
         (*path.indices, model.index),
-        path.doubts if doubt is None else (*path.doubts, f"the derivation of {model.said.name} {doubt}"),
+        path.doubts if doubt is None else (*path.doubts, f"the derivation of {model.predicate.name} {doubt}"),
         path.new_parameters + (0 if derivation is None else derivation.new_parameters),
-        path.parameters if path.indices else model.said.parameters,
+        path.parameters if path.indices else model.predicate.parameters,
     )
 
 

@@ -112,7 +112,7 @@ def examine(claims: Claims, claim: Claim[GradedFinding], test: int | None = None
 
     ``test`` is the log index of the later finding that tests this finding's measurement.
     """
-    said, recomputed = claim.said, work_out(claim.said)
+    said, recomputed = claim.predicate, work_out(claim.predicate)
     suspect = _find_side(claims, claim, replace(said.suspect, name=said.suspect.name or claim.subjects[0].name))
     reference = _find_side(claims, claim, said.reference)
     if test is None:
@@ -123,13 +123,14 @@ def examine(claims: Claims, claim: Claim[GradedFinding], test: int | None = None
     brief = " ".join([brief, *_describe_interest(claims, claim, suspect, reference)])
     withdrawn = next(iter(claims.withdrawing(claim)), None)
     if withdrawn is not None:
-        values = {"since": withdrawn.said.since, "reason": withdrawn.said.reason}
+        values = {"since": withdrawn.predicate.since, "reason": withdrawn.predicate.reason}
         brief = say("finding.withdrawn", author=claim.author, told=brief, **values)
     return Examination(
         claim.index, claim.time, claim.author, said.examiner.name, said.test, said.outcome,
         recomputed.grade if withdrawn is None else "nothing", said.grade, suspect.node, reference.node, brief,
-        (*tell_worth(said, recomputed), *_describe_aliases(suspect), *_describe_aliases(reference)), cut(said.says, _WORDS_MAX),
-        cut(said.does_not_show, _WORDS_MAX), test is not None, suspect.called, reference.called,
+        (*tell_worth(said, recomputed), *_describe_aliases(suspect), *_describe_aliases(reference)),
+        cut(said.says, _WORDS_MAX), cut(said.does_not_show, _WORDS_MAX), test is not None, suspect.called,
+        reference.called,
     )  # fmt: skip
 
 
@@ -148,8 +149,8 @@ def _find_side(claims: Claims, finding: Claim[GradedFinding], resource: Resource
     that is neither a model nor a dataset gets an empty digest.
     """
     named = claims.by_id(digest_of(resource, STATEMENT))
-    if named is not None and isinstance(named.said, Coins):
-        named = claims.stated(CoinsPlan, digest_of(named.said.plan, STATEMENT))
+    if named is not None and isinstance(named.predicate, Coins):
+        named = claims.stated(CoinsPlan, digest_of(named.predicate.plan, STATEMENT))
     digests = [(kind, digest_of(resource, kind.algorithm)) for kind in _SUSPECTS]
     digests += [(kind, named.digest(kind.algorithm)) for kind in _SUSPECTS if named is not None]
     for kind, digest in digests:
@@ -162,7 +163,7 @@ def _find_side(claims: Claims, finding: Claim[GradedFinding], resource: Resource
             firsts.setdefault(entry.author, entry)
         entered, cited = list(firsts.values()), firsts.get((named or finding).author)
         own = resource.name if digest_of(resource, kind.algorithm) else None  # else it is the name of a key or a plan
-        name = own or (cited and cited.said.name) or (named and named.subjects[0].name) or resource.name or ""
+        name = own or (cited and cited.predicate.name) or (named and named.subjects[0].name) or resource.name or ""
         shown = cited or (entered[0] if len(entered) == 1 else None)
         node = Node(kind, digest, name) if shown is None else Node.of(kind, digest, shown)
         return _Side(node, cut(name) or f"{digest.hex()[:16]}…", entered)
@@ -173,7 +174,7 @@ def _list_looking_for(claims: Claims, root: bytes) -> Iterator[Claim[GradedFindi
     """Yield the findings that tested other models for this model's weights or watermark."""
     algorithm = PartKind.MODEL.algorithm
     for finding in claims.mentioning(GradedFinding, algorithm, root):
-        if digest_of(finding.said.reference, algorithm) == root:
+        if digest_of(finding.predicate.reference, algorithm) == root:
             yield finding
     for plan in claims.of(CoinsPlan, algorithm, root):
         for commitment in claims.mentioning(Coins, STATEMENT, plan.id):
@@ -184,10 +185,10 @@ def _find_tests(findings: Iterable[Claim[GradedFinding]]) -> dict[int, int]:
     """Map each pending measurement's log index to that of its test: the author's next finding on the same file."""
     tests, following = dict[int, int](), dict[tuple[str, frozenset[tuple[str, bytes | str]]], int]()
     for finding in sorted(findings, key=lambda finding: finding.index, reverse=True):
-        if finding.said.measurement is None:
+        if finding.predicate.measurement is None:
             continue
-        measured = finding.author, frozenset(finding.said.measurement.digest.items())
-        if finding.said.outcome != "pending":
+        measured = finding.author, frozenset(finding.predicate.measurement.digest.items())
+        if finding.predicate.outcome != "pending":
             following[measured] = finding.index
         elif measured in following:
             tests[finding.index] = following[measured]
@@ -196,7 +197,7 @@ def _find_tests(findings: Iterable[Claim[GradedFinding]]) -> dict[int, int]:
 
 def _describe_interest(claims: Claims, claim: Claim[GradedFinding], suspect: _Side, reference: _Side) -> Iterator[str]:
     """Disclose a conflict of interest: the examiner itself attested the suspect or the reference."""
-    named = claims.by_id(digest_of(claim.said.reference, STATEMENT))
+    named = claims.by_id(digest_of(claim.predicate.reference, STATEMENT))
     if any(entry is not None and entry.author == claim.author for entry in (named, *reference.entered)):
         yield say("finding.interest.reference", author=claim.author)
     if any(entry.author == claim.author for entry in suspect.entered):
@@ -206,8 +207,8 @@ def _describe_interest(claims: Claims, claim: Claim[GradedFinding], suspect: _Si
 def _describe_aliases(side: _Side) -> Iterator[str]:
     """Yield the other names under which authors attested the suspect or reference."""
     for entry in side.entered[:_ENTERED_MAX]:
-        if cut(entry.said.name) != side.called:
-            yield say("finding.entered", called=side.called, author=entry.author, name=cut(entry.said.name))
+        if cut(entry.predicate.name) != side.called:
+            yield say("finding.entered", called=side.called, author=entry.author, name=cut(entry.predicate.name))
 
 
 def _to_value(node: Node, called: str) -> dict[str, object]:

@@ -209,8 +209,8 @@ class Claims(Listener):
             return self
         errors: dict[tuple[str, Key], list[int]] = defaultdict(list)
         for withdrawal in self._whole.every(Withdrawal):
-            if withdrawal.said.reason == "error":
-                for target in list_targets(withdrawal.said, withdrawal.subjects):
+            if withdrawal.predicate.reason == "error":
+                for target in list_targets(withdrawal.predicate, withdrawal.subjects):
                     errors[withdrawal.author, target].append(withdrawal.index)
         view = self._view(self.author, self.before)
         view._errors = errors  # noqa: SLF001 - a copy of this object
@@ -249,9 +249,9 @@ class Claims(Listener):
         """Return whether this view includes an attestation."""
         if self.author not in (None, claim.author) or not self._reaches(claim.index):
             return False
-        if not self._errors or _is_irrevocable(claim.said):
+        if not self._errors or _is_irrevocable(claim.predicate):
             return True
-        keys = list_keys(claim.said, claim.id, claim.subjects)
+        keys = list_keys(claim.predicate, claim.id, claim.subjects)
         withdrawn = (index for key in keys for index in self._errors.get((claim.author, key), ()))
         return not any(claim.index < index and self._reaches(index) for index in withdrawn)
 
@@ -323,7 +323,7 @@ class Claims(Listener):
     def stated(self, predicate: type[P], statement: bytes | str | None) -> Claim[P] | None:
         """Return the first attestation with this id, if it has the given predicate type."""
         found = self.by_id(statement)
-        return None if found is None or not isinstance(found.said, predicate) else cast("Claim[P]", found)
+        return None if found is None or not isinstance(found.predicate, predicate) else cast("Claim[P]", found)
 
     def about(self, algorithm: str, digest: bytes) -> list[Claim[Predicate]]:
         """Return the attestations whose subject has this digest, in log order."""
@@ -345,14 +345,14 @@ class Claims(Listener):
 
     def withdrawing(self, claim: Claim[Predicate]) -> list[Claim[Withdrawal]]:
         """Return the withdrawals that apply to an attestation (Q14), in the order of the log."""
-        keys = list_keys(claim.said, claim.id, claim.subjects)
+        keys = list_keys(claim.predicate, claim.id, claim.subjects)
         found = {
             withdrawal.index: withdrawal
             for key in keys
             for withdrawal in (*self.of(Withdrawal, *key), *self.mentioning(Withdrawal, *key))
             if withdrawal.author == claim.author
-            and reaches(withdrawal.said, withdrawal.index, claim.index)
-            and key in list_targets(withdrawal.said, withdrawal.subjects)
+            and reaches(withdrawal.predicate, withdrawal.index, claim.index)
+            and key in list_targets(withdrawal.predicate, withdrawal.subjects)
         }
         return [found[index] for index in sorted(found)]
 
@@ -365,8 +365,8 @@ class Claims(Listener):
                 self._whole.mentioning(TrainingRun, TENSORS, root),
                 self._whole.mentioning(Model, TENSORS, root),
             )
-            bases: list[tuple[Claim[Predicate], Resource | None]] = [(run, run.said.parent) for run in runs]
-            bases += [(model, base) for model in models for base in model.said.base_model]
+            bases: list[tuple[Claim[Predicate], Resource | None]] = [(run, run.predicate.parent) for run in runs]
+            bases += [(model, base) for model in models for base in model.predicate.base_model]
             self._pins[root] = {}
             for claim, base in sorted(bases, key=lambda pair: pair[0].index):
                 if (pin := read_pin(base)) is not None and pin.root == root:
@@ -388,7 +388,7 @@ class Claims(Listener):
 
     def _typed(self, indices: Iterable[int], predicate: type[P]) -> Iterator[Claim[P]]:
         for claim in self._read_all(indices):
-            assert isinstance(claim.said, predicate), "the store indexes by type"
+            assert isinstance(claim.predicate, predicate), "the store indexes by type"
             yield cast("Claim[P]", claim)
 
     def _read_all(self, indices: Iterable[int]) -> Iterator[Claim[Predicate]]:
@@ -443,7 +443,7 @@ def identify(claims: Claims, digest: bytes) -> Identified | None:
         return None
     stated = claims.by_id(digest)
     if stated is not None:
-        what = f"the id of the {stated.said.NAME} attestation at log index {stated.index}"
+        what = f"the id of the {stated.predicate.NAME} attestation at log index {stated.index}"
         return Identified(what, stated.digest(TENSORS))
     for algorithm, kind in _KINDS.items():
         for claim in claims.about(algorithm, digest):

@@ -100,7 +100,7 @@ class Node:
     @classmethod
     def of(cls, kind: PartKind, digest: bytes, claim: Claim[_Work]) -> Node:
         """Return the node that an attestation describes."""
-        return cls(kind, digest, claim.said.name, claim.author, claim.index, claim.time)
+        return cls(kind, digest, claim.predicate.name, claim.author, claim.index, claim.time)
 
     def to_value(self, date: DateOf) -> dict[str, object]:
         """Return the JSON object of a report."""
@@ -172,9 +172,9 @@ class Attested(Generic[P_co]):
     def to_value(self, date: DateOf) -> dict[str, object]:
         """Return the JSON object of a report."""
         claim, withdrawal = self.claim, None if self.withdrawal is None else describe_withdrawal(self.withdrawal)
-        value = {"predicate": claim.said.NAME, "id": claim.id.hex(), "author": claim.author, "index": claim.index}
-        if isinstance(claim.said, Release):
-            release = claim.said
+        value = {"predicate": claim.predicate.NAME, "id": claim.id.hex(), "author": claim.author, "index": claim.index}
+        if isinstance(claim.predicate, Release):
+            release = claim.predicate
             value |= {"purl": release.purl, "version": release.version, "license": release.license}
         return {**value, **date(claim.index, claim.time).to_value(), "withdrawal": withdrawal}
 
@@ -246,7 +246,7 @@ class Lineage:
         explained = {edge.target for edge in self.edges} | {pin.base.root for pin in self.pins}
         return [
             self.nodes[root] for root, models in self.models.items()
-            if models and root not in explained and not any(model.said.base_model for model in models)
+            if models and root not in explained and not any(model.predicate.base_model for model in models)
         ]  # fmt: skip
 
     @property
@@ -279,10 +279,10 @@ def describe_releases(lineage: Lineage, date: DateOf) -> list[str]:
     lines: list[str] = []
     for attested in lineage.releases:
         claim, withdrawal = attested.claim, attested.withdrawal
-        line = f"release {claim.said.purl}, attested by {claim.author} on {date(claim.index, claim.time)}"
-        line += f"{show_places([claim.index])}: {claim.said.license}"
+        line = f"release {claim.predicate.purl}, attested by {claim.author} on {date(claim.index, claim.time)}"
+        line += f"{show_places([claim.index])}: {claim.predicate.license}"
         if withdrawal is not None:
-            said = withdrawal.said
+            said = withdrawal.predicate
             line += f"; WITHDRAWN since {said.since}, reason: {said.reason}{show_places([withdrawal.index])}"
         lines.append(line)
     return lines
@@ -293,8 +293,8 @@ def describe_withdrawn(lineage: Lineage) -> list[str]:
     lines: list[str] = []
     for attested in lineage.withdrawn:
         claim, by = attested.claim, [] if attested.withdrawal is None else [attested.withdrawal.index]
-        name = claim.said.purl if isinstance(claim.said, Release) else claim.subjects[0].called
-        what = f"{claim.said.NAME} {name}{show_places([claim.index])}"
+        name = claim.predicate.purl if isinstance(claim.predicate, Release) else claim.subjects[0].called
+        what = f"{claim.predicate.NAME} {name}{show_places([claim.index])}"
         lines.append(f"withdrawn: {what}, as an error by {claim.author}{show_places(by)}")
     return lines
 
@@ -318,15 +318,15 @@ def trace(claims: Claims, root: bytes, *, publisher: str | None = None) -> Linea
         for claim in view.about(node.kind.algorithm, node.digest)
     }
     for _, claim in sorted(about.items()):
-        if isinstance(claim.said, Model | Release | TrainingRun | Dataset) and not claims.counts(claim):
-            errors = (each for each in claims.withdrawing(claim) if each.said.reason == "error")
+        if isinstance(claim.predicate, Model | Release | TrainingRun | Dataset) and not claims.counts(claim):
+            errors = (each for each in claims.withdrawing(claim) if each.predicate.reason == "error")
             lineage.withdrawn.append(Attested(claim, next(errors)))
     return lineage
 
 
 def _find_withdrawal(own: Claims, release: Claim[Release]) -> Claim[Withdrawal] | None:
     """Return the first withdrawal of a release, or of its author's model attestation that it names."""
-    model = own.stated(Model, digest_of(release.said.model, STATEMENT))
+    model = own.stated(Model, digest_of(release.predicate.model, STATEMENT))
     found = own.withdrawing(release) or ([] if model is None else own.withdrawing(model))
     return found[0] if found else None
 
@@ -369,7 +369,7 @@ class _Walk:
         self._cited.append(_Visit(Node(begin, lineage.root, basis=Basis.OWN, cited=True), self._own))
         self._visit(self._cited.popleft())
         for release in [] if lineage.models.get(lineage.root) else self._own.of(Release, TENSORS, lineage.root):
-            model = resolve(self._own, release, Model, release.said.model)  # it releases another author's model
+            model = resolve(self._own, release, Model, release.predicate.model)  # it releases another author's model
             if model.basis is Basis.ID and model.digest == lineage.root:
                 self._queue(begin, model, self._pick(begin, lineage.root, model), release.index, is_cited=model.binds)
         while self._cited or self._matched:
@@ -395,7 +395,7 @@ class _Walk:
         works = self._add_works(node, view)
         if node.leaf is None and works:
             first = works[0]
-            node = replace(node, name=first.said.name, author=first.author, leaf=first.index, time=first.time)
+            node = replace(node, name=first.predicate.name, author=first.author, leaf=first.index, time=first.time)
         if node.cited and works:
             cited = next((work for work in works if work.index == node.leaf), works[0])
             node = replace(node, withdrawals=tuple(self._own.everyone.withdrawing(cited)))
@@ -429,7 +429,7 @@ class _Walk:
         for work in works:
             models: list[tuple[str, Resource]] = []
             datasets: list[tuple[str, Resource]] = []
-            match said := work.said:
+            match said := work.predicate:
                 case Model():
                     models = [(said.base_model_relation or "base", base) for base in said.base_model]
                     for part in said.operations if not said.base_model else ():
@@ -465,7 +465,7 @@ class _Walk:
         picked = self._pick(kind, digest, resolved)
         attestation = picked[0].attestations[0] if picked else None
         if attestation is not None and basis in (Basis.ID, Basis.OWN):
-            called = (reference and reference.name) or attestation.said.name
+            called = (reference and reference.name) or attestation.predicate.name
         others = tuple(candidate.author for candidate in resolved.candidates) if basis is Basis.AMBIGUOUS else ()
         relation = say(f"lineage.relation.{key}")
         edge = Derivation(digest, target.digest, relation, by.index, by.author, called, resolved.pin, key, basis)
@@ -514,7 +514,7 @@ class _Walk:
             return
         everyone, values = self._own.everyone, {"digest": node.digest.hex()[:16]}
         about = everyone.logged.about(node.kind.algorithm, node.digest)
-        entered = [claim for claim in about if isinstance(claim.said, Model | Dataset)]
+        entered = [claim for claim in about if isinstance(claim.predicate, Model | Dataset)]
         author = next((edge.author for edge in lineage.edges if edge.index == visit.named_at), self._own.author)
         if node.candidates:
             fact = say("lineage.missing.ambiguous", author=author, authors=", ".join(node.candidates), **values)

@@ -89,7 +89,7 @@ def _summaries(claims: Claims, lineage: Lineage) -> list[Claim[ContentSummary]]:
 
 
 def _licensed(claims: Claims, lineage: Lineage) -> list[Claim[Predicate]]:
-    return [*(claim for claim in _models(claims, lineage) if claim.said.license), *_releases(claims, lineage)]
+    return [*(claim for claim in _models(claims, lineage) if claim.predicate.license), *_releases(claims, lineage)]
 
 
 def _unassessed(_claims: Claims, _lineage: Lineage) -> Documented:
@@ -99,7 +99,7 @@ def _unassessed(_claims: Claims, _lineage: Lineage) -> Documented:
 def _use(claims: Claims, lineage: Lineage) -> Documented:
     owners = {claim.author for claim in (*_models(claims, lineage), *_releases(claims, lineage))}
     terms = [claim for claim in claims.of(Rights, TENSORS, lineage.root) if claim.author in owners]
-    policies = [claim for claim in terms if claim.said.assignee is None]
+    policies = [claim for claim in terms if claim.predicate.assignee is None]
     if policies or not terms:
         return _answer(policies, "" if policies else "no terms of use are stated")
     return _answer(terms, "terms of use are stated only for individual parties")
@@ -112,7 +112,7 @@ def _release(claims: Claims, lineage: Lineage) -> Documented:
 
 def _architecture(claims: Claims, lineage: Lineage) -> Documented:
     found = _models(claims, lineage)
-    whole = [claim for claim in found if claim.said.architecture]
+    whole = [claim for claim in found if claim.predicate.architecture]
     if whole or not found:
         return _answer(whole, "" if whole else "the model has no attestation")
     return _answer(found, "the parameter count is stated, but not the architecture")
@@ -125,9 +125,9 @@ def _licence(claims: Claims, lineage: Lineage) -> Documented:
 
 def _training(claims: Claims, lineage: Lineage) -> Documented:
     open_runs = [
-        run.said.name
+        run.predicate.name
         for run in lineage.runs.values()
-        if not (segments := list_segments(claims, run)) or segments[-1].said.closed not in ("finished", "aborted")
+        if not (segments := list_segments(claims, run)) or segments[-1].predicate.closed not in ("finished", "aborted")
     ]
     note = f"not closed: {', '.join(sorted(open_runs))}" if open_runs else ""
     missing = note if lineage.runs else "no training run is attested for this model"
@@ -138,19 +138,21 @@ def _data(_: Claims, lineage: Lineage) -> Documented:
     stated = [claim for found in lineage.datasets.values() for claim in found]
     lacking = {
         "without an attestation": [root.hex()[:16] for root, found in lineage.datasets.items() if not found],
-        "without a source": [claim.said.name for claim in stated if "sourceCategory" in claim.said.declared_unverified],
-        "without a record count": [claim.said.name for claim in stated if claim.said.records is None],
+        "without a source": [
+            claim.predicate.name for claim in stated if "sourceCategory" in claim.predicate.declared_unverified
+        ],
+        "without a record count": [claim.predicate.name for claim in stated if claim.predicate.records is None],
     }
     note = "; ".join(f"{gap}: {', '.join(names)}" for gap, names in lacking.items() if names)
     return _up_to_pins(lineage, _answer(stated, note if lineage.datasets else "no dataset is named"))
 
 
 def _compute(claims: Claims, lineage: Lineage) -> Documented:
-    found = [claim for claim in _summaries(claims, lineage) if claim.said.compute is not None]
+    found = [claim for claim in _summaries(claims, lineage) if claim.predicate.compute is not None]
     if found:
         return _answer(found)
     segments = [list_segments(claims, run) for run in lineage.runs.values()]
-    counted = [claim for of_run in segments for claim in of_run if claim.said.flop is not None]
+    counted = [claim for of_run in segments for claim in of_run if claim.predicate.flop is not None]
     is_whole = bool(segments) and all(segments) and len(counted) == sum(map(len, segments))
     missing = "" if is_whole else "neither a content summary nor every training segment states the compute"
     return _up_to_pins(lineage, _answer(counted, missing))
@@ -164,11 +166,11 @@ def _summary(claims: Claims, lineage: Lineage) -> Documented:
 def _copyright(claims: Claims, lineage: Lineage) -> Documented:
     found = _summaries(claims, lineage)
     silent = [
-        claim.said.name
+        claim.predicate.name
         for stated in lineage.datasets.values()
         for claim in stated
-        if "crawled" in claim.said.source_category
-        and (claim.said.reservation is None or claim.said.reservation.reserved == "not-checked")
+        if "crawled" in claim.predicate.source_category
+        and (claim.predicate.reservation is None or claim.predicate.reservation.reserved == "not-checked")
     ]
     gaps = [] if found else ["no content summary states copyright measures"]
     gaps += [f"rights reservations were not checked: {', '.join(sorted(set(silent)))}"] if silent else []
@@ -176,7 +178,7 @@ def _copyright(claims: Claims, lineage: Lineage) -> Documented:
 
 
 def _description(claims: Claims, lineage: Lineage) -> Documented:
-    described = [claim for claim in _models(claims, lineage) if claim.said.description]
+    described = [claim for claim in _models(claims, lineage) if claim.predicate.description]
     return _answer(described, "" if described else "no description is stated")
 
 
@@ -190,7 +192,9 @@ def _downstream(claims: Claims, lineage: Lineage) -> Documented:
 
 def _has_systemic_risk(claims: Claims, lineage: Lineage) -> bool | None:
     """Whether the declared or the recorded training compute is above the threshold; None if it is unknown."""
-    declared = [int(claim.said.compute) for claim in _summaries(claims, lineage) if claim.said.compute is not None]
+    declared = [
+        int(claim.predicate.compute) for claim in _summaries(claims, lineage) if claim.predicate.compute is not None
+    ]
     recorded, gaps = count_flop(claims, lineage)
     if max([recorded, *declared]) > SYSTEMIC_RISK:
         return True
@@ -217,7 +221,7 @@ def _evaluations(claims: Claims, lineage: Lineage) -> Documented:
     cited = [
         find_cited(claims, release, Evaluation, reference)
         for release in _releases(claims, lineage)
-        for reference in release.said.evaluations
+        for reference in release.predicate.evaluations
     ]
     found = claims.of(Evaluation, TENSORS, lineage.root)
     found += [claim for claim in cited if claim is not None and lineage.root in claim.digests(TENSORS)]
@@ -229,7 +233,8 @@ def _list_exempt_releases(claims: Claims, lineage: Lineage) -> list[Claim[Releas
     found = [
         claim
         for claim in _releases(claims, lineage)
-        if claim.said.access == "weights" and read_traits(claim.said.license) in (frozenset(), {Trait.SHARE_ALIKE})
+        if claim.predicate.access == "weights"
+        and read_traits(claim.predicate.license) in (frozenset(), {Trait.SHARE_ALIKE})
     ]
     return [] if found and _has_systemic_risk(claims, lineage) else found
 
@@ -241,7 +246,7 @@ def _unless_open_source(check: Check) -> Check:
         answer, releases = check(claims, lineage), _list_exempt_releases(claims, lineage)
         if answer.coverage is Coverage.STATED or not releases:
             return answer
-        note = f"exempt by Article 53(2), as its weights are released under {releases[0].said.license}"
+        note = f"exempt by Article 53(2), as its weights are released under {releases[0].predicate.license}"
         return Documented(Coverage.NOT_ASKED, (releases[0].index,), note)
 
     return apply

@@ -161,7 +161,9 @@ class Case:
         everyone = self.claims.everyone
         if self.scope is None:
             return everyone.every(predicate)
-        works = [(ALGORITHMS[type(claim.said)], claim) for claim in self.history if type(claim.said) in ALGORITHMS]
+        works = [
+            (ALGORITHMS[type(claim.predicate)], claim) for claim in self.history if type(claim.predicate) in ALGORITHMS
+        ]
         found = {
             check.index: check
             for key in dict.fromkeys((algorithm, claim.digest(algorithm)) for algorithm, claim in works)
@@ -180,7 +182,7 @@ class Case:
 
 
 def _select(claims: Iterable[Claim[Predicate]], predicate: type[P]) -> Iterator[Claim[P]]:
-    return (cast("Claim[P]", claim) for claim in claims if isinstance(claim.said, predicate))
+    return (cast("Claim[P]", claim) for claim in claims if isinstance(claim.predicate, predicate))
 
 
 Check: TypeAlias = Callable[[Case], Iterator[Judged]]

@@ -16,26 +16,26 @@ def list_segments(claims: Claims, run: Claim[TrainingRun]) -> list[Claim[Trainin
     """Return a run's distinct segments, sorted by number and log index. Only the run's author can attest them."""
     found: dict[bytes, Claim[TrainingSegment]] = {}
     for claim in claims.by(run.author).mentioning(TrainingSegment, HEAD, run.digest(HEAD)):
-        if digest_of(claim.said.run, HEAD) == run.digest(HEAD):
+        if digest_of(claim.predicate.run, HEAD) == run.digest(HEAD):
             found.setdefault(claim.id, claim)
-    return sorted(found.values(), key=lambda claim: (claim.said.number, claim.index))
+    return sorted(found.values(), key=lambda claim: (claim.predicate.number, claim.index))
 
 
 def is_closed(segments: Sequence[Claim[TrainingSegment]]) -> bool:
     """Return whether the last of a run's segments ends the run."""
-    return bool(segments) and segments[-1].said.closed in ("finished", "aborted")
+    return bool(segments) and segments[-1].predicate.closed in ("finished", "aborted")
 
 
 def lacks_segments(segments: Sequence[Claim[TrainingSegment]]) -> bool:
     """Return whether a segment before the last one is not in the log."""
-    return bool(segments) and len({segment.said.number for segment in segments}) < segments[-1].said.number
+    return bool(segments) and len({segment.predicate.number for segment in segments}) < segments[-1].predicate.number
 
 
 def find_runs(claims: Claims, head: bytes | None) -> list[Claim[TrainingRun]]:
     """Return the runs that a hash-chain head identifies: a run's initial head, or the head of one of its segments."""
     runs = claims.of(TrainingRun, HEAD, head)
     for segment in claims.of(TrainingSegment, HEAD, head):
-        owners = claims.by(segment.author).of(TrainingRun, HEAD, digest_of(segment.said.run, HEAD))
+        owners = claims.by(segment.author).of(TrainingRun, HEAD, digest_of(segment.predicate.run, HEAD))
         runs += [run for run in owners if run not in runs]
     return runs
 
@@ -48,11 +48,13 @@ def list_outputs(claims: Claims, run: Claim[TrainingRun]) -> set[bytes]:
     found: set[bytes | None] = set()
     segments = list_segments(claims, run)
     for segment in segments:
-        found |= {digest_of(segment.said.params_root, TENSORS), digest_of(segment.said.checkpoint, TENSORS)}
+        found |= {digest_of(segment.predicate.params_root, TENSORS), digest_of(segment.predicate.checkpoint, TENSORS)}
         found |= set(segment.digests(TENSORS))
     for model in claims.by(run.author).mentioning(Model, HEAD, run.digest(HEAD)):
-        for state in model.said.recorded:
-            is_inside = any(segment.said.first_step <= state.step < segment.said.last_step for segment in segments)
+        for state in model.predicate.recorded:
+            is_inside = any(
+                segment.predicate.first_step <= state.step < segment.predicate.last_step for segment in segments
+            )
             if is_inside and digest_of(state.run, HEAD) == run.digest(HEAD):
                 found.add(digest_of(state.params_root, TENSORS))
     return {root for root in found if root is not None}

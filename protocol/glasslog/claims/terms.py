@@ -113,12 +113,12 @@ def list_terms(claims: Claims, lineage: Lineage) -> Mapping[bytes, Terms]:
             continue
         licences: dict[str, Claim[Predicate]] = {}
         for claim in sorted(works, key=lambda claim: claim.author != node.author):
-            if claim.said.license is not None:
-                licences.setdefault(claim.said.license, claim)
+            if claim.predicate.license is not None:
+                licences.setdefault(claim.predicate.license, claim)
         found[digest] = Terms(
             node.author,
-            datasets[0].said.records if datasets else None,
-            datasets[0].said.source_category if datasets else (),
+            datasets[0].predicate.records if datasets else None,
+            datasets[0].predicate.source_category if datasets else (),
             {licence: claim.author for licence, claim in licences.items()},
             {licence: claim.index for licence, claim in licences.items()},
             tuple(_read_grant(claim, _find_use(lineage, digest, claim.author)) for claim in rights),
@@ -127,7 +127,7 @@ def list_terms(claims: Claims, lineage: Lineage) -> Mapping[bytes, Terms]:
 
 
 def _read_grant(claim: Claim[Rights], used: str) -> Grant:
-    by, to = claim.said.assigner, claim.said.assignee
+    by, to = claim.predicate.assigner, claim.predicate.assignee
     return Grant(claim.index, claim.author, _call(by, claim.author), None if to is None else _call(to), used)
 
 

@@ -198,23 +198,23 @@ def charge(claims: Claims, judged: Judged) -> Judged:
     if claim is None:
         return judged
     model = _name_model(claims.by(claim.author), claim)
-    subject = f"{claim.said.NAME} “{cut(claim.subjects[0].called)}”" if model is None else f"model “{cut(model)}”"
+    subject = f"{claim.predicate.NAME} “{cut(claim.subjects[0].called)}”" if model is None else f"model “{cut(model)}”"
     return replace(judged, author=claim.author, model=model, subject=subject)
 
 
 def _name_model(own: Claims, claim: Claim[Predicate]) -> str | None:
     """Return the author's name for the model that an attestation is about, or that its run produced."""
-    if isinstance(claim.said, Model):
-        return claim.said.name
-    if isinstance(claim.said, TrainingRun | TrainingSegment):
-        head = claim.digest(HEAD) if isinstance(claim.said, TrainingRun) else digest_of(claim.said.run, HEAD)
+    if isinstance(claim.predicate, Model):
+        return claim.predicate.name
+    if isinstance(claim.predicate, TrainingRun | TrainingSegment):
+        head = claim.digest(HEAD) if isinstance(claim.predicate, TrainingRun) else digest_of(claim.predicate.run, HEAD)
         last = [segment for run in own.of(TrainingRun, HEAD, head)[:1] for segment in list_segments(own, run)[-1:]]
         models = [model for segment in last for model in own.of(Model, TENSORS, segment.digest(TENSORS))]
-        models += [m for m in own.mentioning(Model, HEAD, head) if any(state.step for state in m.said.recorded)]
-        return models[0].said.name if models else None
+        models += [m for m in own.mentioning(Model, HEAD, head) if any(state.step for state in m.predicate.recorded)]
+        return models[0].predicate.name if models else None
     root = claim.digest(TENSORS)
     if models := own.of(Model, TENSORS, root):
-        return models[0].said.name
+        return models[0].predicate.name
     return next((subject.called for subject in claim.subjects if root and subject.digest.get(TENSORS) == root), None)
 
 

@@ -123,7 +123,7 @@ class Gate:
         return faults
 
     def _are_alike(self, items: Sequence[bytes]) -> bool:
-        """Return whether all items equal a cached template except for digests and numbers: the fast path for batches."""
+        """Return whether all items equal a cached template except for digests and numbers (the batch fast path)."""
         template = self._find(items[0]) if len(items) > 1 else None
         return template is not None and template.is_of_all(items)
 

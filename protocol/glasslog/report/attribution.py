@@ -35,10 +35,11 @@ def show_claims(lineage: Lineage, report: Report) -> ShownClaims | None:
 
 
 def _show(claimant: Claimant, date: DateOf) -> ShownClaim:
-    origins = [say("model.origin.run", name=cut(run.said.name)) for run in claimant.runs]
+    origins = [say("model.origin.run", name=cut(run.predicate.name)) for run in claimant.runs]
     origins += [describe_base(relation, base) for relation, base in claimant.bases]
     withdrawals = [
-        say("model.claims.withdrawn", since=claim.said.since, reason=claim.said.reason) + show_places([claim.index])
+        say("model.claims.withdrawn", since=claim.predicate.since, reason=claim.predicate.reason)
+        + show_places([claim.index])
         for claim in claimant.withdrawals
     ]
     first, unstated = claimant.first, say("model.claims.unstated")

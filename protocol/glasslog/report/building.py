@@ -64,12 +64,12 @@ KEY_VALIDITY = (
     "A signature proves that a key was used, not who controlled it.",
 )
 _CLOCKS = (
-    Clock("date of an attestation", f"the time of its height, proposed by one validator, the leader. Within {DATE_WITHIN_SECONDS} s: a quorum "
-"of validators had attested that they reject heights whose time is far from their clocks, and any quorum "
-"that voted for this height shares an honest validator with them (specs/times.md, O4 and O5). Claimed by "
-"the leader: the leader may have backdated the height"),
-    Clock("no later than", "the validators' own clocks: by then an honest validator had signed a checkpoint that includes the "
-f"attestation; or the date plus {DATE_WITHIN_SECONDS} s, if that bound applies and is earlier"),
+    Clock("date of an attestation", "the time of its height, proposed by one validator, the leader."
+          f" Within {DATE_WITHIN_SECONDS} s: a quorum of validators had attested that they reject heights whose time is"
+          " far from their clocks, and any quorum that voted for this height shares an honest validator with them"
+          " (specs/times.md, O4 and O5). Claimed by the leader: the leader may have backdated the height"),
+    Clock("no later than", "the validators' own clocks: by then an honest validator had signed a checkpoint with the"
+          f" attestation; or the date plus {DATE_WITHIN_SECONDS} s, if that bound applies and is earlier"),
     Clock("finalized", "each validator's own clock, under its own signature"),
     Clock("dates inside attestations", "self-reported by the author"),
     Clock("examination finished", "the examiner's own clock, unverified"),
@@ -266,7 +266,7 @@ def _list_keys(claims: Claims, bft: Bft) -> tuple[ReliedKey, ...]:
     """Return the keys that the audit relied on: the trust policy's, then the authors' from the log (G5)."""
     notices: dict[bytes, list[Notice]] = {}
     for claim in claims.every(CompromiseNotice):
-        about = digest_of(claim.said.key, "sha256")
+        about = digest_of(claim.predicate.key, "sha256")
         if about is not None and len(notices.setdefault(about, [])) < KEY_NOTICES_MAX:
             notices[about].append(_notice(claim))
     rows: list[tuple[str, str, str, bytes, str]] = []
@@ -303,4 +303,4 @@ def _author_keys(tenures: Tenures) -> list[tuple[str, str, str, bytes, str]]:
 
 
 def _notice(claim: Claim[CompromiseNotice]) -> Notice:
-    return Notice(claim.index, claim.author, claim.said.since, claim.said.cause)
+    return Notice(claim.index, claim.author, claim.predicate.since, claim.predicate.cause)

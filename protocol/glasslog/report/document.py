@@ -233,7 +233,7 @@ class Stated:
 
 @dataclass(frozen=True, slots=True)
 class Standing:
-    """The facts that the log proves: ``general`` for all attestations, ``stated`` for those about the requested model."""
+    """The facts that the log proves: ``general`` for all attestations, ``stated`` for the requested model's."""
 
     general: str
     stated: tuple[Stated, ...]

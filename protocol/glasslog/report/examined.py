@@ -31,6 +31,6 @@ def _show_group(found: Sequence[Examination], date: DateOf) -> Examined:
 def _show_test(test: Examination, date: DateOf) -> ShownTest:
     dated = date(test.index, test.time)
     return ShownTest(
-        test.index, dated.moment, dated.basis, test.test, test.outcome, test.grade, test.stated_grade, test.brief, test.facts,
-        test.says, test.does_not_show,
+        test.index, dated.moment, dated.basis, test.test, test.outcome, test.grade, test.stated_grade, test.brief,
+        test.facts, test.says, test.does_not_show,
     )  # fmt: skip

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
+from glasslog.detection.telling import cut
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.evaluation import Evaluation
 from glasslog.predicates.examining import Finding
@@ -21,8 +22,7 @@ SAID_MAX = 1_000  # characters; the log has all
 
 def say_claim(said: Predicate) -> str:
     """Summarise a predicate in a sentence or two; empty if its type name says enough."""
-    text = " ".join(part for part in _parts(said) if part)
-    return text if len(text) <= SAID_MAX else text[: SAID_MAX - 1] + "…"
+    return cut(" ".join(filter(None, _parts(said))), SAID_MAX)
 
 
 def _parts(predicate: Predicate) -> tuple[str, ...]:  # noqa: PLR0911 - one for each predicate

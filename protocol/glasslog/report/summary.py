@@ -44,15 +44,15 @@ def list_stated(
 
 
 def _stated(judgement: Judgement, claim: Claim[Predicate], told: str | None) -> Stated:
-    what, report, at = claim.said.NAME, judgement.report, claim.index
+    what, report, at = claim.predicate.NAME, judgement.report, claim.index
     date, sentence = report.date(at, claim.time), None
     by = report.no_later_than(at, date)
     if judgement.ledger is Verdict.INTACT and at < report.published:
         named = say("what.predicate", predicate=what, index=at)
         sentence = standing_sentence(report, leaf=at, time=claim.time, author=claim.author, said=named)
-    content = say_claim(claim.said) if told is None else told
+    content = say_claim(claim.predicate) if told is None else told
     for withdrawal in judgement.claims.withdrawing(claim)[:1] if told is None else ():
-        since, reason = withdrawal.said.since, withdrawal.said.reason
+        since, reason = withdrawal.predicate.since, withdrawal.predicate.reason
         content = say("model.withdrawn", author=claim.author, since=since, reason=reason, told=content or what)
     return Stated(
         at, claim.author, what, content if sentence else "", date.moment, date.basis,

@@ -21,7 +21,7 @@ from glasslog.sealing.bars import Bar, BarState, Logged, list_bars
 
 
 def _bar_of(claims: Claims, evaluation: Claim[Evaluation]) -> Claim[EvaluationBar] | None:
-    return find_cited(claims, evaluation, EvaluationBar, evaluation.said.bar)
+    return find_cited(claims, evaluation, EvaluationBar, evaluation.predicate.bar)
 
 
 def _list_results(case: Case) -> Iterator[Claim[Evaluation]]:
@@ -62,13 +62,13 @@ def _is_missed(evaluation: Evaluation) -> bool:
 def bar_after_result(case: Case) -> Iterator[Judged]:
     """Compare the log indices of threshold and result, and the measurement date with the threshold's date."""
     for evaluation in _list_results(case):
-        if evaluation.said.bar is None:
+        if evaluation.predicate.bar is None:
             continue
         bar = _bar_of(case.claims, evaluation)
         if bar is None:
             yield unable("the result's threshold is not in the log", evaluation.index)
             continue
-        measured, at = evaluation.said.measured, (evaluation.index, bar.index)
+        measured, at = evaluation.predicate.measured, (evaluation.index, bar.index)
         if bar.index > evaluation.index:
             yield failed(f"the threshold was logged at index {bar.index}, after its result at {evaluation.index}", *at)
         elif measured is not None and measured[:10] < bar.day and not _was_sealed(case, bar):
@@ -90,24 +90,27 @@ def _was_sealed(case: Case, bar: Claim[EvaluationBar]) -> bool:
     does_not_show="Why.",
 )
 def bar_changed(case: Case) -> Iterator[Judged]:
-    """Compare each result with its threshold field by field, and an author's thresholds for one test with each other."""
+    """Compare each result with its threshold, and an author's thresholds for one test with each other."""
     claims = case.claims
     for evaluation in _list_results(case):
         bar = _bar_of(claims, evaluation)
-        if bar is None or bar.said.sealed is not None:
+        if bar is None or bar.predicate.sealed is not None:
             continue
-        other = next(_differing(evaluation.said, bar.said), None)
+        other = next(_differing(evaluation.predicate, bar.predicate), None)
         at = (evaluation.index, bar.index)
         yield passed(*at) if other is None else failed(f"the result's {other} differs from the pre-registered one", *at)
     first: dict[tuple[object, ...], Claim[EvaluationBar]] = {}
     for bar in case.ever(EvaluationBar):
-        if bar.said.sealed is not None or bar.digest(TENSORS) is None:
+        if bar.predicate.sealed is not None or bar.digest(TENSORS) is None:
             continue
-        key = (bar.author, bar.digest(TENSORS), bar.said.metric, digest_of(bar.said.dataset, RECORDS))
+        key = (bar.author, bar.digest(TENSORS), bar.predicate.metric, digest_of(bar.predicate.dataset, RECORDS))
         before = first.setdefault(key, bar)
-        if (before.said.comparator, before.said.threshold) != (bar.said.comparator, bar.said.threshold):
+        if (before.predicate.comparator, before.predicate.threshold) != (
+            bar.predicate.comparator,
+            bar.predicate.threshold,
+        ):
             yield failed(
-                f"the threshold for {bar.said.metric} was registered again with a different value",
+                f"the threshold for {bar.predicate.metric} was registered again with a different value",
                 before.index,
                 bar.index,
             )
@@ -155,10 +158,10 @@ def seal_mismatch(case: Case) -> Iterator[Judged]:
             yield passed(bar.leaf, sealed_at)
     opened = {bar.opened_at for bar in bars}
     for claim in case.ever(EvaluationBar):
-        if any(digest_of(evidence, SEALED) for evidence in claim.said.evidence):
+        if any(digest_of(evidence, SEALED) for evidence in claim.predicate.evidence):
             first = claim.index in opened or any(
                 bar.author == claim.author and bar.opened_at is not None and bar.opened_at < claim.index
-                and any(digest_of(evidence, SEALED) == bar.commitment for evidence in claim.said.evidence)
+                and any(digest_of(evidence, SEALED) == bar.commitment for evidence in claim.predicate.evidence)
                 for bar in bars
             )  # fmt: skip
             fact = "the revealed threshold matches no earlier commitment by its author"
@@ -188,7 +191,7 @@ def contamination(case: Case) -> Iterator[Judged]:
         else:
             yield from _check_training(evaluation, evaluation, claims.by(evaluation.author))
     for release in case.every(Release):
-        for reference in release.said.evaluations:
+        for reference in release.predicate.evaluations:
             cited = find_cited(claims, release, Evaluation, reference)
             if cited is not None and cited.author != release.author:
                 yield from _check_training(release, cited, claims.by(release.author))
@@ -199,7 +202,7 @@ def _check_candidate(evaluation: Claim[Evaluation], model: Candidate[Model]) -> 
 
 
 def _check_training(charged: Claim[Predicate], evaluation: Claim[Evaluation], own: Claims) -> Iterator[Judged]:
-    root, model = digest_of(evaluation.said.dataset, RECORDS), evaluation.digest(TENSORS)
+    root, model = digest_of(evaluation.predicate.dataset, RECORDS), evaluation.digest(TENSORS)
     if root is None or model is None:
         return
     lineage, at = follow(own, model, every_candidate=True), tuple(dict.fromkeys((charged.index, evaluation.index)))
@@ -234,13 +237,13 @@ def file_drawer(case: Case) -> Iterator[Judged]:
     claims = case.claims
     today = day_of(claims.now)
     for bar in case.ever(EvaluationBar):
-        if bar.said.due is None or bar.said.sealed is not None:
+        if bar.predicate.due is None or bar.predicate.sealed is not None:
             continue
         answers = [result.index for result in claims.by(bar.author).mentioning(Evaluation, STATEMENT, bar.id)]
-        if answers or bar.said.due >= today:
+        if answers or bar.predicate.due >= today:
             yield passed(bar.index, *answers[:1])
         else:
-            yield unable(f"a result for {bar.said.metric} was due on {bar.said.due}", bar.index)
+            yield unable(f"a result for {bar.predicate.metric} was due on {bar.predicate.due}", bar.index)
     for sealed in _sealed_bars(case):
         if sealed.state is BarState.OVERDUE:
             yield unable(
@@ -271,16 +274,16 @@ def released_below_bar(case: Case) -> Iterator[Judged]:
     """
     claims = case.claims
     for release in case.ever(Release):
-        for reference in release.said.evaluations:
+        for reference in release.predicate.evaluations:
             found = find_cited(claims.logged, release, Evaluation, reference)
-            if found is None or not (_is_missed(found.said) and _bar_of(claims, found)):
+            if found is None or not (_is_missed(found.predicate) and _bar_of(claims, found)):
                 if not claims.counts(release):
                     continue
                 found = find_cited(claims, release, Evaluation, reference)
             if found is None:
                 yield unable("a result that the release cites was withdrawn or is not in the log", release.index)
                 continue
-            result, at = found.said, (release.index, found.index)
+            result, at = found.predicate, (release.index, found.index)
             if _is_missed(result):
                 word = "is reported as passed but misses its threshold" if result.passed else "did not pass"
                 yield failed(f"{result.metric} of {result.value} {word}", *at)
@@ -301,10 +304,10 @@ def released_below_bar(case: Case) -> Iterator[Judged]:
 def release_unevaluated(case: Case) -> Iterator[Judged]:
     """Check that the cited evaluations are of exactly the released weights."""
     for release in case.every(Release):
-        named = [find_cited(case.claims, release, Predicate, reference) for reference in release.said.evaluations]
+        named = [find_cited(case.claims, release, Predicate, reference) for reference in release.predicate.evaluations]
         root = release.digest(TENSORS)
         found = [claim for claim in named if claim is not None]
-        if not release.said.evaluations:
+        if not release.predicate.evaluations:
             yield unable("the release names no evaluation", release.index)
         elif len(found) < len(named) or root is None:
             yield unable(

@@ -36,7 +36,9 @@ def dangling_reference(case: Case) -> Iterator[Judged]:
     """Look up every reference. Only the referring author can supply a missing attestation afterwards (Q6)."""
     claims, is_sound = case.claims, False
     for claim in case.all():
-        lost = [mention for mention in list_mentions(claim.said) if mention.names and _is_lost(claims, claim, mention)]
+        lost = [
+            mention for mention in list_mentions(claim.predicate) if mention.names and _is_lost(claims, claim, mention)
+        ]
         for mention in lost:
             if any(index > claim.index for index in claims.shelf.about((mention.algorithm, mention.digest))):
                 why = "which had no attestation when this one was logged"
@@ -47,7 +49,7 @@ def dangling_reference(case: Case) -> Iterator[Judged]:
             else:
                 why = "which is no attestation of a known type; other types were not searched"
             yield unable(f"{mention.member} names {mention.digest.hex()[:16]}, {why}", claim.index)
-        is_sound = is_sound or not (lost or isinstance(claim.said, ValidatorRules | SearchIndex))
+        is_sound = is_sound or not (lost or isinstance(claim.predicate, ValidatorRules | SearchIndex))
     if is_sound:
         yield passed()
 
@@ -58,7 +60,7 @@ def _is_lost(claims: Claims, claim: Claim[Predicate], mention: Mention) -> bool:
         return not shelf.named(digest) and shelf.is_foreign(digest) is not True
     if algorithm == HEAD and digest in claim.digests(HEAD):
         return False
-    if isinstance(claim.said, TrainingSegment) and digest == digest_of(claim.said.checkpoint, TENSORS):
+    if isinstance(claim.predicate, TrainingSegment) and digest == digest_of(claim.predicate.checkpoint, TENSORS):
         return False
     if any(index < claim.index for index in shelf.about((algorithm, digest))[:1]):
         return False
@@ -84,13 +86,16 @@ def orphan_weights(case: Case) -> Iterator[Judged]:
         if root is None:
             yield unable("the release states no content root", release.index)
             continue
-        model = resolve(claims, release, Model, release.said.model)
+        model = resolve(claims, release, Model, release.predicate.model)
         views = {
             view.author: view
             for view in (claims.by(release.author), *(candidate.view for candidate in model.candidates))
         }
         bases = [
-            claim.index for view in views.values() for claim in view.of(Model, TENSORS, root) if claim.said.base_model
+            claim.index
+            for view in views.values()
+            for claim in view.of(Model, TENSORS, root)
+            if claim.predicate.base_model
         ]
         makers = [run for view in views.values() for run, _ in list_makers(view, root)]
         runs = [run.candidates[0].attestations[0].index for run in makers]
@@ -105,7 +110,7 @@ def orphan_weights(case: Case) -> Iterator[Judged]:
     cites="predicate finding; specs/findings.md Z8",
     shows="A finding of the grade evidence links two models or two datasets, and the suspect's author declares no"
     " relation.",
-    does_not_show="Which came first, whether the use was licensed, or that the test is right: the finding gives its error rate.",
+    does_not_show="Which came first, whether the use was licensed, or that the test is right.",
 )
 def undeclared_derivation(case: Case) -> Iterator[Judged]:
     """Check that the lineages of each linked pair meet.
@@ -113,12 +118,12 @@ def undeclared_derivation(case: Case) -> Iterator[Judged]:
     A graded finding counts only with the grade *evidence*. An ungraded finding counts only against its own author.
     """
     for finding in case.checks(Finding):
-        suspect = digest_of(finding.said.suspect, TENSORS) or finding.digest(TENSORS) or b""
-        reference = digest_of(finding.said.reference, TENSORS) or b""
-        rate = finding.said.null_calibration.false_positive_rate
+        suspect = digest_of(finding.predicate.suspect, TENSORS) or finding.digest(TENSORS) or b""
+        reference = digest_of(finding.predicate.reference, TENSORS) or b""
+        rate = finding.predicate.null_calibration.false_positive_rate
         fact = f"{finding.author} links {suspect.hex()[:16]} with {reference.hex()[:16]} (false positive rate {rate})"
         pair = Node(PartKind.MODEL, suspect), Node(PartKind.MODEL, reference)
-        for author, judged in _check_link(case, finding, pair, fact) if finding.said.outcome == "linked" else ():
+        for author, judged in _check_link(case, finding, pair, fact) if finding.predicate.outcome == "linked" else ():
             if author == finding.author or judged.outcome is Outcome.PASS:
                 yield judged
             else:
@@ -126,7 +131,7 @@ def undeclared_derivation(case: Case) -> Iterator[Judged]:
                     out_of_scope(f"{fact}, in a finding without a grade", *judged.indices), charged=judged.charged
                 )
     for graded in case.checks(GradedFinding):
-        examined = examine(case.claims.everyone.logged, graded) if graded.said.outcome == "linked" else None
+        examined = examine(case.claims.everyone.logged, graded) if graded.predicate.outcome == "linked" else None
         if examined is not None and examined.grade == "evidence":
             yield from (
                 judged
@@ -137,7 +142,7 @@ def undeclared_derivation(case: Case) -> Iterator[Judged]:
 def _check_link(
     case: Case, finding: Claim[Predicate], pair: tuple[Node, Node], fact: str
 ) -> Iterator[tuple[str, Judged]]:
-    """Yield, for each author of the suspect, whether its lineage shares a node of the same kind with the reference's."""
+    """Yield, for each author of the suspect, whether its lineage shares a same-kind node with the reference's."""
     (suspect, reference), kind = pair, pair[0].kind
     predicate: type[Model | Dataset] = Model if kind is PartKind.MODEL else Dataset
     everyone = case.claims.everyone
@@ -176,7 +181,7 @@ def _list_above(own: Claims, node: Node) -> set[bytes]:
 def overstated_finding(case: Case) -> Iterator[Judged]:
     """Recompute each graded finding from its own numbers."""
     for finding in case.checks(GradedFinding):
-        faults = work_out(finding.said).faults
+        faults = work_out(finding.predicate).faults
         fact = f"{finding.author} overstates its finding. {' '.join(faults)}".rstrip(".")
         suspects = [*case.checked(Model, finding.digest(TENSORS)), *case.checked(Dataset, finding.digest(RECORDS))]
         at = (finding.index, *(claim.index for claim in suspects if case.scope is not None))

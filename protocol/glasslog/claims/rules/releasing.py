@@ -32,14 +32,14 @@ _TOLERANCE = 20  # FLOP counts are estimates, so a declared sum may be off by 1/
     holds="released weights are the output of each run that the release names, or derived from it",
     cites="specs/custody.md C5, predicates release and training-segment",
     shows="The run did not produce these weights, and neither its author nor the release's attests a derivation.",
-    does_not_show="Where they come from. Converting the dtype changes the content root, so a conversion must be attested.",
+    does_not_show="Where they come from. A dtype conversion changes the content root, so it must be attested.",
 )
 def output_mismatch(case: Case) -> Iterator[Judged]:
     """Look for a derivation of the released tensors from a recorded state of each run (Q15)."""
     claims = case.claims
     for release in case.every(Release):
         root = release.digest(TENSORS)
-        for named in release.said.runs:
+        for named in release.predicate.runs:
             run = resolve(claims, release, TrainingRun, named)
             if not run.candidates or root is None:
                 missing = "the release's content root is" if root is None else "the release's run was withdrawn or is"
@@ -80,11 +80,11 @@ def count_flop(claims: Claims, lineage: Lineage) -> tuple[int, list[str]]:
         if head not in limits:
             continue
         segments = list_segments(claims.by(None, limits[head]), run)
-        total += sum(int(segment.said.flop) for segment in segments if segment.said.flop is not None)
-        if not segments or lacks_segments(segments) or any(segment.said.flop is None for segment in segments):
-            gaps.append(f"run {run.said.name} does not state the FLOP of every segment")
+        total += sum(int(segment.predicate.flop) for segment in segments if segment.predicate.flop is not None)
+        if not segments or lacks_segments(segments) or any(segment.predicate.flop is None for segment in segments):
+            gaps.append(f"run {run.predicate.name} does not state the FLOP of every segment")
         elif not is_closed(segments):
-            gaps.append(f"run {run.said.name} is not closed")
+            gaps.append(f"run {run.predicate.name} is not closed")
     return total, gaps
 
 
@@ -104,7 +104,7 @@ def compute_mismatch(case: Case) -> Iterator[Judged]:
 
 
 def _check_compute(claims: Claims, summary: Claim[ContentSummary], lineage: Lineage) -> Judged:
-    stated, (total, gaps) = summary.said.compute, count_flop(claims, lineage)
+    stated, (total, gaps) = summary.predicate.compute, count_flop(claims, lineage)
     at = (summary.index, *sorted(run.index for head, run in lineage.runs.items() if lineage.nodes[head].cited))
     declared = 0 if stated is None else int(stated)
     crossed = [word for least, word in THRESHOLDS.items() if declared <= least < total]
@@ -146,7 +146,7 @@ def summary_mismatch(case: Case) -> Iterator[Judged]:
                         found.append(
                             judged if (digest, dataset.author) in cited else out_of_scope(note, *judged.indices)
                         )
-        for source in summary.said.sources:
+        for source in summary.predicate.sources:
             for reference in source.datasets:
                 named = resolve(own, summary, Dataset, reference)
                 found += weigh(named, partial(_compare_listed, summary, source))
@@ -166,18 +166,18 @@ def _compare(
     summary: Claim[ContentSummary], source: Source | None, datasets: Iterable[Claim[Dataset]]
 ) -> Iterator[Judged]:
     """Yield the contradictions between a summary and datasets: those listed under ``source``, or else the lineage's."""
-    declared = summary.said
+    declared = summary.predicate
     for dataset in datasets:
-        name, at = dataset.said.name, (summary.index, dataset.index)
-        left_out = set(dataset.said.source_category) - {listed.category for listed in declared.sources}
+        name, at = dataset.predicate.name, (summary.index, dataset.index)
+        left_out = set(dataset.predicate.source_category) - {listed.category for listed in declared.sources}
         if source is None and left_out:
             yield failed(f"{name} is {', '.join(sorted(left_out))}, a category that the summary omits", *at)
-        if source is not None and source.category not in dataset.said.source_category:
+        if source is not None and source.category not in dataset.predicate.source_category:
             yield failed(f"the summary lists {name} as {source.category}, but the dataset's attestation does not", *at)
-        omitted = set(dataset.said.languages) - set(declared.languages)
+        omitted = set(dataset.predicate.languages) - set(declared.languages)
         if declared.languages and omitted:
             yield failed(f"{name} is in {', '.join(sorted(omitted))}, which the summary omits", *at)
-        last = None if dataset.said.collected is None else dataset.said.collected.end
+        last = None if dataset.predicate.collected is None else dataset.predicate.collected.end
         if last is not None and declared.latest_data is not None and last > declared.latest_data:
             yield failed(
                 f"{name} was collected until {last}, but the summary's latest data is {declared.latest_data}", *at

@@ -36,15 +36,15 @@ _USAGE_TOLERANCE = Decimal("0.01")  # the two parties' clocks cut a period diffe
 def _uses(case: Case) -> Iterator[tuple[Claim[Predicate], type[Model | Dataset], Resource, set[str]]]:
     """Yield each attested use of a model or dataset: the attestation, the source's type and reference, the actions."""
     for run in case.every(TrainingRun):
-        for used in run.said.datasets:
-            yield run, Dataset, used, {"train"} if run.said.parent is None else {"train", "finetune"}
-        if run.said.parent is not None:
-            yield run, Model, run.said.parent, {"finetune", "derive"}
+        for used in run.predicate.datasets:
+            yield run, Dataset, used, {"train"} if run.predicate.parent is None else {"train", "finetune"}
+        if run.predicate.parent is not None:
+            yield run, Model, run.predicate.parent, {"finetune", "derive"}
     for model in case.every(Model):
-        for base in model.said.base_model:
-            yield model, Model, base, _MODEL_ACTIONS.get(model.said.base_model_relation or "", {"derive"})
+        for base in model.predicate.base_model:
+            yield model, Model, base, _MODEL_ACTIONS.get(model.predicate.base_model_relation or "", {"derive"})
     for dataset in case.every(Dataset):
-        for source in dataset.said.derived_from:
+        for source in dataset.predicate.derived_from:
             yield dataset, Dataset, source, {"derive"}
 
 
@@ -58,7 +58,7 @@ def _is_party(organisation: Organisation | None, author: str, operator: Organisa
 
 def _applies(rights: Claim[Rights], use: Claim[Predicate]) -> bool:
     """Return whether the terms apply to this user on the day of the use."""
-    terms, operator = rights.said, use.said.operator if isinstance(use.said, TrainingRun) else None
+    terms, operator = rights.predicate, use.predicate.operator if isinstance(use.predicate, TrainingRun) else None
     if terms.assignee is not None and not _is_party(terms.assignee, use.author, operator):
         return False
     return terms.valid is None or terms.valid.start <= use.day <= (terms.valid.end or use.day)
@@ -87,7 +87,9 @@ def licence_forbids(case: Case) -> Iterator[Judged]:
         yield from weigh(source, used.check_source)
         for rights, prohibition in used.list_prohibitions([rights for rights in terms if not used.own.counts(rights)]):
             is_later = rights.index > use.index
-            if not any(each.view.counts(rights) for each in others) and (not is_later or rights.said.valid is not None):
+            if not any(each.view.counts(rights) for each in others) and (
+                not is_later or rights.predicate.valid is not None
+            ):
                 how = "logged later" if is_later else "that are not cited"
                 fact = f"{rights.author} prohibits {prohibition.action} of {source.digest.hex()[:16]}, in terms {how}"
                 yield out_of_scope(fact, use.index, rights.index)
@@ -108,9 +110,9 @@ class _Use:
         if source.author != self.claim.author:
             yield from self.check_terms(source.view, self.own)
         for work in source.attestations:
-            traits = read_traits(work.said.license)
+            traits = read_traits(work.predicate.license)
             if "derive" in self.actions and traits is not None and Trait.NO_DERIVATIVES in traits:
-                fact = f"{self.digest.hex()[:16]} was modified, but {work.said.license} allows no derivatives"
+                fact = f"{self.digest.hex()[:16]} was modified, but {work.predicate.license} allows no derivatives"
                 yield failed(fact, self.claim.index, work.index)
 
     def check_terms(self, view: Claims, *lifting: Claims) -> Iterator[Judged]:
@@ -124,25 +126,28 @@ class _Use:
             if not view.counts(rights):
                 continue
             if rights.index > self.claim.index:
-                if rights.said.valid is not None:
+                if rights.predicate.valid is not None:
                     yield unable(f"{what} was prohibited by terms logged later", *at)
             elif prohibition.constraints:
                 yield unable(f"{what} is prohibited under conditions that the log cannot check", *at)
             else:
-                yield failed(f"{what} is prohibited by {rights.said.assigner.name}", *at)
+                yield failed(f"{what} is prohibited by {rights.predicate.assigner.name}", *at)
         yield from [passed(self.claim.index, rights.index) for rights in filter(view.counts, terms)][-1:]
 
     def list_prohibitions(self, terms: Sequence[Claim[Rights]]) -> Iterator[tuple[Claim[Rights], Rule]]:
         """Yield the prohibitions of this use that no contract among the terms lifts."""
         allowed = {
-            (rights.said.assigner.name, permission.action)
+            (rights.predicate.assigner.name, permission.action)
             for rights in terms
-            if rights.said.kind == "agreement" and rights.said.assignee is not None
-            for permission in rights.said.permissions
+            if rights.predicate.kind == "agreement" and rights.predicate.assignee is not None
+            for permission in rights.predicate.permissions
         }
         for rights in terms:
-            for prohibition in rights.said.prohibitions:
-                is_lifted = rights.said.kind == "policy" and (rights.said.assigner.name, prohibition.action) in allowed
+            for prohibition in rights.predicate.prohibitions:
+                is_lifted = (
+                    rights.predicate.kind == "policy"
+                    and (rights.predicate.assigner.name, prohibition.action) in allowed
+                )
                 if prohibition.action in self.actions and not is_lifted:
                     yield rights, prohibition
 
@@ -159,16 +164,16 @@ def licence_widened(case: Case) -> Iterator[Judged]:
     """Compare the licence conditions of each derived model, dataset and release with those of its sources."""
     claims = case.claims
     for model in case.every(Model):
-        for base in model.said.base_model:
+        for base in model.predicate.base_model:
             yield from weigh(resolve(claims, model, Model, base), partial(_compare_licences, model))
             yield from _note_pinned(claims, model, base)
     for run in case.every(TrainingRun):
-        yield from _note_pinned(claims, run, run.said.parent)
+        yield from _note_pinned(claims, run, run.predicate.parent)
     for dataset in case.every(Dataset):
-        for source in dataset.said.derived_from:
+        for source in dataset.predicate.derived_from:
             yield from weigh(resolve(claims, dataset, Dataset, source), partial(_compare_licences, dataset))
     for release in case.every(Release):
-        released = resolve(claims, release, Model, release.said.model)
+        released = resolve(claims, release, Model, release.predicate.model)
         if released.digest != release.digest(TENSORS):
             released = resolve(claims, release, Model, next((s for s in release.subjects if TENSORS in s.digest), None))
         yield from weigh(released, partial(_compare_licences, release))
@@ -183,21 +188,22 @@ def _note_pinned(claims: Claims, by: Claim[Predicate], base: Resource | None) ->
 def _compare_licences(
     derived: Claim[Model | Dataset | Release], source: Candidate[Model | Dataset]
 ) -> Iterator[Judged]:
-    licence = derived.said.license
+    licence = derived.predicate.license
     for origin in source.attestations:
-        if origin.said.license is None or licence is None:
+        if origin.predicate.license is None or licence is None:
             continue  # reported by licence-unknown
-        before, after = read_traits(origin.said.license), read_traits(licence)
+        before, after = read_traits(origin.predicate.license), read_traits(licence)
         at = (derived.index, origin.index)
-        if origin.said.license == licence:
+        if origin.predicate.license == licence:
             yield passed(*at)
         elif before is None or after is None:
-            unknown = origin.said.license if before is None else licence
+            unknown = origin.predicate.license if before is None else licence
             yield unable(f"the conditions of {unknown} are not known to glasslog", *at)
         elif lost := {trait for trait in before - after if trait.carries_on}:
             words = ", ".join(sorted(trait.value for trait in lost))
             yield failed(
-                f"the source is under {origin.said.license}, but this is under {licence}, which drops: {words}", *at
+                f"the source is under {origin.predicate.license}, but this is under {licence}, which drops: {words}",
+                *at,
             )
         else:
             yield passed(*at)
@@ -214,13 +220,15 @@ def _compare_licences(
 def licence_unknown(case: Case) -> Iterator[Judged]:
     """Check that every model and dataset attestation has a licence or cites terms."""
     for model in case.every(Model):
-        if model.said.license:
+        if model.predicate.license:
             yield passed(model.index)
         elif not is_first_state(case.claims, model):
-            yield unable(f"{model.said.name} declares no licence", model.index)
+            yield unable(f"{model.predicate.name} declares no licence", model.index)
     for dataset in case.every(Dataset):
-        stated = dataset.said.license or dataset.said.rights
-        yield passed(dataset.index) if stated else unable(f"{dataset.said.name} declares no licence", dataset.index)
+        stated = dataset.predicate.license or dataset.predicate.rights
+        yield (
+            passed(dataset.index) if stated else unable(f"{dataset.predicate.name} declares no licence", dataset.index)
+        )
 
 
 @rule(
@@ -236,27 +244,27 @@ def terms_breached(case: Case) -> Iterator[Judged]:
     claims = case.claims
     accounts: dict[tuple[int, str, str], list[tuple[str, Decimal, Claim[ApiUsage]]]] = {}
     for usage in case.every(ApiUsage):
-        rights = find_cited(claims, usage, Rights, usage.said.agreement)
+        rights = find_cited(claims, usage, Rights, usage.predicate.agreement)
         if rights is None:
             yield unable("the contract that the usage report cites is not in the log", usage.index)
             continue
         parties = usage.author == rights.author or any(
-            _is_party(each, usage.author) for each in (rights.said.assigner, rights.said.assignee)
+            _is_party(each, usage.author) for each in (rights.predicate.assigner, rights.predicate.assignee)
         )
         if not parties:
             yield unable(f"{usage.author} is not a named party to the contract", usage.index, rights.index)
             continue
         yield from _check_account(usage, rights)
-        days = f"{usage.said.period.start}/{usage.said.period.end}"
-        for volume in usage.said.volumes:
+        days = f"{usage.predicate.period.start}/{usage.predicate.period.end}"
+        for volume in usage.predicate.volumes:
             key = (rights.index, days, volume.unit)
-            accounts.setdefault(key, []).append((usage.said.side, Decimal(volume.amount), usage))
+            accounts.setdefault(key, []).append((usage.predicate.side, Decimal(volume.amount), usage))
     for (_, days, unit), given in accounts.items():
         yield from _compare_accounts(days, unit, given)
 
 
 def _check_account(usage: Claim[ApiUsage], rights: Claim[Rights]) -> Iterator[Judged]:
-    reported, valid, at = usage.said, rights.said.valid, (usage.index, rights.index)
+    reported, valid, at = usage.predicate, rights.predicate.valid, (usage.index, rights.index)
     end = reported.period.end or reported.period.start
     if valid is not None and (reported.period.start < valid.start or (valid.end is not None and end > valid.end)):
         yield failed(
@@ -264,7 +272,7 @@ def _check_account(usage: Claim[ApiUsage], rights: Claim[Rights]) -> Iterator[Ju
             f"{valid.end or 'no end date'}",
             *at,
         )
-    bounds = {bound for each in rights.said.permissions for bound in each.constraints}
+    bounds = {bound for each in rights.predicate.permissions for bound in each.constraints}
     volumes = {volume.unit: Decimal(volume.amount) for volume in reported.volumes}
     for bound in sorted(bounds, key=lambda each: (each.left, each.operator, each.right)):
         amount = volumes.get(bound.left)
@@ -299,10 +307,12 @@ def reservation_ignored(case: Case) -> Iterator[Judged]:
     claims = case.claims
     reserved: dict[str | None, list[Claim[Rights]]] = {}
     for rights in claims.everyone.every(Rights) if any(case.every(TrainingRun)) else ():
-        for target in rights.said.target if any(each.action == "mine" for each in rights.said.prohibitions) else ():
+        for target in (
+            rights.predicate.target if any(each.action == "mine" for each in rights.predicate.prohibitions) else ()
+        ):
             reserved.setdefault(target.uri, []).append(rights)
     for run in case.every(TrainingRun):
-        for reference in run.said.datasets:
+        for reference in run.predicate.datasets:
             yield from weigh(resolve(claims, run, Dataset, reference), partial(_check_reservation, run, reserved))
 
 
@@ -310,20 +320,20 @@ def _check_reservation(
     run: Claim[TrainingRun], reserved: Mapping[str | None, list[Claim[Rights]]], source: Candidate[Dataset]
 ) -> Iterator[Judged]:
     dataset = source.attestations[0]
-    if "crawled" not in dataset.said.source_category:
+    if "crawled" not in dataset.predicate.source_category:
         return
-    state, at = dataset.said.reservation, (run.index, dataset.index)
+    state, at = dataset.predicate.reservation, (run.index, dataset.index)
     if state is None or state.reserved == "not-checked":
         why = (
             "does not say whether rights reservations were checked"
             if state is None
             else "was not checked for rights reservations"
         )
-        yield unable(f"dataset {dataset.said.name} {why}", *at)
+        yield unable(f"dataset {dataset.predicate.name} {why}", *at)
         return
-    uris = [each.uri for each in dataset.said.sources if each.uri is not None and state.reserved == "none-found"]
+    uris = [each.uri for each in dataset.predicate.sources if each.uri is not None and state.reserved == "none-found"]
     for rights in (rights for uri in uris for rights in reserved.get(uri, ()) if rights.index < run.index):
-        fact = f"{rights.said.assigner.name} had prohibited mining one of the dataset's sources"
+        fact = f"{rights.predicate.assigner.name} had prohibited mining one of the dataset's sources"
         if rights.author in (run.author, dataset.author):
             yield failed(fact, *at, rights.index)
             return

@@ -100,19 +100,19 @@ def signed_after_compromise(case: Case) -> Iterator[Judged]:
         return
     doubters: dict[bytes | None, set[str]] = defaultdict(set)
     for notice in case.claims.every(CompromiseNotice):
-        doubters[digest_of(notice.said.key, "sha256")].add(notice.author)
+        doubters[digest_of(notice.predicate.key, "sha256")].add(notice.author)
     least = len(membership.validators) - membership.quorum + 1
     for notice in case.claims.every(CompromiseNotice):
-        key = digest_of(notice.said.key, "sha256")
+        key = digest_of(notice.predicate.key, "sha256")
         owner = _owner(case.claims.tenures, key)
-        if notice.said.use != "blocks":
+        if notice.predicate.use != "blocks":
             continue
         if owner is None:
             yield unable("the compromise notice is about a key that belongs to no member", notice.index)
             continue
         believed = notice.author == owner or len(doubters[key]) >= least
         for claim in _signed_by(case.claims, owner, key):
-            late = notice.said.covers(claim.number, show_time(claim.time))
+            late = notice.predicate.covers(claim.number, show_time(claim.time))
             fact = f"entry {claim.number} of {owner} was signed after the key compromise that {notice.author} reported"
             late_as = failed if believed else unable
             yield late_as(fact, claim.index, notice.index) if late else passed(claim.index, notice.index)
@@ -121,7 +121,7 @@ def signed_after_compromise(case: Case) -> Iterator[Judged]:
 def _signed_by(claims: Claims, owner: str, fingerprint: bytes | None) -> Iterator[Claim[Predicate]]:
     """Yield an author's attestations, except compromise notices, from the epochs in which it used this key."""
     for claim in claims.all():
-        if claim.author == owner and not isinstance(claim.said, CompromiseNotice):
+        if claim.author == owner and not isinstance(claim.predicate, CompromiseNotice):
             signer = tenure_at(claims.tenures, claim.index).members.author_key(owner)
             if _is_of(signer, fingerprint):
                 yield claim

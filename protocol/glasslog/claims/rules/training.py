@@ -32,9 +32,9 @@ from glasslog.predicates.values import HEAD, ORDER, RECORDS, TENSORS, Resource
 def parent_mismatch(case: Case) -> Iterator[Judged]:
     """Look for a checked derivation of the initial weights from the parent (Q15)."""
     for run in case.every(TrainingRun):
-        if run.said.parent is None:
+        if run.predicate.parent is None:
             continue
-        parent, first = digest_of(run.said.parent, TENSORS), digest_of(run.said.initial_weights, TENSORS)
+        parent, first = digest_of(run.predicate.parent, TENSORS), digest_of(run.predicate.initial_weights, TENSORS)
         if parent is None or first is None:
             missing = "its parent's content root" if parent is None else "its initial weights"
             yield unable(f"the run does not state {missing}", run.index)
@@ -45,7 +45,7 @@ def parent_mismatch(case: Case) -> Iterator[Judged]:
         elif 2 * path.new_parameters > (path.parameters or 0):
             yield unable(f"most initial weights may not come from the parent: {path.describe_new()}", run.index)
         else:
-            note = f"“{run.said.name}” starts from a derivation of its parent: {path.describe_new()}"
+            note = f"“{run.predicate.name}” starts from a derivation of its parent: {path.describe_new()}"
             yield passed(run.index, note=note if path.new_parameters else "")
 
 
@@ -67,7 +67,7 @@ def step_gap(case: Case) -> Iterator[Judged]:
         elif is_closed(segments):
             yield passed(*at)
         else:
-            step = segments[-1].said.last_step if segments else 0
+            step = segments[-1].predicate.last_step if segments else 0
             yield unable(f"the run is not closed after step {step}: more may follow or be missing", *at)
 
 
@@ -76,7 +76,7 @@ def find_break(run: Claim[TrainingRun], segments: Sequence[Claim[TrainingSegment
     number, head, step = 0, run.digest(HEAD), 0
     gaps: list[Judged] = []
     for segment in segments:
-        current, at = segment.said, (run.index, segment.index)
+        current, at = segment.predicate, (run.index, segment.index)
         lost = next((seam for seam in current.seams if seam.kind == "gap"), None)
         if current.number == number:
             return failed(f"the run has two different segments with number {number}", *at)
@@ -90,7 +90,7 @@ def find_break(run: Claim[TrainingRun], segments: Sequence[Claim[TrainingSegment
             )
         elif current.first_step > step + 1:
             return failed(
-                f"segment {current.number} begins at step {current.first_step}, but the previous one ended at step {step}",
+                f"segment {current.number} skips from step {step} to step {current.first_step}",
                 *at,
             )
         elif current.first_step <= step and current.records and not current.seams and current.last_step > step:
@@ -114,25 +114,27 @@ def undeclared_data(case: Case) -> Iterator[Judged]:
     claims = case.claims
     by_order: dict[tuple[str, bytes | None], Claim[Dataset]] | None = None
     for run in case.every(TrainingRun):
-        declared = [resolve(claims, run, Dataset, reference) for reference in run.said.datasets]
+        declared = [resolve(claims, run, Dataset, reference) for reference in run.predicate.datasets]
         datasets = [dataset for found in declared for each in found.candidates for dataset in each.attestations]
         roots = {found.digest for found in declared}
         hidden = [
             root
-            for dependency in run.said.build_definition.resolved_dependencies
+            for dependency in run.predicate.build_definition.resolved_dependencies
             if (root := digest_of(dependency, RECORDS)) is not None and root not in roots
         ]
-        order = digest_of(run.said.data_order, ORDER) or digest_of(run.said.data_order, "sha256")
+        order = digest_of(run.predicate.data_order, ORDER) or digest_of(run.predicate.data_order, "sha256")
         at = (run.index, *(found.candidates[0].attestations[0].index for found in declared if found.binds))
         if hidden:
             yield failed(f"dataset {hidden[0].hex()[:16]} is a dependency of the run but is not declared", *at)
         elif order is None:
             yield unable("the run did not commit to a data order, so its training data cannot be checked", *at)
-        elif any(digest_of(dataset.said.order_root, ORDER) == order for dataset in datasets):
+        elif any(digest_of(dataset.predicate.order_root, ORDER) == order for dataset in datasets):
             yield passed(*at)
         else:
             if by_order is None:
-                by_order = {(own.author, digest_of(own.said.order_root, ORDER)): own for own in claims.every(Dataset)}
+                by_order = {
+                    (own.author, digest_of(own.predicate.order_root, ORDER)): own for own in claims.every(Dataset)
+                }
             other = by_order.get((run.author, order))
             if other is None:
                 yield unable(
@@ -157,14 +159,15 @@ def undeclared_data(case: Case) -> Iterator[Judged]:
 def replay_diverged(case: Case) -> Iterator[Judged]:
     """Check the outcomes of all authors' replays, and attribute them to the replayed run."""
     for replay in case.checks(Replay):
-        worst = [segment.outcome for segment in replay.said.sampled] + [replay.said.outcome]
-        where = [str(segment.diverged_at) for segment in replay.said.sampled if segment.diverged_at is not None]
+        worst = [segment.outcome for segment in replay.predicate.sampled] + [replay.predicate.outcome]
+        where = [str(segment.diverged_at) for segment in replay.predicate.sampled if segment.diverged_at is not None]
         for run in _list_replayed(case, replay):
             at = (replay.index, run.index)
             if "diverged" in worst:
                 place = f" at step {where[0]}" if where else ""
                 judged = failed(
-                    f"the replay by {replay.author} diverged{place} (environment: {replay.said.same_environment})", *at
+                    f"the replay by {replay.author} diverged{place} (environment: {replay.predicate.same_environment})",
+                    *at,
                 )
             elif "unable" in worst:
                 judged = unable(f"{replay.author} could not replay a sampled segment", *at)
@@ -174,7 +177,7 @@ def replay_diverged(case: Case) -> Iterator[Judged]:
 
 
 def _list_replayed(case: Case, replay: Claim[Replay]) -> list[Claim[TrainingRun]]:
-    heads = dict.fromkeys([digest_of(replay.said.run, HEAD), *replay.digests(HEAD)])
+    heads = dict.fromkeys([digest_of(replay.predicate.run, HEAD), *replay.digests(HEAD)])
     return [run for head in heads for run in case.checked(TrainingRun, head)]
 
 
@@ -190,7 +193,7 @@ def beacon_early(case: Case) -> Iterator[Judged]:
     """Find the height whose root is the beacon, and check that it comes after the run's last segment."""
     claims, logged = case.claims, case.claims.logged  # a withdrawn segment was still logged after the beacon
     for replay in case.checks(Replay):
-        size = claims.size_at(digest_of(replay.said.beacon, "sha256"))
+        size = claims.size_at(digest_of(replay.predicate.beacon, "sha256"))
         for run in _list_replayed(case, replay):
             last = max((segment.index for segment in list_segments(logged, run)), default=None)
             if size is None or last is None:
@@ -218,7 +221,7 @@ def beacon_early(case: Case) -> Iterator[Judged]:
 def data_committed_late(case: Case) -> Iterator[Judged]:
     """Compare log indices of run and dataset. A corrected attestation keeps the date of the first commitment."""
     for run in case.every(TrainingRun):
-        for root in filter(None, (digest_of(reference, RECORDS) for reference in run.said.datasets)):
+        for root in filter(None, (digest_of(reference, RECORDS) for reference in run.predicate.datasets)):
             if earlier := case.claims.by(None, run.index).logged.of(Dataset, RECORDS, root):
                 yield passed(run.index, earlier[0].index)
             elif later := case.claims.by(run.author).logged.of(Dataset, RECORDS, root):
@@ -244,8 +247,8 @@ def withdrawn_used(case: Case) -> Iterator[Judged]:
         began = min(
             (each.index for each in versions), default=run.index
         )  # a corrected run began with its first version
-        used: list[tuple[type[Model | Dataset], Resource | None]] = [(Dataset, each) for each in run.said.datasets]
-        for kind, reference in (*used, (Model, run.said.parent)):
+        used: list[tuple[type[Model | Dataset], Resource | None]] = [(Dataset, each) for each in run.predicate.datasets]
+        for kind, reference in (*used, (Model, run.predicate.parent)):
             found = resolve(claims, run, kind, reference)
             has_errors = found.basis is Basis.NONE
             found = resolve(claims.logged, run, kind, reference) if has_errors else found
@@ -262,10 +265,10 @@ def _check_withdrawals(
     groups: tuple[Sequence[Claim[Predicate]], ...] = (used.attestations, view.of(Release, TENSORS, digest))
     for group in groups:
         withdrawals = [
-            next((found for found in view.withdrawing(claim) if has_errors or found.said.reason != "error"), None)
+            next((found for found in view.withdrawing(claim) if has_errors or found.predicate.reason != "error"), None)
             for claim in group
             if claim.index < began
         ]
         if withdrawals and None not in withdrawals and (first := withdrawals[0]) is not None:
-            yield failed(f"{digest.hex()[:16]} had been withdrawn ({first.said.reason})", run.index, first.index)
+            yield failed(f"{digest.hex()[:16]} had been withdrawn ({first.predicate.reason})", run.index, first.index)
             return
