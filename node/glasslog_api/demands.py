@@ -93,9 +93,8 @@ def _check_run(released: Released, entries: Sequence[Entry]) -> str | None:
     runs = released.list_runs(entries)
     if not runs or released.root is None:
         return "the release comes from no recorded training run of its publisher"
-    from glasslog.claims.derivations import derive_start, derives
+    from glasslog.claims.derivations import derive_start, derives, find_runs, list_outputs, list_segments
     from glasslog.claims.rules.training import find_break
-    from glasslog.claims.runs import find_runs, list_outputs, list_segments
     from glasslog_reader.precheck import make_claims
 
     author = released.entry.author

@@ -21,7 +21,7 @@ from glasslog.audit.trusted import TrustedTiles
 from glasslog.block import decode_header_leaf
 from glasslog.bundle.making import read_tenures
 from glasslog.change.tenure import Tenures
-from glasslog.claims.search import SEALED_ENTRY, SIGNED_STATEMENT
+from glasslog.claims.digest_search import SEALED_ENTRY, SIGNED_STATEMENT
 from glasslog.cose import parse_signed_statement
 from glasslog.dating import Date, Followers, Said, Voting, read_said
 from glasslog.entry import (

@@ -8,9 +8,8 @@ from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Protocol, cast
 
 from glasslog.claims import CUSTODY_RULES, Claims, ClaimsReader, Outcome, Question, Severity
-from glasslog.claims.memory_shelf import MemoryShelf
-from glasslog.claims.rule import Case, CustodyRule, Judged
-from glasslog.claims.shelf import Height
+from glasslog.claims.claim_store import Height, MemoryClaimStore
+from glasslog.claims.rule_engine import Case, CustodyRule, RuleInstance
 from glasslog.entry import STATEMENT_START, number_entry, read_prefix
 from glasslog.predicates.training_segment import TrainingSegment
 from glasslog.rules import NEWEST
@@ -82,7 +81,7 @@ def make_claims(entries: Iterable[LoggedLeaf], times: Mapping[int, int]) -> Clai
     ``times`` maps log indices to the times of their heights, in milliseconds since 1970. An entry without one gets
     the time of the next entry that has one, or else of the last.
     """
-    reader, shelf = _LeafReader(), MemoryShelf()
+    reader, shelf = _LeafReader(), MemoryClaimStore()
     for index, leaf in sorted({entry.index: entry.leaf for entry in entries}.items()):
         reader.take_leaf(index, leaf)
     reader.batch.heights += [Height(index + 1, times[index], b"") for index in sorted(times)]
@@ -151,7 +150,7 @@ def _list_added(before: Claims, after: Claims, related: Related, author: str) ->
     return problems
 
 
-def _run_rules(claims: Claims) -> Iterator[tuple[CustodyRule, Judged]]:
+def _run_rules(claims: Claims) -> Iterator[tuple[CustodyRule, RuleInstance]]:
     """Yield each failed or undetermined instance once, the most severe rules first."""
     case = Case(claims.effective(), cast("Report", None))  # only rules about the ledger and signers read the report
     for severity in Severity:
@@ -162,12 +161,12 @@ def _run_rules(claims: Claims) -> Iterator[tuple[CustodyRule, Judged]]:
                         yield rule, judged
 
 
-def _is_decided(rule: CustodyRule, judged: Judged) -> bool:
+def _is_decided(rule: CustodyRule, judged: RuleInstance) -> bool:
     """Return whether a failure is certain whatever other attestations the log has, withdrawals aside."""
     return judged.outcome is Outcome.FAIL and rule.name in _DECIDED_BY_ANY_VIEW
 
 
-def _describe(rule: CustodyRule, judged: Judged, *, is_certain: bool) -> Problem:
+def _describe(rule: CustodyRule, judged: RuleInstance, *, is_certain: bool) -> Problem:
     return Problem(rule.name, judged.fact, rule.severity, judged.outcome is Outcome.FAIL, is_certain, judged.indices)
 
 

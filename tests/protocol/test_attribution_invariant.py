@@ -13,8 +13,7 @@ from hypothesis import strategies as st
 
 from glasslog.claims import Claims, ClaimsReader, Judgement, Outcome, assess
 from glasslog.claims.claim import read_entry
-from glasslog.claims.memory_shelf import MemoryShelf
-from glasslog.claims.shelf import Height, Sealed
+from glasslog.claims.claim_store import Height, MemoryClaimStore, SealedCommitment
 from glasslog.entry import STATEMENT_START, number_entry
 from glasslog.predicates.base import Subject
 from glasslog.predicates.examining import GradedFinding, Replay
@@ -122,7 +121,7 @@ class Reader(ClaimsReader):
     def take(self, author: str, statement: Statement | bytes, time: int, height_root: bytes = b"") -> None:
         index = len(self.batch.heights)
         if isinstance(statement, bytes):
-            self.batch.sealed.append(Sealed(index, author, statement[-32:]))
+            self.batch.sealed.append(SealedCommitment(index, author, statement[-32:]))
         else:
             self._take(index, author, index, number_entry(author, index, encode_statement(statement)))
         self.batch.heights.append(Height(index + 1, time, height_root))
@@ -137,7 +136,7 @@ class Verdict:
 
 def judge(number: int, inserted: Sequence[Intrusion]) -> Verdict:
     story, judgement = tell(number)
-    reader, shelf = Reader(), MemoryShelf()
+    reader, shelf = Reader(), MemoryClaimStore()
     for place, name in enumerate([*story.steps, None]):
         time = judgement.claims.now if name is None else judgement.claims.time_of(story.indices[name])
         for _, author, statement in (intrusion for intrusion in inserted if intrusion[0] == place):

@@ -15,8 +15,8 @@ from glasslog.audit import Report, Stretch, Verdict, audit
 from glasslog.audit.stretch import load_stretch, save_stretch
 from glasslog.block import Block, build_block
 from glasslog.checkpoint import Checkpoint
-from glasslog.claims import Claims, ClaimsVerdict, Outcome, judge_claims
-from glasslog.claims.memory_shelf import MemoryShelf
+from glasslog.claims import Claims, ClaimsVerdict, Outcome, check_claims
+from glasslog.claims.claim_store import MemoryClaimStore
 from glasslog.entry import HeightEnd, decode_leaf, number_entry
 from support.audit_ledger import LAB, OTHER_LAB, START, MemorySource, World, make_dated_world, make_keys, make_statement
 from support.audit_workers import Scouts, verify_once
@@ -155,8 +155,8 @@ def test_a_leader_may_have_dated_back_where_dates_have_no_lower_bound() -> None:
 
 def test_how_validators_vote_is_no_lab_s_claim() -> None:
     """It is counted as none, no rule is about it, and one that is taken back is no reference that leads nowhere."""
-    timed, claims = gone_back(honest()), Claims(MemoryShelf())
-    judgement = judge_claims(claims, audit(timed.source, timed.world.policy, listener=claims))
+    timed, claims = gone_back(honest()), Claims(MemoryClaimStore())
+    judgement = check_claims(claims, audit(timed.source, timed.world.policy, listener=claims))
     assert len(claims) == 2, "the withdrawals"
     doubtful = {one.rule.name for one in judgement.results if one.outcome in (Outcome.FAIL, Outcome.UNABLE)}
     assert doubtful == {"split-view"}, "which takes another copy"

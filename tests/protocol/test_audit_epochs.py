@@ -14,8 +14,8 @@ from glasslog.audit import Relation, Report, Shows, Side, Verdict, audit, audit_
 from glasslog.audit.comparison import compare
 from glasslog.audit.stretch import load_stretch, save_stretch
 from glasslog.change.forms import Change
-from glasslog.claims import Claims, Outcome, judge_claims
-from glasslog.claims.memory_shelf import MemoryShelf
+from glasslog.claims import Claims, Outcome, check_claims
+from glasslog.claims.claim_store import MemoryClaimStore
 from glasslog.codec import encode
 from glasslog.entry import CHANGE_START, ChangeLeaf, encode_leaf
 from glasslog.predicates.base import Subject
@@ -311,9 +311,9 @@ def test_entry_under_a_new_key_is_not_doubted_with_the_stolen_one() -> None:
     grown.change(renew=[LAB])
     grown.add_height([grown.say(LAB, release.statement(about))])
     grown.publish()
-    claims = Claims(MemoryShelf())
+    claims = Claims(MemoryClaimStore())
     report = audit(grown.source(), grown.policy, listener=claims)
-    (found,) = [one for one in judge_claims(claims, report).results if one.rule.name == "signed-after-compromise"]
+    (found,) = [one for one in check_claims(claims, report).results if one.rule.name == "signed-after-compromise"]
     assert (found.counts[Outcome.FAIL], found.counts[Outcome.PASS]) == (1, 0), "the one that the old key signed"
 
 

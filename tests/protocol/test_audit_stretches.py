@@ -12,8 +12,8 @@ from hypothesis import strategies as st
 from glasslog.audit import Report, audit
 from glasslog.audit.listening import Since, Together
 from glasslog.audit.stretch import is_of
-from glasslog.claims import Claims, Search, judge_claims
-from glasslog.claims.memory_shelf import MemoryShelf
+from glasslog.claims import Claims, Search, check_claims
+from glasslog.claims.claim_store import MemoryClaimStore
 from glasslog.entry import number_entry
 from glasslog.predicates.evidence import EVIDENCE_TYPE
 from glasslog.statement import encode_statement, from_json
@@ -175,9 +175,9 @@ def test_listeners_hear_the_same(cuts: list[int]) -> None:
     source = _told().source()
     heard: list[tuple[object, ...]] = []
     for ahead in (None, Scouts(source, cuts)):
-        claims, search, since = Claims(MemoryShelf()), Search([Story().id("corpus"), bytes(32)]), Since(30)
+        claims, search, since = Claims(MemoryClaimStore()), Search([Story().id("corpus"), bytes(32)]), Since(30)
         report = audit(source, _told().policy, listener=Together([claims, search, since]), ahead=ahead)
-        heard.append((judge_claims(claims, report).to_value(), search.hits, search.count, since.to_value()))
+        heard.append((check_claims(claims, report).to_value(), search.hits, search.count, since.to_value()))
     assert heard[0] == heard[1]
 
 

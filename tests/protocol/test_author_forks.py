@@ -7,8 +7,8 @@ import pytest
 from glasslog.agreement.evidence import decode_evidence, verify_evidence
 from glasslog.audit import Side, audit, audit_against
 from glasslog.audit.comparison import Comparison, compare
-from glasslog.claims import Claims, Outcome, judge_claims
-from glasslog.claims.memory_shelf import MemoryShelf
+from glasslog.claims import Claims, Outcome, check_claims
+from glasslog.claims.claim_store import MemoryClaimStore
 from glasslog.identity import verify_ed25519
 from support.audit_ledger import LAB, OTHER_LAB, World, flip, rebuild_tiles
 from support.forked_ledger import Branch
@@ -44,10 +44,10 @@ def test_author_of_two_blocks_with_one_number_is_named_and_anybody_can_check_it(
     (culprit,) = [each for each in comparison.culprits if each.name == OTHER_LAB]
     verify_evidence(decode_evidence(culprit.evidence), one.membership, verify_ed25519)
     source = one.source()
-    claims = Claims(MemoryShelf())
+    claims = Claims(MemoryClaimStore())
     report = audit(source, one.policy, listener=claims)
     audit_against(report, source, [side(other, "other")], one.policy)
-    (rule,) = [each for each in judge_claims(claims, report).results if each.rule.name == "author-fork"]
+    (rule,) = [each for each in check_claims(claims, report).results if each.rule.name == "author-fork"]
     assert (rule.outcome, OTHER_LAB in rule.kept[0].fact) == (Outcome.FAIL, True)
 
 

@@ -26,10 +26,10 @@ from glasslog.claims import (
     standing_sentence,
     trace,
 )
-from glasslog.claims.licences import Trait, read_traits
+from glasslog.claims.claim_store import MemoryClaimStore
+from glasslog.claims.digest_search import HITS_MAX
 from glasslog.claims.lineage import PartKind
-from glasslog.claims.memory_shelf import MemoryShelf
-from glasslog.claims.search import HITS_MAX
+from glasslog.claims.terms import Trait, read_traits
 from glasslog.codec import Value
 from glasslog.dating import show_time
 from glasslog.predicates.model import Operation, RecordedState
@@ -130,7 +130,7 @@ def test_statement_that_has_several_of_the_digests_is_counted_once() -> None:
 
 
 def test_search_keeps_a_bounded_number_and_counts_all(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("glasslog.claims.search.HITS_MAX", 3)
+    monkeypatch.setattr("glasslog.claims.digest_search.HITS_MAX", 3)
     search, _ = searched(Story(), root("tuned"))
     assert (len(search.hits), search.count) == (3, 10)
     assert HITS_MAX > 3
@@ -265,7 +265,7 @@ def test_terms_by_another_than_who_grants_them_say_so() -> None:
 def assessed(story: Story, *name: object, at: str | None = None, profile: str = "eu-gpai") -> Assessment:
     world = story.grow()
     size = None if at is None else story.indices[at] + 3  # its header and its seal follow
-    claims = Claims(MemoryShelf(), size)
+    claims = Claims(MemoryClaimStore(), size)
     report = audit(world.source(), world.policy, listener=claims)
     return assess(claims, report, root(*name), PROFILES[profile])
 

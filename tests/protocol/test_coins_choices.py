@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 
 from glasslog.bundle.making import make_dated_bundle
-from glasslog.claims.coins import count
+from glasslog.claims.watermark_case import count_attempts
 from glasslog.detection.case import open_case
 from glasslog.detection.checking import work_out
 from glasslog.detection.coins import Lean, derive_key, need
@@ -115,7 +115,7 @@ def test_what_came_into_the_log_after_the_case_was_made_is_not_tested() -> None:
     trial.state_model()
     table = measure(teach(key), think("base"), trial)
     trial.log_finding(table, coins)
-    counted = count(trial.hear(), case, read_digests(table, "suspect"), read_digests(table, "reference"))
+    counted = count_attempts(trial.hear(), case, read_digests(table, "suspect"), read_digests(table, "reference"))
     judged = judge(Given(table, sha256(table.encode()).digest()), case, counted)
     assert (judged.outcome, broken(judged)) == ("unable", ["COINS-01", "COINS-04"])
 

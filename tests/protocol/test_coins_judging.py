@@ -15,7 +15,7 @@ import pytest
 
 from glasslog.bundle.disclosure import open_bundle
 from glasslog.bundle.making import make_dated_bundle
-from glasslog.claims.coins import count
+from glasslog.claims.watermark_case import count_attempts
 from glasslog.detection.case import open_case, read_logged
 from glasslog.detection.checking import count_tries, work_out
 from glasslog.detection.coins import Lean, bound, derive_key, draw_row, measure_lean, need, reach, tell_need
@@ -455,7 +455,7 @@ def test_a_sealed_look_counts_with_all_that_its_author_sealed_since() -> None:
     claims = trial.hear()
     pending = open_bundle(make_dated_bundle(trial.world.reader(), index), opening)
     case = read_logged(pending, trial.world.policy, trial.open(coins))
-    counted = count(claims, case, read_digests(table, "suspect"), {})
+    counted = count_attempts(claims, case, read_digests(table, "suspect"), {})
     judged = judge(Given(table, sha256(table.encode()).digest()), case, counted)
     assert (judged.grade, broken(judged)) == ("evidence", [])
     assert judged.tries[1].count == str(1 + 4)
@@ -477,7 +477,9 @@ def test_random_bytes_after_a_second_successor_are_not_the_first() -> None:
     trial.log_finding(table, coins)
     given = Given(table, sha256(table.encode()).digest())
     assert judge(given, opened, None).grade != "evidence"
-    assert "COINS-07" in broken(judge(given, opened, count(trial.hear(), opened, read_digests(table, "suspect"), {})))
+    assert "COINS-07" in broken(
+        judge(given, opened, count_attempts(trial.hear(), opened, read_digests(table, "suspect"), {}))
+    )
 
 
 def test_a_secret_that_was_announced_under_seal_makes_no_case() -> None:

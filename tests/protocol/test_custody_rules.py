@@ -25,10 +25,10 @@ from glasslog.claims import (
     Result,
     Severity,
     SignerVerdict,
-    judge_claims,
+    check_claims,
 )
-from glasslog.claims.memory_shelf import MemoryShelf
-from glasslog.claims.rule import failed, unable
+from glasslog.claims.claim_store import MemoryClaimStore
+from glasslog.claims.rule_engine import failed, undetermined
 from glasslog.dating import day_of, show_time
 from glasslog.entry import number_entry
 from glasslog.predicates.base import Predicate, Subject
@@ -96,9 +96,9 @@ def test_entry_on_the_day_of_a_theft_is_judged_by_its_second(seconds: int, outco
     notice = CompromiseNotice(key=told.key_of(LAB), use="blocks", since=since, cause="theft")
     grown.add_height([grown.say(LAB, notice.statement(Subject(LAB, dict(notice.key.digest))))])
     grown.publish()
-    claims = Claims(MemoryShelf())
+    claims = Claims(MemoryClaimStore())
     report = audit(grown.source(), grown.policy, listener=claims)
-    assert result_of(judge_claims(claims, report), "signed-after-compromise").outcome is outcome
+    assert result_of(check_claims(claims, report), "signed-after-compromise").outcome is outcome
 
 
 # --- what cannot be said ----------------------------------------------------------------------------
@@ -227,13 +227,13 @@ def test_split_view_fails_only_where_another_history_is_shown() -> None:
     fork = other.grow()
     report, source = judgement.report, one.world.source()
     audit_against(report, source, [Side("other", fork.note, fork.source())], one.world.policy)
-    again = judge_claims(judgement.claims, report)
+    again = check_claims(judgement.claims, report)
     result = result_of(again, "split-view")
     assert result.outcome is Outcome.FAIL
     assert one.indices["release"] in {index for each in result.kept for index in each.indices}
     assert again.ledger is Verdict.BROKEN
     assert again.consistency is ClaimsVerdict.UNABLE
-    same = judge_claims(judgement.claims, audited(one, [Side("same", one.world.note, one.world.source())]))
+    same = check_claims(judgement.claims, audited(one, [Side("same", one.world.note, one.world.source())]))
     assert result_of(same, "split-view").outcome is Outcome.PASS
 
 
@@ -253,8 +253,8 @@ def test_block_of_nobody_makes_the_signer_unknown() -> None:
         first=tip.next_entry, time=START, sign=make_keys("stranger.example").author.sign,
     )  # fmt: skip
     world.forge_height([leaves_of(forged)], [forged.ref])
-    claims = Claims(MemoryShelf())
-    judgement = judge_claims(claims, audit(world.source(), world.policy, listener=claims))
+    claims = Claims(MemoryClaimStore())
+    judgement = check_claims(claims, audit(world.source(), world.policy, listener=claims))
     result = result_of(judgement, "author-unadmitted")
     assert result.outcome is Outcome.FAIL
     assert len(world.leaves) - 2 in {index for one in result.kept for index in one.indices}
@@ -265,8 +265,8 @@ def test_block_of_nobody_makes_the_signer_unknown() -> None:
 
 def test_without_a_policy_the_signer_is_unknown_and_claims_are_judged_all_the_same() -> None:
     world = Story().grow()
-    claims = Claims(MemoryShelf())
-    judgement = judge_claims(claims, audit(world.source(), listener=claims))
+    claims = Claims(MemoryClaimStore())
+    judgement = check_claims(claims, audit(world.source(), listener=claims))
     assert (judgement.ledger, judgement.signer) == (Verdict.UNABLE, SignerVerdict.UNKNOWN)
     assert judgement.consistency is ClaimsVerdict.CONSISTENT
 
@@ -277,7 +277,7 @@ def test_without_a_policy_the_signer_is_unknown_and_claims_are_judged_all_the_sa
 def test_result_keeps_a_hundred_instances_and_prefers_failures() -> None:
     result = Result(CUSTODY_RULES["step-gap"])
     for index in range(150):
-        result.add(unable("cannot be said", index))
+        result.add(undetermined("cannot be said", index))
     for index in range(20):
         result.add(failed("is wrong", index))
     assert result.outcome is Outcome.FAIL
@@ -322,7 +322,7 @@ def test_history_in_any_order_and_part_is_judged(data: st.DataObject) -> None:
     sealed = ("seal", "announcement", "opening")
     story.steps = {name: story.steps[name] for name in kept if name not in sealed}
     first = story.tell()
-    again = judge_claims(first.claims, first.report)
+    again = check_claims(first.claims, first.report)
     assert first.to_value() == again.to_value()
 
 

@@ -8,7 +8,7 @@ import pytest
 
 from glasslog.audit import audit
 from glasslog.claims import Answer, Claims, ClaimsVerdict, assess
-from glasslog.claims.memory_shelf import MemoryShelf
+from glasslog.claims.claim_store import MemoryClaimStore
 from glasslog.predicates.model import Operation
 from glasslog.predicates.values import TENSORS
 from glasslog.statement import decode_statement
@@ -98,7 +98,7 @@ def test_unknown_weights_are_neither_accused_nor_cleared() -> None:
 def test_a_record_that_does_not_bear_it_answers_nothing() -> None:
     story = Story()
     world = story.grow()
-    source, claims = world.source(), Claims(MemoryShelf())
+    source, claims = world.source(), Claims(MemoryClaimStore())
     source.leaves[story.indices["release"]] = flip(source.leaves[story.indices["release"]], -1)
     report = audit(source, world.policy, listener=claims)
     (answer,) = assess(claims, report, root("tuned")).answers
@@ -106,7 +106,7 @@ def test_a_record_that_does_not_bear_it_answers_nothing() -> None:
 
 
 def test_without_a_policy_it_says_whose_word_it_is() -> None:
-    world, claims = Story().grow(), Claims(MemoryShelf())
+    world, claims = Story().grow(), Claims(MemoryClaimStore())
     report = audit(world.source(), listener=claims)
     said = assess(claims, report, root("tuned")).answers[SAME].more
     assert said[-1] == "Nothing confirms whose log this is: all of this is what the copy at hand says."

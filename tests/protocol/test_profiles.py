@@ -7,7 +7,7 @@ from collections.abc import Callable
 import pytest
 
 from glasslog.claims import PROFILES, Coverage
-from glasslog.claims.profiles import SYSTEMIC_RISK, Documented
+from glasslog.claims.compliance_profiles import SYSTEMIC_RISK, RequirementResult
 from glasslog.predicates.rights import Rights
 from glasslog.predicates.rights import Rule as Term
 from glasslog.predicates.values import TENSORS
@@ -36,7 +36,7 @@ def documented() -> Story:
     return story.add("use-policy", Step(LAB, lambda _: (terms, subject(TENSORS, "tuned"))))
 
 
-def rows(story: Story) -> dict[str, Documented]:
+def rows(story: Story) -> dict[str, RequirementResult]:
     return {requirement.name: answer for requirement, answer in assessed(story, "tuned").documented}
 
 
@@ -66,7 +66,7 @@ def test_assessment_names_exactly_what_is_left_out() -> None:
     story = closed()
     notes = rows(story)
     left_out = "the architecture is left out, the parameters are stated"
-    assert notes["architecture"] == Documented(Coverage.MISSING, (story.indices["tuned"],), left_out)
+    assert notes["architecture"] == RequirementResult(Coverage.MISSING, (story.indices["tuned"],), left_out)
     assert notes["licence"].coverage is Coverage.STATED
     assert notes["acceptable-use"].note == "terms of use are stated for single parties alone"
     assert notes["downstream"].note == f"no description is stated; {notes['acceptable-use'].note}; {left_out}"

@@ -12,7 +12,7 @@ import pytest
 from glasslog import codec, cose
 from glasslog.audit.listening import AuditedBlock
 from glasslog.block import Block, build_block, decode_header_leaf, encode_header_leaf
-from glasslog.claims.ledger import ClaimsReader
+from glasslog.claims.attestations import ClaimsReader
 from glasslog.dating import read_said
 from glasslog.entry import number_entry
 from glasslog.errors import AdmissionError, ProtocolError

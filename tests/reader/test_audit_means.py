@@ -25,9 +25,8 @@ from hypothesis import strategies as st
 from glasslog.audit import Errand
 from glasslog.audit.source import read_founding
 from glasslog.bundle.verifying import read_policy
-from glasslog.claims import Outcome, judge_claims
-from glasslog.claims.memory_shelf import MemoryShelf
-from glasslog.claims.shelf import Batch, Height, Sealed, Shelf, Shelved
+from glasslog.claims import Outcome, check_claims
+from glasslog.claims.claim_store import Batch, ClaimStore, Height, MemoryClaimStore, SealedCommitment, StoredClaim
 from glasslog.entry import Genesis, decode_leaf, encode_leaf
 from glasslog.predicates.base import Subject, statement_id
 from glasslog.predicates.values import HEAD, STATEMENT, Resource
@@ -65,12 +64,12 @@ def batches(draw: st.DrawFn) -> list[Batch]:
             match draw(st.sampled_from(["statement", "sealed", "opened", "unreadable"])):
                 case "statement":
                     leaf = str(index).encode()
-                    row = Shelved(index, leaf, draw(_types), draw(_bytes), draw(_digests), draw(_digests))
+                    row = StoredClaim(index, leaf, draw(_types), draw(_bytes), draw(_digests), draw(_digests))
                     batch.statements.append(row)
                 case "sealed":
-                    batch.sealed.append(Sealed(index, draw(_types), draw(_bytes)))
+                    batch.sealed.append(SealedCommitment(index, draw(_types), draw(_bytes)))
                 case "opened":
-                    batch.opened.append(Sealed(index, draw(_types), draw(_bytes)))
+                    batch.opened.append(SealedCommitment(index, draw(_types), draw(_bytes)))
                 case _:
                     batch.unreadable.append((index, f"why {index}"))
         index += 1
@@ -79,7 +78,7 @@ def batches(draw: st.DrawFn) -> list[Batch]:
     return found
 
 
-def everything(shelf: Shelf) -> list[object]:
+def everything(shelf: ClaimStore) -> list[object]:
     """All that one can ask of a shelf."""
     digests = [(name, bytes([value]) * 32) for name in (STATEMENT, HEAD, "sha256") for value in range(4)]
     found: list[object] = [shelf.counts(), list(shelf.unreadable()), shelf.last_height()]
@@ -98,7 +97,7 @@ def everything(shelf: Shelf) -> list[object]:
 @given(batches(), st.dictionaries(_bytes, st.booleans()))
 def test_shelf_on_disk_answers_as_the_one_in_memory(given_batches: list[Batch], foreign: dict[bytes, bool]) -> None:
     with closing(sqlite3.connect("", isolation_level=None)) as database:
-        shelves: list[Shelf] = [MemoryShelf(), SqliteShelf(database)]
+        shelves: list[ClaimStore] = [MemoryClaimStore(), SqliteShelf(database)]
         for batch in given_batches:
             for shelf in shelves:
                 shelf.add(batch)
@@ -302,7 +301,7 @@ def judge_folder(story: Story, folder: Path, state: Path) -> dict[str, Any]:
     with open_source(str(folder)) as source, open_auditor(Means(1, None, state)) as auditor:
         claims = auditor.claims()
         report = auditor.audit(source, str(folder), story.world.policy, claims)
-        return {**judge_claims(claims, report).to_value(), "notices": report.notices}
+        return {**check_claims(claims, report).to_value(), "notices": report.notices}
 
 
 def test_second_audit_reads_only_what_is_new_and_judges_all(tmp_path: Path) -> None:

@@ -14,8 +14,8 @@ from typing import Any, TypeAlias
 from glasslog.agreement.evidence import Fault, of_headers
 from glasslog.audit import audit
 from glasslog.block import build_block
-from glasslog.claims import Claims, Judgement, judge_claims
-from glasslog.claims.memory_shelf import MemoryShelf
+from glasslog.claims import Claims, Judgement, check_claims
+from glasslog.claims.claim_store import MemoryClaimStore
 from glasslog.entry import SealedEntry, encode_leaf, number_entry
 from glasslog.predicates.base import Predicate, Subject, statement_id
 from glasslog.predicates.dataset import Dataset, Reservation, SizeBand
@@ -187,10 +187,10 @@ class Story:
     def tell(self) -> Judgement:
         """Make the ledger, audit it, and judge its claims."""
         world = self.grow()
-        claims = Claims(MemoryShelf())
+        claims = Claims(MemoryClaimStore())
         report = audit(world.source(), world.policy, listener=claims)
         assert report.findings.kept == []
-        return judge_claims(claims, report)
+        return check_claims(claims, report)
 
 
 # --- what is said ---------------------------------------------------------------------------------

@@ -21,8 +21,8 @@ from glasslog.block import Block
 from glasslog.bundle.disclosure import fits, open_bundle
 from glasslog.bundle.making import make_dated_bundle
 from glasslog.claims import Claims
-from glasslog.claims.coins import count, find_case
-from glasslog.claims.memory_shelf import MemoryShelf
+from glasslog.claims.claim_store import MemoryClaimStore
+from glasslog.claims.watermark_case import count_attempts, find_case
 from glasslog.detection.case import Case, OpenedCase, open_case
 from glasslog.detection.coins import derive_key, draw_row, favour
 from glasslog.detection.judging import Given, Judged, judge, read_digests
@@ -162,7 +162,7 @@ class Trial:
     def hear(self) -> Claims:
         """Publish the log, and audit it as an examiner's copy."""
         self.world.publish()
-        claims = Claims(MemoryShelf())
+        claims = Claims(MemoryClaimStore())
         assert audit(self.world.source(), self.world.policy, listener=claims).findings.kept == []
         return claims
 
@@ -190,7 +190,7 @@ class Trial:
         case = open_case(self.make_case(coins, claims), self.world.policy)
         counted: Counted | None = None
         if counting:
-            counted = count(claims, case, read_digests(table, "suspect"), read_digests(table, "reference"))
+            counted = count_attempts(claims, case, read_digests(table, "suspect"), read_digests(table, "reference"))
         return judge(Given(table, sha256(table.encode()).digest(), **given), case, counted)
 
 

@@ -9,11 +9,11 @@ from typing import Annotated
 import typer
 
 from glasslog.claims.answers import describe_named
-from glasslog.claims.assessing import Assessment
+from glasslog.claims.assessment import Assessment
 from glasslog.claims.attribution import Basis
-from glasslog.claims.findings import Examination, group_examinations, list_links, tell_link
+from glasslog.claims.compliance_profiles import PROFILES, Coverage
+from glasslog.claims.findings import Examination, describe_link, group_examinations, list_links
 from glasslog.claims.lineage import Derivation, Lineage, Node, describe_releases, describe_withdrawn
-from glasslog.claims.profiles import PROFILES, Coverage
 from glasslog.claims.terms import Terms
 from glasslog.dating import DateOf
 from glasslog.detection.telling import cut
@@ -100,7 +100,7 @@ def describe_lineage(
     return [
         *draw_text(lineage, terms, date),
         *describe_releases(lineage, date),
-        *(f"{tell_link(link)}{show_places([link.index])}" for link in list_links(lineage, examinations)),
+        *(f"{describe_link(link)}{show_places([link.index])}" for link in list_links(lineage, examinations)),
         *describe_withdrawn(lineage),
         *(f"missing: {fact}" for fact, _ in lineage.missing),
     ]

@@ -17,7 +17,7 @@ from glasslog.bundle.disclosure import fits, open_bundle
 from glasslog.bundle.form import BUNDLE_BYTES_MAX
 from glasslog.bundle.making import make_dated_bundle
 from glasslog.claims import Claims
-from glasslog.claims.coins import count, find_case
+from glasslog.claims.watermark_case import count_attempts, find_case
 from glasslog.dating import show_time
 from glasslog.detection.case import CASE_BYTES_MAX, Case, OpenedCase, read_logged
 from glasslog.detection.case import open_case as read_case
@@ -291,7 +291,7 @@ def _count_attempts(
         least = max([case.size, *[entry.index + 1 for entry in case.logged]])
         if claims.size < least:
             refuse("COINS-16", f"{log} ends at size {claims.size}, but the case needs size {least}")
-        return count(claims, case, suspect, reference)
+        return count_attempts(claims, case, suspect, reference)
 
 
 @dataclass(frozen=True, slots=True)

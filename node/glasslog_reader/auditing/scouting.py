@@ -17,8 +17,8 @@ from typing import Any
 
 from glasslog.audit import Errand, Source, Stretch, walk_stretch
 from glasslog.audit.listening import AuditedBlock, ClosedHeight
-from glasslog.claims.ledger import ClaimsReader
-from glasslog.claims.shelf import Batch
+from glasslog.claims.attestations import ClaimsReader
+from glasslog.claims.claim_store import Batch
 from glasslog_host.errors import OperatingError
 from glasslog_host.executors import Executor, Task
 from glasslog_reader.sources import open_source

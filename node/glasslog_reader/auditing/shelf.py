@@ -11,7 +11,7 @@ import sqlite3
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
-from glasslog.claims.shelf import Batch, Digest, Height, ShelfCounts
+from glasslog.claims.claim_store import Batch, Digest, Height, StoreCounts
 from glasslog.predicates.values import STATEMENT
 
 _TABLES = """
@@ -75,12 +75,12 @@ class SqliteShelf:
         self._create()
         self._indexed = False
 
-    def counts(self) -> ShelfCounts:
+    def counts(self) -> StoreCounts:
         """See ``Shelf``."""
         queries = ("count(*) FROM statement", "count(*) FROM unreadable", "coalesce(sum(count), 0) FROM others")
         statements, unreadable, others = (self._first_row(f"SELECT {query}")[0] for query in queries)
         sealed = self._first_row("SELECT count(*) FROM (SELECT DISTINCT commitment, author FROM sealed)")[0]
-        return ShelfCounts(statements, sealed, unreadable, others)
+        return StoreCounts(statements, sealed, unreadable, others)
 
     def has(self, index: int) -> bool:
         """See ``Shelf``."""

@@ -62,7 +62,7 @@ class AuditState:
     def keep(self, walked: Stretch) -> None:
         """Commit the audit's progress and the attestations collected so far."""
         if self.claims is not None:
-            self.claims.shelve()
+            self.claims.flush()
         self.database.execute("DELETE FROM walked")
         row = (self.maker, int(time.time()), save_stretch(walked))
         self.database.execute("INSERT INTO walked VALUES (?, ?, ?)", row)

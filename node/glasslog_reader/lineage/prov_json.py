@@ -16,7 +16,7 @@ from prov.model import ProvDocument
 
 from glasslog.claims import Terms
 from glasslog.claims.answers import describe_named
-from glasslog.claims.findings import Examination, tell_link
+from glasslog.claims.findings import Examination, describe_link
 from glasslog.claims.lineage import Derivation, Lineage, NamedSource, Node, PartKind
 from glasslog.dating import DateOf
 from glasslog.sentences import say
@@ -117,7 +117,11 @@ def _add_test(document: ProvDocument, lineage: Lineage, test: Examination) -> No
     """Add an examination as an activity that used both artifacts, without implying a direction."""
     name, examiner = f"glasslog:examination:{test.index}", f"glasslog:author:{test.author}"
     document.agent(examiner, {"prov:label": test.author})
-    facts: dict[Any, Any] = {"prov:label": tell_link(test), "glasslog:leaf": test.index, "glasslog:grade": test.grade}
+    facts: dict[Any, Any] = {
+        "prov:label": describe_link(test),
+        "glasslog:leaf": test.index,
+        "glasslog:grade": test.grade,
+    }
     document.activity(name, None, None, facts)
     document.wasAssociatedWith(name, examiner)
     if test.reference.digest and test.reference.digest not in lineage.nodes:

@@ -8,7 +8,7 @@ from math import ceil
 from pathlib import Path
 from typing import Any
 
-from glasslog.claims.search import SEALED_ENTRY
+from glasslog.claims.digest_search import SEALED_ENTRY
 from glasslog.dating import show_time
 from glasslog.detection.coins import draw_coin, tell_need
 from glasslog.detection.grading import EVIDENCE_BOUND

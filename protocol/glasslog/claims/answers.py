@@ -6,10 +6,10 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 
 from glasslog.audit.report import Report, Verdict
-from glasslog.claims.attribution import Basis, call_reference
+from glasslog.claims.attestations import Claims
+from glasslog.claims.attribution import Basis, name_reference
 from glasslog.claims.claim import Claim, digest_of
 from glasslog.claims.findings import Examination
-from glasslog.claims.ledger import Claims
 from glasslog.claims.lineage import Derivation, Lineage, NamedSource, PartKind
 from glasslog.claims.terms import list_terms
 from glasslog.detection.telling import cut
@@ -84,7 +84,7 @@ def answer_about(
 
 def describe_base(relation: str, base: Resource) -> str:
     """Return a stated base model as a phrase, such as "fine-tuned from X, by name only"."""
-    origin = say(f"model.origin.{relation}", name=cut(call_reference(base)) or _name(base))
+    origin = say(f"model.origin.{relation}", name=cut(name_reference(base)) or _name(base))
     is_identified = digest_of(base, TENSORS) or digest_of(base, STATEMENT)
     return origin if is_identified else say("model.origin.by-name", origin=origin)
 

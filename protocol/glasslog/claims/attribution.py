@@ -11,10 +11,9 @@ from dataclasses import dataclass
 from enum import Enum
 from typing import Generic, TypeVar
 
+from glasslog.claims.attestations import Claims
 from glasslog.claims.claim import Claim, P, P_co, digest_of
-from glasslog.claims.derivations import is_first_state
-from glasslog.claims.ledger import Claims
-from glasslog.claims.runs import find_runs, list_outputs
+from glasslog.claims.derivations import find_runs, is_first_state, list_outputs
 from glasslog.dating import DateOf
 from glasslog.errors import ProtocolError
 from glasslog.predicates.base import Predicate
@@ -56,7 +55,7 @@ class Candidate(Generic[P_co]):
 
 
 @dataclass(frozen=True, slots=True)
-class Resolved(Generic[P_co]):
+class Resolution(Generic[P_co]):
     """The target of a reference. ``candidates`` has one entry for each possible author, in log order.
 
     ``binds`` is true if the author is unambiguous. Only then do that author's attestations count against the citing
@@ -75,7 +74,7 @@ class Resolved(Generic[P_co]):
         return self.candidates[0].attestations[0] if self.candidates and self.basis is not Basis.AMBIGUOUS else None
 
 
-def resolve(claims: Claims, by: Claim[Predicate], kind: type[Work], reference: object) -> Resolved[Work]:
+def resolve(claims: Claims, by: Claim[Predicate], kind: type[Work], reference: object) -> Resolution[Work]:
     """Resolve a reference from the attestation ``by`` to a model, dataset or run (Q6).
 
     Other authors' attestations count only if logged before ``by``, so that nothing they log later changes the result.
@@ -97,17 +96,17 @@ def resolve(claims: Claims, by: Claim[Predicate], kind: type[Work], reference: o
             ]
             candidates = _group(view, found)
             if candidates:
-                return Resolved(digest, Basis.ID, candidates, len(candidates) == 1, pin)
+                return Resolution(digest, Basis.ID, candidates, len(candidates) == 1, pin)
             break
     if digest is None:
-        return Resolved(None, Basis.NONE)
+        return Resolution(None, Basis.NONE)
     if candidates := _group(own, _find_works(own, kind, digest, by)):
-        return Resolved(digest, Basis.OWN, candidates, binds=True, pin=pin)
+        return Resolution(digest, Basis.OWN, candidates, binds=True, pin=pin)
     if kind is Model and (pin is not None or own.find_pin(by.author, digest) is not None):
-        return Resolved(digest, Basis.PIN, pin=pin)
+        return Resolution(digest, Basis.PIN, pin=pin)
     candidates = _group(earlier, (work for work in _find_works(earlier, kind, digest, by) if work.author != by.author))
     basis = Basis.NONE if not candidates else Basis.DIGEST if len(candidates) == 1 else Basis.AMBIGUOUS
-    return Resolved(digest, basis, candidates)
+    return Resolution(digest, basis, candidates)
 
 
 def _find_works(view: Claims, kind: type[Work], digest: bytes, by: Claim[Predicate]) -> list[Claim[Work]]:
@@ -141,7 +140,7 @@ def find_cited(claims: Claims, by: Claim[Predicate], kind: type[P], reference: o
     return None
 
 
-def list_makers(own: Claims, root: bytes) -> list[tuple[Resolved[TrainingRun], Claim[Predicate]]]:
+def list_producing_runs(own: Claims, root: bytes) -> list[tuple[Resolution[TrainingRun], Claim[Predicate]]]:
     """Return the runs that, according to one author, produced the weights, each with the attestation that says so.
 
     That attestation is a segment, a release, or a model whose recorded state the run reached. Only a release can name
@@ -156,7 +155,7 @@ def list_makers(own: Claims, root: bytes) -> list[tuple[Resolved[TrainingRun], C
             runs = own.of(TrainingRun, HEAD, digest_of(state.run, HEAD)) if state.step else []
             if any(digest_of(state.params_root, TENSORS) in list_outputs(own, run) for run in runs):
                 named.append((state.run, model))
-    found: dict[bytes | None, tuple[Resolved[TrainingRun], Claim[Predicate]]] = {}
+    found: dict[bytes | None, tuple[Resolution[TrainingRun], Claim[Predicate]]] = {}
     for reference, by in named:
         run = resolve(own, by, TrainingRun, reference)
         if run.candidates and (isinstance(by.predicate, Release) or run.candidates[0].author == by.author):
@@ -214,12 +213,12 @@ class Claimant:
             **date(self.first.index, self.first.time).to_value(),
             "released": bool(self.releases),
             "runs": [{"name": run.predicate.name, "index": run.index} for run in self.runs],
-            "bases": [{"relation": relation, "name": call_reference(base) or None} for relation, base in self.bases],
+            "bases": [{"relation": relation, "name": name_reference(base) or None} for relation, base in self.bases],
             "withdrawals": [describe_withdrawal(withdrawal) for withdrawal in self.withdrawals],
         }
 
 
-def call_reference(reference: Resource) -> str:
+def name_reference(reference: Resource) -> str:
     """Return a reference's name or URI; empty if it has only digests."""
     return reference.name or reference.uri or ""
 
@@ -241,7 +240,11 @@ def list_claimants(claims: Claims, root: bytes) -> list[Claimant]:
         if author not in authors:
             continue
         own = claims.by(author)
-        runs = [run for resolved, _ in list_makers(own, root) if (run := resolved.attestation) and run.author == author]
+        runs = [
+            run
+            for resolved, _ in list_producing_runs(own, root)
+            if (run := resolved.attestation) and run.author == author
+        ]
         withdrawals = {w.index: w for claim in entered if claim.author == author for w in own.withdrawing(claim)}
         found.append(
             Claimant(

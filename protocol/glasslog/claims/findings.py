@@ -10,8 +10,8 @@ from dataclasses import dataclass, replace
 from itertools import chain
 from typing import NamedTuple
 
+from glasslog.claims.attestations import Claims
 from glasslog.claims.claim import Claim, digest_of
-from glasslog.claims.ledger import Claims
 from glasslog.claims.lineage import Lineage, Node, PartKind
 from glasslog.detection.checking import work_out
 from glasslog.detection.grading import Grade
@@ -101,7 +101,7 @@ def list_links(lineage: Lineage, examinations: Iterable[Examination]) -> list[Ex
     return [test for test in examinations if test.links and test.suspect.digest in lineage.nodes]
 
 
-def tell_link(one: Examination) -> str:
+def describe_link(one: Examination) -> str:
     """Describe a link that a test found, without implying its direction or that it was declared."""
     values = {"suspect": one.suspect_called, "reference": one.reference_called, "author": one.author}
     return say("finding.link", grade=say(f"finding.grade.{one.grade}"), test=say(f"finding.test.{one.test}"), **values)

@@ -11,21 +11,21 @@ from dataclasses import dataclass, field, replace
 from enum import Enum
 from typing import Generic, NamedTuple, TypeAlias
 
+from glasslog.claims.attestations import Claims
 from glasslog.claims.attribution import (
     Basis,
     Candidate,
     Claimant,
-    Resolved,
-    call_reference,
+    Resolution,
     choose_publisher,
     describe_withdrawal,
     list_claimants,
     list_conflicts,
-    list_makers,
+    list_producing_runs,
+    name_reference,
     resolve,
 )
 from glasslog.claims.claim import Claim, P_co, digest_of
-from glasslog.claims.ledger import Claims
 from glasslog.dating import DateOf
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.dataset import Dataset
@@ -163,7 +163,7 @@ class NamedSource:
 
 
 @dataclass(frozen=True, slots=True)
-class Attested(Generic[P_co]):
+class AttestationStatus(Generic[P_co]):
     """An attestation, and its author's withdrawal of it, if any."""
 
     claim: Claim[P_co]
@@ -195,8 +195,8 @@ class Lineage:
     runs: dict[bytes, Claim[TrainingRun]] = field(default_factory=dict[bytes, Claim[TrainingRun]])
     datasets: dict[bytes, list[Claim[Dataset]]] = field(default_factory=dict[bytes, list[Claim[Dataset]]])
     missing: list[tuple[str, int]] = field(default_factory=list[tuple[str, int]])
-    releases: list[Attested[Release]] = field(default_factory=list[Attested[Release]])
-    withdrawn: list[Attested[Predicate]] = field(default_factory=list[Attested[Predicate]])
+    releases: list[AttestationStatus[Release]] = field(default_factory=list[AttestationStatus[Release]])
+    withdrawn: list[AttestationStatus[Predicate]] = field(default_factory=list[AttestationStatus[Predicate]])
     publisher: str | None = None
     claimants: list[Claimant] = field(default_factory=list[Claimant])
     named: list[NamedSource] = field(default_factory=list[NamedSource])
@@ -311,7 +311,9 @@ def trace(claims: Claims, root: bytes, *, publisher: str | None = None) -> Linea
     own = claims.by(publisher or "")
     lineage = follow(own, root)
     lineage.publisher, lineage.claimants = publisher, claimants
-    lineage.releases = [Attested(release, _find_withdrawal(own, release)) for release in own.of(Release, TENSORS, root)]
+    lineage.releases = [
+        AttestationStatus(release, _find_withdrawal(own, release)) for release in own.of(Release, TENSORS, root)
+    ]
     about = {
         claim.index: claim
         for node, view in (follow(own.logged, root).cited if claims.has_errors else ())
@@ -320,7 +322,7 @@ def trace(claims: Claims, root: bytes, *, publisher: str | None = None) -> Linea
     for _, claim in sorted(about.items()):
         if isinstance(claim.predicate, Model | Release | TrainingRun | Dataset) and not claims.counts(claim):
             errors = (each for each in claims.withdrawing(claim) if each.predicate.reason == "error")
-            lineage.withdrawn.append(Attested(claim, next(errors)))
+            lineage.withdrawn.append(AttestationStatus(claim, next(errors)))
     return lineage
 
 
@@ -347,7 +349,7 @@ class _Visit(NamedTuple):
     named_at: int = -1
 
 
-_Reference: TypeAlias = tuple[PartKind, str, Claim[Predicate], Resource | None, Resolved[_Work]]
+_Reference: TypeAlias = tuple[PartKind, str, Claim[Predicate], Resource | None, Resolution[_Work]]
 
 
 class _Walk:
@@ -446,16 +448,16 @@ class _Walk:
                 yield PartKind.MODEL, key, work, model, resolve(view, work, Model, model)
             for key, dataset in datasets:
                 yield PartKind.DATASET, key, work, dataset, resolve(view, work, Dataset, dataset)
-        for run, by in list_makers(view, node.digest) if node.kind is PartKind.MODEL else ():
+        for run, by in list_producing_runs(view, node.digest) if node.kind is PartKind.MODEL else ():
             head = run.candidates[0].attestations[0].digest(HEAD)
             yield PartKind.RUN, "trained-by", by, None, replace(run, digest=head)
 
     def _add_edge(
         self, target: Node, kind: PartKind, key: str, by: Claim[Predicate], reference: Resource | None,
-        resolved: Resolved[_Work],
+        resolved: Resolution[_Work],
     ) -> None:  # fmt: skip
         lineage, digest, basis = self._lineage, resolved.digest, resolved.basis
-        called = "" if reference is None else call_reference(reference)
+        called = "" if reference is None else name_reference(reference)
         if digest is None:
             name = called or say("lineage.unnamed")
             lineage.named.append(NamedSource(kind, name, target.digest, key, by.index, by.author))
@@ -475,7 +477,13 @@ class _Walk:
         self._queue(kind, resolved, picked, by.index, is_cited=target.cited and resolved.binds)
 
     def _queue(
-        self, kind: PartKind, resolved: Resolved[_Work], picked: Sequence[Candidate[_Work]], at: int, *, is_cited: bool
+        self,
+        kind: PartKind,
+        resolved: Resolution[_Work],
+        picked: Sequence[Candidate[_Work]],
+        at: int,
+        *,
+        is_cited: bool,
     ) -> None:
         for candidate in picked:
             node = Node.of(kind, resolved.digest or b"", candidate.attestations[0])
@@ -483,7 +491,7 @@ class _Walk:
             view = self._own if self._own.counts(candidate.attestations[0]) else candidate.view
             (self._cited if is_cited else self._matched).append(_Visit(node, view, at))
 
-    def _pick(self, kind: PartKind, digest: bytes, resolved: Resolved[_Work]) -> tuple[Candidate[_Work], ...]:
+    def _pick(self, kind: PartKind, digest: bytes, resolved: Resolution[_Work]) -> tuple[Candidate[_Work], ...]:
         """Return the authors to follow. Another author attesting the same digest never reopens a filled gap."""
         candidates = resolved.candidates
         if len(candidates) < 2 or self._every_candidate:

@@ -9,11 +9,21 @@ from enum import Enum
 from glasslog.audit.report import Report, Verdict
 from glasslog.bundle.verifying import name_finalizers
 from glasslog.claims import rules
+from glasslog.claims.attestations import Claims
 from glasslog.claims.attribution import list_contested
 from glasslog.claims.claim import Claim, digest_of
-from glasslog.claims.ledger import Claims
-from glasslog.claims.rule import CUSTODY_RULES, RULE_SET, Case, CustodyRule, Judged, Outcome, Question, Result, Severity
-from glasslog.claims.runs import list_segments
+from glasslog.claims.derivations import list_segments
+from glasslog.claims.rule_engine import (
+    CUSTODY_RULES,
+    RULE_SET,
+    Case,
+    CustodyRule,
+    Outcome,
+    Question,
+    Result,
+    RuleInstance,
+    Severity,
+)
 from glasslog.dating import Date, show_time
 from glasslog.detection.telling import cut
 from glasslog.predicates.base import Predicate
@@ -157,14 +167,14 @@ class Judgement:
         return self.report.date(index, self.claims.time_of(index))
 
 
-def judge_claims(claims: Claims, report: Report) -> Judgement:
+def check_claims(claims: Claims, report: Report) -> Judgement:
     """Run all rules on a whole log. Each attestation is checked from its own author's view (Q6)."""
     whole = Case(claims.effective(), report)
     results = [_collect(whole.claims, rule, rule.check(whole)) for rule in _list_rules()]
     return Judgement(report, claims.logged, tuple(results), tuple(list_contested(whole.claims)))
 
 
-def judge_cases(claims: Claims, report: Report, cases: Sequence[Case]) -> Judgement:
+def check_cases(claims: Claims, report: Report, cases: Sequence[Case]) -> Judgement:
     """Run all rules on the given scopes. With no scopes, no rule about claims applies."""
     whole = Case(claims.effective(), report)
     within = {claim.index for case in cases for claim in case.history}
@@ -182,16 +192,18 @@ def _list_rules() -> list[CustodyRule]:
     return sorted(CUSTODY_RULES.values(), key=lambda rule: _ORDER[rule.severity])
 
 
-def _collect(claims: Claims, rule: CustodyRule, found: Iterable[Judged]) -> Result:
+def _collect(claims: Claims, rule: CustodyRule, found: Iterable[RuleInstance]) -> Result:
     result = Result(rule)
     for judged in found:
         result.add(judged)
     if rule.question is not Question.LEDGER:
-        result.kept, result.notes = ([charge(claims, j) for j in listed] for listed in (result.kept, result.notes))
+        result.kept, result.notes = (
+            [attribute_instance(claims, j) for j in listed] for listed in (result.kept, result.notes)
+        )
     return result
 
 
-def charge(claims: Claims, judged: Judged) -> Judged:
+def attribute_instance(claims: Claims, judged: RuleInstance) -> RuleInstance:
     """Return a rule instance with the author and model of the attestation that it is attributed to."""
     index = next(iter(judged.indices), None) if judged.charged is None else judged.charged
     claim = None if index is None else claims.everyone.logged.at(index)

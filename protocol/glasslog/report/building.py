@@ -13,10 +13,10 @@ from glasslog.audit.conflict import Culprit
 from glasslog.audit.report import Report, Shows, Verdict
 from glasslog.audit.rules import RULES
 from glasslog.change.tenure import Tenures
-from glasslog.claims import RULE_SET, Claims, Judgement, Outcome, Result, assess, judge_claims
+from glasslog.claims import RULE_SET, Claims, Judgement, Outcome, Result, assess, check_claims
+from glasslog.claims.attestations import count_unrevealed
 from glasslog.claims.claim import Claim, digest_of
 from glasslog.claims.findings import list_examinations
-from glasslog.claims.ledger import count_shut
 from glasslog.claims.verdicts import WORLD
 from glasslog.dating import DATE_WITHIN_SECONDS, show_time
 from glasslog.policy import Bft, Policy
@@ -107,7 +107,7 @@ def build_report(claims: Claims, report: Report, order: Order) -> ReportDocument
         UnicodeDecodeError: the reply is not UTF-8.
     """
     assessment = None if order.model is None else assess(claims, report, order.model, publisher=order.publisher)
-    judgement = judge_claims(claims, report) if assessment is None else assessment.judgement
+    judgement = check_claims(claims, report) if assessment is None else assessment.judgement
     bft = Policy.parse(order.policy).bft()
     rules = tuple([_custody_rule(result) for result in judgement.results])
     examinations = list_examinations(claims, None) if assessment is None else assessment.examinations
@@ -227,7 +227,9 @@ def _ledger_rules(report: Report) -> tuple[LedgerRule, ...]:
 def _seals(judgement: Judgement) -> tuple[Seals, ...]:
     claims = judgement.claims
     places = {member.name: member.jurisdiction for tenure in claims.tenures for member in tenure.members.members}
-    return tuple(Seals(author, places.get(author, ""), count, first) for author, count, first in count_shut(claims))
+    return tuple(
+        Seals(author, places.get(author, ""), count, first) for author, count, first in count_unrevealed(claims)
+    )
 
 
 def _not_checked(judgement: Judgement) -> tuple[NotChecked, ...]:

@@ -9,7 +9,7 @@ from glasslog.audit.author_forks import AUTHOR_FORK
 from glasslog.audit.report import NO_TRUTH, Report, Verdict
 from glasslog.bundle.verifying import Finalizer, name_finalizers
 from glasslog.claims import Judgement, Outcome, Question, Result, SignerVerdict, standing_sentence
-from glasslog.claims.assessing import Assessment
+from glasslog.claims.assessment import Assessment
 from glasslog.claims.claim import Claim
 from glasslog.claims.findings import Examination
 from glasslog.dating import show_time

@@ -15,8 +15,8 @@ import pytest
 
 from glasslog.audit import Verdict, audit, author_forks, finality
 from glasslog.block import Block
-from glasslog.claims import Claims, Outcome, judge_claims
-from glasslog.claims.memory_shelf import MemoryShelf
+from glasslog.claims import Claims, Outcome, check_claims
+from glasslog.claims.claim_store import MemoryClaimStore
 from glasslog.entry import number_entry
 from glasslog.predicates.base import Predicate, Subject, statement_id
 from glasslog.predicates.evaluation import Evaluation
@@ -116,11 +116,11 @@ def test_honest_ledgers_of_seeds_fail_no_rule(chunk: int, monkeypatch: pytest.Mo
     statements, outcomes = 0, Counter[str]()
     for seed in range(chunk * SEEDS // CHUNKS, (chunk + 1) * SEEDS // CHUNKS):
         cluster = run_seed(4 + seed % 4, seed, monkeypatch)
-        claims = Claims(MemoryShelf())
+        claims = Claims(MemoryClaimStore())
         report = audit(read_ledger(cluster), listener=claims)
         assert [one.line for one in report.findings.kept] == [], seed
         assert report.verdict is Verdict.UNABLE  # no policy: whose log it is, nobody said
-        judgement = judge_claims(claims, report)
+        judgement = check_claims(claims, report)
         failed = {result.rule.name for result in judgement.results if result.outcome is Outcome.FAIL}
         forked = {"author-fork"} if any("author-fork" in kind for kind in cluster.evidence) else set[str]()
         assert failed == forked, (seed, [result.kept for result in judgement.results if result.rule.name in failed])

@@ -9,8 +9,8 @@ from typing import Any
 
 from glasslog.audit import audit
 from glasslog.block import Block, build_block
-from glasslog.claims import Claims, judge_claims
-from glasslog.claims.memory_shelf import MemoryShelf
+from glasslog.claims import Claims, check_claims
+from glasslog.claims.claim_store import MemoryClaimStore
 from glasslog.entry import number_entry
 from glasslog.identity import Ed25519Key
 from glasslog.limits import HEIGHT_ENTRIES_MAX
@@ -208,9 +208,9 @@ def honest() -> Forgery:
 
 
 def judge(forgery: Forgery) -> list[Found]:
-    claims = Claims(MemoryShelf())
+    claims = Claims(MemoryClaimStore())
     report = audit(forgery.source, forgery.world.policy, listener=claims)
-    return [*list_found(report), *list_failures(judge_claims(claims, report))]
+    return [*list_found(report), *list_failures(check_claims(claims, report))]
 
 
 FORGERIES = (

@@ -6,8 +6,8 @@ from collections.abc import Callable
 from dataclasses import dataclass, replace
 
 from glasslog.audit import Side, audit, audit_against
-from glasslog.claims import Claims, judge_claims
-from glasslog.claims.memory_shelf import MemoryShelf
+from glasslog.claims import Claims, check_claims
+from glasslog.claims.claim_store import MemoryClaimStore
 from support.audit_ledger import LAB, OTHER_LAB, World
 from support.forked_ledger import Branch, make_branches
 from system.tamperings.histories import list_failures
@@ -48,13 +48,13 @@ def unpublished(_: Pair) -> Pair:
 
 
 def judge(pair: Pair) -> list[Found]:
-    claims, source = Claims(MemoryShelf()), pair.one.source()
+    claims, source = Claims(MemoryClaimStore()), pair.one.source()
     source.label = "the first replica"
     report = audit(source, pair.one.policy, listener=claims)
     beside = pair.other.source()
     beside.label = "the other replica"
     audit_against(report, source, [Side(beside.label, beside.note, beside)], pair.one.policy)
-    failures = [replace(found, at=found.at or "the log") for found in list_failures(judge_claims(claims, report))]
+    failures = [replace(found, at=found.at or "the log") for found in list_failures(check_claims(claims, report))]
     return [*list_found(report), *failures]
 
 

@@ -7,13 +7,23 @@ from dataclasses import dataclass, replace
 from decimal import Decimal
 from functools import lru_cache, partial
 
+from glasslog.claims.attestations import Claims
 from glasslog.claims.attribution import ALGORITHMS, Basis, Candidate, find_cited, resolve
 from glasslog.claims.claim import Claim
 from glasslog.claims.derivations import is_first_state
-from glasslog.claims.ledger import Claims
-from glasslog.claims.licences import Trait, read_traits
-from glasslog.claims.rule import COMPARE, Case, Judged, Severity, failed, out_of_scope, passed, rule, unable, weigh
-from glasslog.claims.terms import rights_in
+from glasslog.claims.rule_engine import (
+    COMPARE,
+    Case,
+    RuleInstance,
+    Severity,
+    check_candidates,
+    failed,
+    out_of_scope,
+    passed,
+    rule,
+    undetermined,
+)
+from glasslog.claims.terms import Trait, read_traits, rights_in
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.model import Model
@@ -72,7 +82,7 @@ def _applies(rights: Claim[Rights], use: Claim[Predicate]) -> bool:
     shows="The attested use had been prohibited by its own author, or by the cited author of the data or model.",
     does_not_show="That the prohibition is lawful, or that no licence outside the log allows it.",
 )
-def licence_forbids(case: Case) -> Iterator[Judged]:
+def licence_forbids(case: Case) -> Iterator[RuleInstance]:
     """Check the inputs of each run, model and dataset for prohibitions that no contract lifts."""
     claims = case.claims
     find_terms = lru_cache(partial(rights_in, claims.everyone))  # thousands of runs may use one dataset
@@ -84,7 +94,7 @@ def licence_forbids(case: Case) -> Iterator[Judged]:
         used = _Use(use, source.digest, actions, terms, claims.by(use.author))
         others = [each for each in source.candidates if each.author != use.author]
         yield from used.check_terms(used.own, *(each.view for each in others if source.binds))
-        yield from weigh(source, used.check_source)
+        yield from check_candidates(source, used.check_source)
         for rights, prohibition in used.list_prohibitions([rights for rights in terms if not used.own.counts(rights)]):
             is_later = rights.index > use.index
             if not any(each.view.counts(rights) for each in others) and (
@@ -105,7 +115,7 @@ class _Use:
     terms: list[Claim[Rights]]
     own: Claims
 
-    def check_source(self, source: Candidate[Model | Dataset]) -> Iterator[Judged]:
+    def check_source(self, source: Candidate[Model | Dataset]) -> Iterator[RuleInstance]:
         """Check the use against the licence and terms of one author of the source."""
         if source.author != self.claim.author:
             yield from self.check_terms(source.view, self.own)
@@ -115,7 +125,7 @@ class _Use:
                 fact = f"{self.digest.hex()[:16]} was modified, but {work.predicate.license} allows no derivatives"
                 yield failed(fact, self.claim.index, work.index)
 
-    def check_terms(self, view: Claims, *lifting: Claims) -> Iterator[Judged]:
+    def check_terms(self, view: Claims, *lifting: Claims) -> Iterator[RuleInstance]:
         """Check the use against the prohibitions in one view.
 
         A contract in it or in a ``lifting`` view can lift them.
@@ -127,9 +137,9 @@ class _Use:
                 continue
             if rights.index > self.claim.index:
                 if rights.predicate.valid is not None:
-                    yield unable(f"{what} was prohibited by terms logged later", *at)
+                    yield undetermined(f"{what} was prohibited by terms logged later", *at)
             elif prohibition.constraints:
-                yield unable(f"{what} is prohibited under conditions that the log cannot check", *at)
+                yield undetermined(f"{what} is prohibited under conditions that the log cannot check", *at)
             else:
                 yield failed(f"{what} is prohibited by {rights.predicate.assigner.name}", *at)
         yield from [passed(self.claim.index, rights.index) for rights in filter(view.counts, terms)][-1:]
@@ -160,26 +170,26 @@ class _Use:
     shows="The derived work's licence drops a condition that the source's licence passes on.",
     does_not_show="That the condition applies: exceptions, other grants and local law are outside the log.",
 )
-def licence_widened(case: Case) -> Iterator[Judged]:
+def licence_widened(case: Case) -> Iterator[RuleInstance]:
     """Compare the licence conditions of each derived model, dataset and release with those of its sources."""
     claims = case.claims
     for model in case.every(Model):
         for base in model.predicate.base_model:
-            yield from weigh(resolve(claims, model, Model, base), partial(_compare_licences, model))
+            yield from check_candidates(resolve(claims, model, Model, base), partial(_compare_licences, model))
             yield from _note_pinned(claims, model, base)
     for run in case.every(TrainingRun):
         yield from _note_pinned(claims, run, run.predicate.parent)
     for dataset in case.every(Dataset):
         for source in dataset.predicate.derived_from:
-            yield from weigh(resolve(claims, dataset, Dataset, source), partial(_compare_licences, dataset))
+            yield from check_candidates(resolve(claims, dataset, Dataset, source), partial(_compare_licences, dataset))
     for release in case.every(Release):
         released = resolve(claims, release, Model, release.predicate.model)
         if released.digest != release.digest(TENSORS):
             released = resolve(claims, release, Model, next((s for s in release.subjects if TENSORS in s.digest), None))
-        yield from weigh(released, partial(_compare_licences, release))
+        yield from check_candidates(released, partial(_compare_licences, release))
 
 
-def _note_pinned(claims: Claims, by: Claim[Predicate], base: Resource | None) -> Iterator[Judged]:
+def _note_pinned(claims: Claims, by: Claim[Predicate], base: Resource | None) -> Iterator[RuleInstance]:
     pin = read_pin(base)
     if pin is not None and resolve(claims, by, Model, base).basis is Basis.PIN:
         yield out_of_scope(f"the licence of the pinned base {pin} is not in the log and was not compared", by.index)
@@ -187,7 +197,7 @@ def _note_pinned(claims: Claims, by: Claim[Predicate], base: Resource | None) ->
 
 def _compare_licences(
     derived: Claim[Model | Dataset | Release], source: Candidate[Model | Dataset]
-) -> Iterator[Judged]:
+) -> Iterator[RuleInstance]:
     licence = derived.predicate.license
     for origin in source.attestations:
         if origin.predicate.license is None or licence is None:
@@ -198,7 +208,7 @@ def _compare_licences(
             yield passed(*at)
         elif before is None or after is None:
             unknown = origin.predicate.license if before is None else licence
-            yield unable(f"the conditions of {unknown} are not known to glasslog", *at)
+            yield undetermined(f"the conditions of {unknown} are not known to glasslog", *at)
         elif lost := {trait for trait in before - after if trait.carries_on}:
             words = ", ".join(sorted(trait.value for trait in lost))
             yield failed(
@@ -217,17 +227,19 @@ def _compare_licences(
     shows="It never fails. It is undetermined if the attestation says nothing of a licence.",
     does_not_show="That it has no licence.",
 )
-def licence_unknown(case: Case) -> Iterator[Judged]:
+def licence_unknown(case: Case) -> Iterator[RuleInstance]:
     """Check that every model and dataset attestation has a licence or cites terms."""
     for model in case.every(Model):
         if model.predicate.license:
             yield passed(model.index)
         elif not is_first_state(case.claims, model):
-            yield unable(f"{model.predicate.name} declares no licence", model.index)
+            yield undetermined(f"{model.predicate.name} declares no licence", model.index)
     for dataset in case.every(Dataset):
         stated = dataset.predicate.license or dataset.predicate.rights
         yield (
-            passed(dataset.index) if stated else unable(f"{dataset.predicate.name} declares no licence", dataset.index)
+            passed(dataset.index)
+            if stated
+            else undetermined(f"{dataset.predicate.name} declares no licence", dataset.index)
         )
 
 
@@ -239,20 +251,20 @@ def licence_unknown(case: Case) -> Iterator[Judged]:
     shows="A party's own report exceeds a limit, or the two reports for one period differ.",
     does_not_show="Which report is right, or whether there was unreported usage.",
 )
-def terms_breached(case: Case) -> Iterator[Judged]:
+def terms_breached(case: Case) -> Iterator[RuleInstance]:
     """Compare each usage report with the contract's limits, and the two parties' reports with each other."""
     claims = case.claims
     accounts: dict[tuple[int, str, str], list[tuple[str, Decimal, Claim[ApiUsage]]]] = {}
     for usage in case.every(ApiUsage):
         rights = find_cited(claims, usage, Rights, usage.predicate.agreement)
         if rights is None:
-            yield unable("the contract that the usage report cites is not in the log", usage.index)
+            yield undetermined("the contract that the usage report cites is not in the log", usage.index)
             continue
         parties = usage.author == rights.author or any(
             _is_party(each, usage.author) for each in (rights.predicate.assigner, rights.predicate.assignee)
         )
         if not parties:
-            yield unable(f"{usage.author} is not a named party to the contract", usage.index, rights.index)
+            yield undetermined(f"{usage.author} is not a named party to the contract", usage.index, rights.index)
             continue
         yield from _check_account(usage, rights)
         days = f"{usage.predicate.period.start}/{usage.predicate.period.end}"
@@ -263,7 +275,7 @@ def terms_breached(case: Case) -> Iterator[Judged]:
         yield from _compare_accounts(days, unit, given)
 
 
-def _check_account(usage: Claim[ApiUsage], rights: Claim[Rights]) -> Iterator[Judged]:
+def _check_account(usage: Claim[ApiUsage], rights: Claim[Rights]) -> Iterator[RuleInstance]:
     reported, valid, at = usage.predicate, rights.predicate.valid, (usage.index, rights.index)
     end = reported.period.end or reported.period.start
     if valid is not None and (reported.period.start < valid.start or (valid.end is not None and end > valid.end)):
@@ -277,7 +289,7 @@ def _check_account(usage: Claim[ApiUsage], rights: Claim[Rights]) -> Iterator[Ju
     for bound in sorted(bounds, key=lambda each: (each.left, each.operator, each.right)):
         amount = volumes.get(bound.left)
         if amount is None:
-            yield unable(f"the contract limits {bound.left}, but the usage report omits it", *at)
+            yield undetermined(f"the contract limits {bound.left}, but the usage report omits it", *at)
         elif COMPARE[bound.operator](amount, Decimal(bound.right)):
             yield passed(*at)
         else:
@@ -286,7 +298,9 @@ def _check_account(usage: Claim[ApiUsage], rights: Claim[Rights]) -> Iterator[Ju
         yield passed(*at)
 
 
-def _compare_accounts(days: str, unit: str, given: list[tuple[str, Decimal, Claim[ApiUsage]]]) -> Iterator[Judged]:
+def _compare_accounts(
+    days: str, unit: str, given: list[tuple[str, Decimal, Claim[ApiUsage]]]
+) -> Iterator[RuleInstance]:
     for place, (side, amount, usage) in enumerate(given):
         for other_side, other, against in given[:place]:
             if side != other_side and abs(amount - other) > _USAGE_TOLERANCE * max(abs(amount), abs(other)):
@@ -302,7 +316,7 @@ def _compare_accounts(days: str, unit: str, given: list[tuple[str, Decimal, Clai
     shows="A dataset reports no rights reservation, but its author or the run's author had logged one.",
     does_not_show="That a reservation is legally valid, or that the search for reservations was complete.",
 )
-def reservation_ignored(case: Case) -> Iterator[Judged]:
+def reservation_ignored(case: Case) -> Iterator[RuleInstance]:
     """Check each crawled training dataset's reservation status against logged prohibitions of mining its sources."""
     claims = case.claims
     reserved: dict[str | None, list[Claim[Rights]]] = {}
@@ -313,12 +327,14 @@ def reservation_ignored(case: Case) -> Iterator[Judged]:
             reserved.setdefault(target.uri, []).append(rights)
     for run in case.every(TrainingRun):
         for reference in run.predicate.datasets:
-            yield from weigh(resolve(claims, run, Dataset, reference), partial(_check_reservation, run, reserved))
+            yield from check_candidates(
+                resolve(claims, run, Dataset, reference), partial(_check_reservation, run, reserved)
+            )
 
 
 def _check_reservation(
     run: Claim[TrainingRun], reserved: Mapping[str | None, list[Claim[Rights]]], source: Candidate[Dataset]
-) -> Iterator[Judged]:
+) -> Iterator[RuleInstance]:
     dataset = source.attestations[0]
     if "crawled" not in dataset.predicate.source_category:
         return
@@ -329,7 +345,7 @@ def _check_reservation(
             if state is None
             else "was not checked for rights reservations"
         )
-        yield unable(f"dataset {dataset.predicate.name} {why}", *at)
+        yield undetermined(f"dataset {dataset.predicate.name} {why}", *at)
         return
     uris = [each.uri for each in dataset.predicate.sources if each.uri is not None and state.reserved == "none-found"]
     for rights in (rights for uri in uris for rights in reserved.get(uri, ()) if rights.index < run.index):

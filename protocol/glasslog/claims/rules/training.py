@@ -8,9 +8,17 @@ from functools import partial
 
 from glasslog.claims.attribution import Basis, Candidate, resolve
 from glasslog.claims.claim import Claim, digest_of
-from glasslog.claims.derivations import derive_start
-from glasslog.claims.rule import Case, Judged, Severity, failed, passed, rule, unable, weigh
-from glasslog.claims.runs import is_closed, list_segments
+from glasslog.claims.derivations import derive_start, is_closed, list_segments
+from glasslog.claims.rule_engine import (
+    Case,
+    RuleInstance,
+    Severity,
+    check_candidates,
+    failed,
+    passed,
+    rule,
+    undetermined,
+)
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.examining import Replay
@@ -29,7 +37,7 @@ from glasslog.predicates.values import HEAD, ORDER, RECORDS, TENSORS, Resource
     shows="The initial weights are not those of the named parent, and the run's author attests no derivation.",
     does_not_show="Where the initial weights come from.",
 )
-def parent_mismatch(case: Case) -> Iterator[Judged]:
+def parent_mismatch(case: Case) -> Iterator[RuleInstance]:
     """Look for a checked derivation of the initial weights from the parent (Q15)."""
     for run in case.every(TrainingRun):
         if run.predicate.parent is None:
@@ -37,13 +45,13 @@ def parent_mismatch(case: Case) -> Iterator[Judged]:
         parent, first = digest_of(run.predicate.parent, TENSORS), digest_of(run.predicate.initial_weights, TENSORS)
         if parent is None or first is None:
             missing = "its parent's content root" if parent is None else "its initial weights"
-            yield unable(f"the run does not state {missing}", run.index)
+            yield undetermined(f"the run does not state {missing}", run.index)
         elif (path := derive_start(case.claims, run)) is None:
             yield failed(f"the run starts from {first.hex()[:16]}, but its parent is {parent.hex()[:16]}", run.index)
         elif path.doubts:
-            yield unable(path.doubts[0], run.index)
+            yield undetermined(path.doubts[0], run.index)
         elif 2 * path.new_parameters > (path.parameters or 0):
-            yield unable(f"most initial weights may not come from the parent: {path.describe_new()}", run.index)
+            yield undetermined(f"most initial weights may not come from the parent: {path.describe_new()}", run.index)
         else:
             note = f"“{run.predicate.name}” starts from a derivation of its parent: {path.describe_new()}"
             yield passed(run.index, note=note if path.new_parameters else "")
@@ -57,7 +65,7 @@ def parent_mismatch(case: Case) -> Iterator[Judged]:
     shows="The run's segments contradict each other. Missing segments and lost updates leave it undetermined.",
     does_not_show="What happened in between.",
 )
-def step_gap(case: Case) -> Iterator[Judged]:
+def step_gap(case: Case) -> Iterator[RuleInstance]:
     """Check that each run's segments chain by number, head and step, allowing for declared resumes and rollbacks."""
     for run in case.every(TrainingRun):
         segments = list_segments(case.claims, run)
@@ -68,25 +76,27 @@ def step_gap(case: Case) -> Iterator[Judged]:
             yield passed(*at)
         else:
             step = segments[-1].predicate.last_step if segments else 0
-            yield unable(f"the run is not closed after step {step}: more may follow or be missing", *at)
+            yield undetermined(f"the run is not closed after step {step}: more may follow or be missing", *at)
 
 
-def find_break(run: Claim[TrainingRun], segments: Sequence[Claim[TrainingSegment]]) -> Judged | None:
+def find_break(run: Claim[TrainingRun], segments: Sequence[Claim[TrainingSegment]]) -> RuleInstance | None:
     """Return the first contradiction between a run's segments, else the first gap in them, else None."""
     number, head, step = 0, run.digest(HEAD), 0
-    gaps: list[Judged] = []
+    gaps: list[RuleInstance] = []
     for segment in segments:
         current, at = segment.predicate, (run.index, segment.index)
         lost = next((seam for seam in current.seams if seam.kind == "gap"), None)
         if current.number == number:
             return failed(f"the run has two different segments with number {number}", *at)
         if current.number != number + 1:
-            gaps.append(unable(f"segment {number + 1} is not in the log, but segment {current.number} is", *at))
+            gaps.append(undetermined(f"segment {number + 1} is not in the log, but segment {current.number} is", *at))
         elif digest_of(current.previous_head, HEAD) != head:
             return failed(f"segment {current.number} does not continue the previous segment's hash chain", *at)
         elif lost is not None:
             gaps.append(
-                unable(f"segment {current.number} declares {lost.lost} updates before step {lost.step} as lost", *at)
+                undetermined(
+                    f"segment {current.number} declares {lost.lost} updates before step {lost.step} as lost", *at
+                )
             )
         elif current.first_step > step + 1:
             return failed(
@@ -109,7 +119,7 @@ def find_break(run: Claim[TrainingRun], segments: Sequence[Claim[TrainingSegment
     shows="The run committed to training on a dataset that it does not declare.",
     does_not_show="The data of a run that committed only to a sampler's digest: that needs its journal.",
 )
-def undeclared_data(case: Case) -> Iterator[Judged]:
+def undeclared_data(case: Case) -> Iterator[RuleInstance]:
     """Compare a run's committed data order and its dataset dependencies with its declared datasets."""
     claims = case.claims
     by_order: dict[tuple[str, bytes | None], Claim[Dataset]] | None = None
@@ -127,7 +137,7 @@ def undeclared_data(case: Case) -> Iterator[Judged]:
         if hidden:
             yield failed(f"dataset {hidden[0].hex()[:16]} is a dependency of the run but is not declared", *at)
         elif order is None:
-            yield unable("the run did not commit to a data order, so its training data cannot be checked", *at)
+            yield undetermined("the run did not commit to a data order, so its training data cannot be checked", *at)
         elif any(digest_of(dataset.predicate.order_root, ORDER) == order for dataset in datasets):
             yield passed(*at)
         else:
@@ -137,7 +147,7 @@ def undeclared_data(case: Case) -> Iterator[Judged]:
                 }
             other = by_order.get((run.author, order))
             if other is None:
-                yield unable(
+                yield undetermined(
                     "the run's data order matches no dataset in the log; checking it needs the run's journal", *at
                 )
             elif roots.isdisjoint(other.digests(RECORDS)):
@@ -156,7 +166,7 @@ def undeclared_data(case: Case) -> Iterator[Judged]:
     shows="An examiner claims that a segment was not computed as it was committed.",
     does_not_show="The cause: a different environment also makes a replay diverge.",
 )
-def replay_diverged(case: Case) -> Iterator[Judged]:
+def replay_diverged(case: Case) -> Iterator[RuleInstance]:
     """Check the outcomes of all authors' replays, and attribute them to the replayed run."""
     for replay in case.checks(Replay):
         worst = [segment.outcome for segment in replay.predicate.sampled] + [replay.predicate.outcome]
@@ -170,7 +180,7 @@ def replay_diverged(case: Case) -> Iterator[Judged]:
                     *at,
                 )
             elif "unable" in worst:
-                judged = unable(f"{replay.author} could not replay a sampled segment", *at)
+                judged = undetermined(f"{replay.author} could not replay a sampled segment", *at)
             else:
                 judged = passed(*at)
             yield replace(judged, charged=run.index)
@@ -189,7 +199,7 @@ def _list_replayed(case: Case, replay: Claim[Replay]) -> list[Claim[TrainingRun]
     shows="The trainer could have known which segments would be replayed.",
     does_not_show="That the trainer knew.",
 )
-def beacon_early(case: Case) -> Iterator[Judged]:
+def beacon_early(case: Case) -> Iterator[RuleInstance]:
     """Find the height whose root is the beacon, and check that it comes after the run's last segment."""
     claims, logged = case.claims, case.claims.logged  # a withdrawn segment was still logged after the beacon
     for replay in case.checks(Replay):
@@ -202,7 +212,7 @@ def beacon_early(case: Case) -> Iterator[Judged]:
                     if size is None
                     else "the replayed run has no segment in the log"
                 )
-                yield unable(missing, replay.index, run.index)
+                yield undetermined(missing, replay.index, run.index)
             elif size > last:
                 yield passed(replay.index, last)
             else:
@@ -218,7 +228,7 @@ def beacon_early(case: Case) -> Iterator[Judged]:
     shows="The dataset's records were committed only after the run was attested.",
     does_not_show="That the records changed in between.",
 )
-def data_committed_late(case: Case) -> Iterator[Judged]:
+def data_committed_late(case: Case) -> Iterator[RuleInstance]:
     """Compare log indices of run and dataset. A corrected attestation keeps the date of the first commitment."""
     for run in case.every(TrainingRun):
         for root in filter(None, (digest_of(reference, RECORDS) for reference in run.predicate.datasets)):
@@ -236,7 +246,7 @@ def data_committed_late(case: Case) -> Iterator[Judged]:
     shows="The cited author had withdrawn the run's dataset or base model before the run was attested.",
     does_not_show="That the run's operator knew of the withdrawal.",
 )
-def withdrawn_used(case: Case) -> Iterator[Judged]:
+def withdrawn_used(case: Case) -> Iterator[RuleInstance]:
     """Look for withdrawals of a run's inputs that were logged before the run.
 
     A corrected error does not count. Nor does the withdrawal of a pinned base, because a pin relies on no attestation.
@@ -254,12 +264,12 @@ def withdrawn_used(case: Case) -> Iterator[Judged]:
             found = resolve(claims.logged, run, kind, reference) if has_errors else found
             if found.digest is not None:
                 check = partial(_check_withdrawals, run, found.digest, began, has_errors=has_errors)
-                yield from list(weigh(found, check)) or [passed(run.index)]
+                yield from list(check_candidates(found, check)) or [passed(run.index)]
 
 
 def _check_withdrawals(
     run: Claim[TrainingRun], digest: bytes, began: int, used: Candidate[Model | Dataset], *, has_errors: bool
-) -> Iterator[Judged]:
+) -> Iterator[RuleInstance]:
     """Fail if the source's author had withdrawn all the referenced attestations, or all its releases of the source."""
     view = used.view.by(used.author, began)
     groups: tuple[Sequence[Claim[Predicate]], ...] = (used.attestations, view.of(Release, TENSORS, digest))

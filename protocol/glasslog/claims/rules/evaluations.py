@@ -6,11 +6,22 @@ from collections.abc import Iterator, Mapping
 from decimal import Decimal
 from functools import partial
 
+from glasslog.claims.attestations import Claims
 from glasslog.claims.attribution import Candidate, find_cited, resolve
 from glasslog.claims.claim import Claim, digest_of
-from glasslog.claims.ledger import Claims
 from glasslog.claims.lineage import follow
-from glasslog.claims.rule import COMPARE, Case, Judged, Severity, failed, out_of_scope, passed, rule, unable, weigh
+from glasslog.claims.rule_engine import (
+    COMPARE,
+    Case,
+    RuleInstance,
+    Severity,
+    check_candidates,
+    failed,
+    out_of_scope,
+    passed,
+    rule,
+    undetermined,
+)
 from glasslog.dating import day_of
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.evaluation import Evaluation, EvaluationBar
@@ -59,14 +70,14 @@ def _is_missed(evaluation: Evaluation) -> bool:
     shows="The threshold was set after the result was logged or measured.",
     does_not_show="That the threshold was chosen to fit the result.",
 )
-def bar_after_result(case: Case) -> Iterator[Judged]:
+def bar_after_result(case: Case) -> Iterator[RuleInstance]:
     """Compare the log indices of threshold and result, and the measurement date with the threshold's date."""
     for evaluation in _list_results(case):
         if evaluation.predicate.bar is None:
             continue
         bar = _bar_of(case.claims, evaluation)
         if bar is None:
-            yield unable("the result's threshold is not in the log", evaluation.index)
+            yield undetermined("the result's threshold is not in the log", evaluation.index)
             continue
         measured, at = evaluation.predicate.measured, (evaluation.index, bar.index)
         if bar.index > evaluation.index:
@@ -89,7 +100,7 @@ def _was_sealed(case: Case, bar: Claim[EvaluationBar]) -> bool:
     shows="The metric or the pass criterion differs from the pre-registered one.",
     does_not_show="Why.",
 )
-def bar_changed(case: Case) -> Iterator[Judged]:
+def bar_changed(case: Case) -> Iterator[RuleInstance]:
     """Compare each result with its threshold, and an author's thresholds for one test with each other."""
     claims = case.claims
     for evaluation in _list_results(case):
@@ -146,14 +157,14 @@ def _agree(first: Mapping[str, bytes | str], second: Mapping[str, bytes | str]) 
     shows="The revealed threshold is not the committed one.",
     does_not_show="Which threshold was committed.",
 )
-def seal_mismatch(case: Case) -> Iterator[Judged]:
+def seal_mismatch(case: Case) -> Iterator[RuleInstance]:
     """Recompute the commitment of every threshold that claims to reveal a sealed one."""
     claims = case.claims
     bars = _sealed_bars(case)
     for bar in bars:
         sealed_at = claims.shelf.sealed(bar.author, bar.commitment)
         if sealed_at is None:
-            yield unable(f"no sealed entry of {bar.author} has the announced commitment", bar.leaf)
+            yield undetermined(f"no sealed entry of {bar.author} has the announced commitment", bar.leaf)
         else:
             yield passed(bar.leaf, sealed_at)
     opened = {bar.opened_at for bar in bars}
@@ -166,7 +177,7 @@ def seal_mismatch(case: Case) -> Iterator[Judged]:
             )  # fmt: skip
             fact = "the revealed threshold matches no earlier commitment by its author"
             is_announced = any(bar.author == claim.author for bar in bars)
-            yield passed(claim.index) if first else (failed if is_announced else unable)(fact, claim.index)
+            yield passed(claim.index) if first else (failed if is_announced else undetermined)(fact, claim.index)
 
 
 @rule(
@@ -177,7 +188,7 @@ def seal_mismatch(case: Case) -> Iterator[Judged]:
     shows="The model was evaluated on data that it was trained on.",
     does_not_show="That datasets with different roots share no records: use inclusion proofs for that.",
 )
-def contamination(case: Case) -> Iterator[Judged]:
+def contamination(case: Case) -> Iterator[RuleInstance]:
     """Compare the evaluation's records root with every dataset of the model's lineage.
 
     Another author's evaluation counts for a claim only if a release cites it.
@@ -187,7 +198,7 @@ def contamination(case: Case) -> Iterator[Judged]:
         subject = next((subject for subject in evaluation.subjects if TENSORS in subject.digest), None)
         model = resolve(claims, evaluation, Model, subject)
         if model.candidates:
-            yield from weigh(model, partial(_check_candidate, evaluation))
+            yield from check_candidates(model, partial(_check_candidate, evaluation))
         else:
             yield from _check_training(evaluation, evaluation, claims.by(evaluation.author))
     for release in case.every(Release):
@@ -197,17 +208,17 @@ def contamination(case: Case) -> Iterator[Judged]:
                 yield from _check_training(release, cited, claims.by(release.author))
 
 
-def _check_candidate(evaluation: Claim[Evaluation], model: Candidate[Model]) -> Iterator[Judged]:
+def _check_candidate(evaluation: Claim[Evaluation], model: Candidate[Model]) -> Iterator[RuleInstance]:
     return _check_training(evaluation, evaluation, model.view)
 
 
-def _check_training(charged: Claim[Predicate], evaluation: Claim[Evaluation], own: Claims) -> Iterator[Judged]:
+def _check_training(charged: Claim[Predicate], evaluation: Claim[Evaluation], own: Claims) -> Iterator[RuleInstance]:
     root, model = digest_of(evaluation.predicate.dataset, RECORDS), evaluation.digest(TENSORS)
     if root is None or model is None:
         return
     lineage, at = follow(own, model, every_candidate=True), tuple(dict.fromkeys((charged.index, evaluation.index)))
     if not lineage.runs:
-        yield unable("no run in the log says what this model was trained on", *at)
+        yield undetermined("no run in the log says what this model was trained on", *at)
         return
     cited = {(node.digest, view.author) for node, view in lineage.cited}
     at += tuple(sorted(run.index for head, run in lineage.runs.items() if (head, run.author) in cited))
@@ -219,7 +230,7 @@ def _check_training(charged: Claim[Predicate], evaluation: Claim[Evaluation], ow
     else:  # among several authors of one source, any could have written this to harm the model
         is_ambiguous = any(len(views) > 1 for views in lineage.views.values())
         fact += ", according to an attestation that is not cited"
-        yield passed(*at, note=fact) if is_ambiguous else unable(fact, *at)
+        yield passed(*at, note=fact) if is_ambiguous else undetermined(fact, *at)
     for pin in lineage.pins:
         yield out_of_scope(f"the training data of the pinned base {pin.base} is not in the log", charged.index)
 
@@ -232,7 +243,7 @@ def _check_training(charged: Claim[Predicate], evaluation: Claim[Evaluation], ow
     shows="A committed threshold was revealed late. A missing result or reveal leaves the rule undetermined.",
     does_not_show="Why.",
 )
-def file_drawer(case: Case) -> Iterator[Judged]:
+def file_drawer(case: Case) -> Iterator[RuleInstance]:
     """Check due dates against the date of the log's last height."""
     claims = case.claims
     today = day_of(claims.now)
@@ -243,10 +254,10 @@ def file_drawer(case: Case) -> Iterator[Judged]:
         if answers or bar.predicate.due >= today:
             yield passed(bar.index, *answers[:1])
         else:
-            yield unable(f"a result for {bar.predicate.metric} was due on {bar.predicate.due}", bar.index)
+            yield undetermined(f"a result for {bar.predicate.metric} was due on {bar.predicate.due}", bar.index)
     for sealed in _sealed_bars(case):
         if sealed.state is BarState.OVERDUE:
-            yield unable(
+            yield undetermined(
                 f"a committed threshold was due to be revealed by {sealed.open_by} and is still hidden", sealed.leaf
             )
         elif sealed.state is BarState.LATE and sealed.opened_at is not None:
@@ -267,7 +278,7 @@ def file_drawer(case: Case) -> Iterator[Judged]:
     shows="The model was released although a cited result missed its threshold.",
     does_not_show="That releasing it was wrong.",
 )
-def released_below_bar(case: Case) -> Iterator[Judged]:
+def released_below_bar(case: Case) -> Iterator[RuleInstance]:
     """Compute from value, comparator and threshold whether each named result passed.
 
     A result that missed a pre-registered threshold fails even if it or the release was withdrawn (Q14).
@@ -281,14 +292,14 @@ def released_below_bar(case: Case) -> Iterator[Judged]:
                     continue
                 found = find_cited(claims, release, Evaluation, reference)
             if found is None:
-                yield unable("a result that the release cites was withdrawn or is not in the log", release.index)
+                yield undetermined("a result that the release cites was withdrawn or is not in the log", release.index)
                 continue
             result, at = found.predicate, (release.index, found.index)
             if _is_missed(result):
                 word = "is reported as passed but misses its threshold" if result.passed else "did not pass"
                 yield failed(f"{result.metric} of {result.value} {word}", *at)
             elif is_met(result) is None and result.passed is None:
-                yield unable(f"the result for {result.metric} has no threshold", *at)
+                yield undetermined(f"the result for {result.metric} has no threshold", *at)
             else:
                 yield passed(*at)
 
@@ -301,16 +312,16 @@ def released_below_bar(case: Case) -> Iterator[Judged]:
     shows="The release cites evaluations of different weights.",
     does_not_show="That the model was not evaluated.",
 )
-def release_unevaluated(case: Case) -> Iterator[Judged]:
+def release_unevaluated(case: Case) -> Iterator[RuleInstance]:
     """Check that the cited evaluations are of exactly the released weights."""
     for release in case.every(Release):
         named = [find_cited(case.claims, release, Predicate, reference) for reference in release.predicate.evaluations]
         root = release.digest(TENSORS)
         found = [claim for claim in named if claim is not None]
         if not release.predicate.evaluations:
-            yield unable("the release names no evaluation", release.index)
+            yield undetermined("the release names no evaluation", release.index)
         elif len(found) < len(named) or root is None:
-            yield unable(
+            yield undetermined(
                 "a cited evaluation was withdrawn or is not in the log, or the release has no content root",
                 release.index,
             )

@@ -7,17 +7,16 @@ from dataclasses import dataclass, replace
 
 from glasslog.audit.report import Report, Verdict
 from glasslog.claims.answers import Answer, answer_about
+from glasslog.claims.attestations import Claims
 from glasslog.claims.attribution import find_cited
 from glasslog.claims.claim import Claim, list_mentions
-from glasslog.claims.derivations import derive_start, derives
+from glasslog.claims.compliance_profiles import Coverage, Requirement, RequirementResult, Requirements
+from glasslog.claims.derivations import derive_start, derives, list_outputs, list_segments
 from glasslog.claims.findings import Examination, list_examinations
-from glasslog.claims.ledger import Claims
 from glasslog.claims.lineage import Lineage, Node, PartKind, follow, trace
-from glasslog.claims.profiles import Coverage, Documented, Requirement, Requirements
-from glasslog.claims.rule import Case
-from glasslog.claims.runs import list_outputs, list_segments
+from glasslog.claims.rule_engine import Case
 from glasslog.claims.terms import Terms, list_terms
-from glasslog.claims.verdicts import ClaimsResult, Judgement, judge_cases
+from glasslog.claims.verdicts import ClaimsResult, Judgement, check_cases
 from glasslog.dating import Date, day_of
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.dataset import Dataset
@@ -41,7 +40,7 @@ class Assessment:
     terms: Mapping[bytes, Terms]
     judgement: Judgement
     answers: tuple[Answer, ...]
-    documented: tuple[tuple[Requirement, Documented], ...]
+    documented: tuple[tuple[Requirement, RequirementResult], ...]
     concerned: frozenset[int]
     examinations: tuple[Examination, ...] = ()
 
@@ -124,7 +123,7 @@ def assess(
     cases = _list_cases(own, report, lineage)
     documented = tuple((requirement, requirement.check(own, lineage)) for requirement in profile)
     judgement = replace(
-        judge_cases(claims, report, cases),
+        check_cases(claims, report, cases),
         contested=(root,) if publisher is None and lineage.conflicts else (),
         has_gaps=bool(lineage.missing) or any(answer.coverage is Coverage.MISSING for _, answer in documented),
     )

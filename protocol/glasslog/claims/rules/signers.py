@@ -9,9 +9,9 @@ from hashlib import sha256
 from glasslog.audit.author_forks import AUTHOR_FORK
 from glasslog.audit.comparison import collect_culprits
 from glasslog.change.tenure import Tenures, tenure_at
+from glasslog.claims.attestations import Claims
 from glasslog.claims.claim import Claim, digest_of
-from glasslog.claims.ledger import Claims
-from glasslog.claims.rule import Case, Judged, Question, Severity, failed, passed, rule, unable
+from glasslog.claims.rule_engine import Case, Question, RuleInstance, Severity, failed, passed, rule, undetermined
 from glasslog.dating import show_time
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.keys import CompromiseNotice
@@ -26,7 +26,7 @@ from glasslog.predicates.keys import CompromiseNotice
     shows="The author's key signed two conflicting histories of its attestations.",
     does_not_show="Which history was intended, or that the owner controlled the key.",
 )
-def author_fork(case: Case) -> Iterator[Judged]:
+def author_fork(case: Case) -> Iterator[RuleInstance]:
     """Report equivocations from evidence in the log and from compared copies. The audit verified both signatures."""
     forks: dict[str, tuple[int, ...]] = {}
     for proof in case.report.convicted:
@@ -50,7 +50,7 @@ def author_fork(case: Case) -> Iterator[Judged]:
     shows="These entries were not signed by an admitted author.",
     does_not_show="Who signed them.",
 )
-def author_unadmitted(case: Case) -> Iterator[Judged]:
+def author_unadmitted(case: Case) -> Iterator[RuleInstance]:
     """Report the audit's findings about block header signatures."""
     found = [finding for finding in case.report.findings.kept if finding.rule == "AUDIT-06"]
     for finding in found:
@@ -68,16 +68,16 @@ def author_unadmitted(case: Case) -> Iterator[Judged]:
     shows="Two conflicting histories of the log were finalized.",
     does_not_show="Which history is the valid one.",
 )
-def split_view(case: Case) -> Iterator[Judged]:
+def split_view(case: Case) -> Iterator[RuleInstance]:
     """Report forks between the compared copies of the log. A single copy cannot reveal a split view."""
     if not case.report.comparisons:
-        yield unable("the check was skipped: no second copy of the log was given")
+        yield undetermined("the check was skipped: no second copy of the log was given")
     for comparison in case.report.comparisons:
         if comparison.contradicts:
             leaf = comparison.differing_leaf
             yield failed(comparison.fact, *(() if leaf is None else (leaf,)))
         else:
-            yield unable(comparison.fact) if comparison.undecided else passed()
+            yield undetermined(comparison.fact) if comparison.undecided else passed()
 
 
 @rule(
@@ -89,7 +89,7 @@ def split_view(case: Case) -> Iterator[Judged]:
     shows="The entry was signed after its author, or other members, reported the key as compromised.",
     does_not_show="That the entry is false, or who signed it.",
 )
-def signed_after_compromise(case: Case) -> Iterator[Judged]:
+def signed_after_compromise(case: Case) -> Iterator[RuleInstance]:
     """Check the attestations of each author whose block key has a compromise notice.
 
     The owner's notice counts by itself. Others' count only from f + 1 members, since fewer could discredit any key (T1,
@@ -108,13 +108,13 @@ def signed_after_compromise(case: Case) -> Iterator[Judged]:
         if notice.predicate.use != "blocks":
             continue
         if owner is None:
-            yield unable("the compromise notice is about a key that belongs to no member", notice.index)
+            yield undetermined("the compromise notice is about a key that belongs to no member", notice.index)
             continue
         believed = notice.author == owner or len(doubters[key]) >= least
         for claim in _signed_by(case.claims, owner, key):
             late = notice.predicate.covers(claim.number, show_time(claim.time))
             fact = f"entry {claim.number} of {owner} was signed after the key compromise that {notice.author} reported"
-            late_as = failed if believed else unable
+            late_as = failed if believed else undetermined
             yield late_as(fact, claim.index, notice.index) if late else passed(claim.index, notice.index)
 
 

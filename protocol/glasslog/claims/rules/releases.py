@@ -5,13 +5,23 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from functools import partial
 
+from glasslog.claims.attestations import Claims
 from glasslog.claims.attribution import Candidate, resolve
 from glasslog.claims.claim import Claim
-from glasslog.claims.derivations import derives
-from glasslog.claims.ledger import Claims
+from glasslog.claims.derivations import derives, is_closed, lacks_segments, list_outputs, list_segments
 from glasslog.claims.lineage import Lineage, PartKind, follow
-from glasslog.claims.rule import Case, Judged, Outcome, Severity, failed, out_of_scope, passed, rule, unable, weigh
-from glasslog.claims.runs import is_closed, lacks_segments, list_outputs, list_segments
+from glasslog.claims.rule_engine import (
+    Case,
+    Outcome,
+    RuleInstance,
+    Severity,
+    check_candidates,
+    failed,
+    out_of_scope,
+    passed,
+    rule,
+    undetermined,
+)
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.release import ContentSummary, Release, Source
 from glasslog.predicates.training_run import TrainingRun
@@ -34,7 +44,7 @@ _TOLERANCE = 20  # FLOP counts are estimates, so a declared sum may be off by 1/
     shows="The run did not produce these weights, and neither its author nor the release's attests a derivation.",
     does_not_show="Where they come from. A dtype conversion changes the content root, so it must be attested.",
 )
-def output_mismatch(case: Case) -> Iterator[Judged]:
+def output_mismatch(case: Case) -> Iterator[RuleInstance]:
     """Look for a derivation of the released tensors from a recorded state of each run (Q15)."""
     claims = case.claims
     for release in case.every(Release):
@@ -43,16 +53,20 @@ def output_mismatch(case: Case) -> Iterator[Judged]:
             run = resolve(claims, release, TrainingRun, named)
             if not run.candidates or root is None:
                 missing = "the release's content root is" if root is None else "the release's run was withdrawn or is"
-                yield unable(f"{missing} not in the log", release.index)
+                yield undetermined(f"{missing} not in the log", release.index)
             else:
-                yield from weigh(run, partial(_check_output, claims, release, root))
+                yield from check_candidates(run, partial(_check_output, claims, release, root))
 
 
-def _check_output(claims: Claims, release: Claim[Release], root: bytes, named: Candidate[TrainingRun]) -> list[Judged]:
+def _check_output(
+    claims: Claims, release: Claim[Release], root: bytes, named: Candidate[TrainingRun]
+) -> list[RuleInstance]:
     return [_check_run(claims, release, root, named.view, run) for run in named.attestations]
 
 
-def _check_run(claims: Claims, release: Claim[Release], root: bytes, view: Claims, run: Claim[TrainingRun]) -> Judged:
+def _check_run(
+    claims: Claims, release: Claim[Release], root: bytes, view: Claims, run: Claim[TrainingRun]
+) -> RuleInstance:
     segments, outputs = list_segments(view, run), list_outputs(view, run)
     at = (release.index, run.index, *(segment.index for segment in segments[-1:]))
     path = derives(claims, outputs, root, authors={release.author})
@@ -61,13 +75,13 @@ def _check_run(claims: Claims, release: Claim[Release], root: bytes, view: Claim
         return passed(*at)
     if path is not None:
         why = path.doubts[0] if path.doubts else f"{path.describe_new()} and come from no state of the run"
-        return unable(why, *at, *path.indices)
+        return undetermined(why, *at, *path.indices)
     if not is_closed(segments):
-        return unable("the run is not closed, so its final weights are not in the log", *at)
+        return undetermined("the run is not closed, so its final weights are not in the log", *at)
     if lacks_segments(segments):
-        return unable("a segment of the run is not in the log, and may state these tensors", *at)
+        return undetermined("a segment of the run is not in the log, and may state these tensors", *at)
     if not outputs:
-        return unable("the run's segments state no parameters", *at)
+        return undetermined("the run's segments state no parameters", *at)
     return failed("the released tensors are no output of the run", *at)
 
 
@@ -96,27 +110,27 @@ def count_flop(claims: Claims, lineage: Lineage) -> tuple[int, list[str]]:
     shows="The segments in the lineage add up to a different total than declared, or exceed a legal threshold.",
     does_not_show="How much compute was really used: the numbers are self-reported counts or estimates.",
 )
-def compute_mismatch(case: Case) -> Iterator[Judged]:
+def compute_mismatch(case: Case) -> Iterator[RuleInstance]:
     """Compare the declared compute with the lineage's total. A partial total that is already too high fails."""
     for summary in case.every(ContentSummary):
         for root in summary.digests(TENSORS):
             yield _check_compute(case.claims, summary, follow(case.claims.by(summary.author), root))
 
 
-def _check_compute(claims: Claims, summary: Claim[ContentSummary], lineage: Lineage) -> Judged:
+def _check_compute(claims: Claims, summary: Claim[ContentSummary], lineage: Lineage) -> RuleInstance:
     stated, (total, gaps) = summary.predicate.compute, count_flop(claims, lineage)
     at = (summary.index, *sorted(run.index for head, run in lineage.runs.items() if lineage.nodes[head].cited))
     declared = 0 if stated is None else int(stated)
     crossed = [word for least, word in THRESHOLDS.items() if declared <= least < total]
     if crossed:
         fact = f"the lineage has {total} FLOP, over {crossed[-1]}; {stated or 'nothing'} is declared"
-        return unable(fact, *at) if stated is None else failed(fact, *at)
+        return undetermined(fact, *at) if stated is None else failed(fact, *at)
     if stated is None:
-        return unable(f"no compute is declared, and {gaps[0]}", *at) if gaps else passed(*at)
+        return undetermined(f"no compute is declared, and {gaps[0]}", *at) if gaps else passed(*at)
     if total * _TOLERANCE > declared * (_TOLERANCE + 1):
         return failed(f"the lineage has {total} FLOP, {declared} are declared", *at)
     if gaps:
-        return unable(f"{gaps[0]}: {total} FLOP are stated so far, {declared} declared", *at)
+        return undetermined(f"{gaps[0]}: {total} FLOP are stated so far, {declared} declared", *at)
     if declared * _TOLERANCE > total * (_TOLERANCE + 1):
         if any(not node.cited and node.kind is not PartKind.DATASET for node in lineage.nodes.values()):
             return passed(*at, note=f"{declared - total} FLOP are left for sources that are not cited by id")
@@ -132,10 +146,10 @@ def _check_compute(claims: Claims, summary: Claim[ContentSummary], lineage: Line
     shows="The summary and the dataset attestations contradict each other.",
     does_not_show="Which of them is right, or that no undeclared data was used.",
 )
-def summary_mismatch(case: Case) -> Iterator[Judged]:
+def summary_mismatch(case: Case) -> Iterator[RuleInstance]:
     """Compare the summary's categories, languages and dates with the datasets that it lists or the lineage has."""
     for summary in case.every(ContentSummary):
-        own, found = case.claims.by(summary.author), list[Judged]()
+        own, found = case.claims.by(summary.author), list[RuleInstance]()
         for root in summary.digests(TENSORS):
             lineage = follow(own, root)
             cited = {(node.digest, view.author) for node, view in lineage.cited}
@@ -149,22 +163,24 @@ def summary_mismatch(case: Case) -> Iterator[Judged]:
         for source in summary.predicate.sources:
             for reference in source.datasets:
                 named = resolve(own, summary, Dataset, reference)
-                found += weigh(named, partial(_compare_listed, summary, source))
+                found += check_candidates(named, partial(_compare_listed, summary, source))
                 if named.digest is not None and not named.candidates:
                     fact = f"dataset {named.digest.hex()[:16]}, which the summary lists, is not in the log"
-                    found.append(unable(fact, summary.index))
+                    found.append(undetermined(fact, summary.index))
         yield from dict.fromkeys(found)
         if all(judged.outcome is Outcome.NOT_APPLICABLE for judged in found):
             yield passed(summary.index)
 
 
-def _compare_listed(summary: Claim[ContentSummary], source: Source, listed: Candidate[Dataset]) -> Iterator[Judged]:
+def _compare_listed(
+    summary: Claim[ContentSummary], source: Source, listed: Candidate[Dataset]
+) -> Iterator[RuleInstance]:
     return _compare(summary, source, listed.attestations)
 
 
 def _compare(
     summary: Claim[ContentSummary], source: Source | None, datasets: Iterable[Claim[Dataset]]
-) -> Iterator[Judged]:
+) -> Iterator[RuleInstance]:
     """Yield the contradictions between a summary and datasets: those listed under ``source``, or else the lineage's."""
     declared = summary.predicate
     for dataset in datasets:

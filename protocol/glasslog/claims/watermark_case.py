@@ -8,8 +8,8 @@ from collections.abc import Callable, Collection, Iterator, Mapping
 from dataclasses import dataclass
 from hashlib import sha256
 
+from glasslog.claims.attestations import Claims
 from glasslog.claims.claim import Claim, digest_of
-from glasslog.claims.ledger import Claims
 from glasslog.detection.case import LOGGED_MAX, Entry, OpenedCase
 from glasslog.detection.tries import Counted
 from glasslog.errors import MissingError
@@ -21,7 +21,7 @@ from glasslog.predicates.values import SEALED, STATEMENT, Resource
 
 
 @dataclass(frozen=True, slots=True)
-class Places:
+class CaseIndices:
     """The log indices of a watermark case's entries; ``drawn`` and ``logged`` are as in ``Case``."""
 
     plan: int
@@ -31,7 +31,7 @@ class Places:
     logged: tuple[int, ...]
 
 
-def find_case(claims: Claims, watermark_id: bytes, opens: Callable[[int], bool] = lambda _: True) -> Places:
+def find_case(claims: Claims, watermark_id: bytes, opens: Callable[[int], bool] = lambda _: True) -> CaseIndices:
     """Return the log indices of a watermark case, given the id of the attestation that commits to its key.
 
     Anybody can log a copy of the attestation and the sealed entry, even ahead of the owner in the same height.
@@ -50,7 +50,7 @@ def find_case(claims: Claims, watermark_id: bytes, opens: Callable[[int], bool] 
         what = "plan" if plan is None else "sealed entry"
         raise MissingError("COINS-15", f"the log does not have the {what} that the watermark key commitment names")
     announced, secret = next((pair for pair in sealed if opens(pair[1])), sealed[0])
-    drawn = [beacon.index for beacon in _list_drawn(claims, announced.predicate.institute, announced.index)]
+    drawn = [beacon.index for beacon in _list_beacons(claims, announced.predicate.institute, announced.index)]
     if announced.predicate.institute is not None and not drawn:
         fact = f"the log has no randomness beacon from {announced.predicate.institute} after the key commitment"
         raise MissingError("COINS-15", fact)
@@ -72,28 +72,30 @@ def find_case(claims: Claims, watermark_id: bytes, opens: Callable[[int], bool] 
         first for claim in pending if (first := _find_first(claims, _digests(claim.predicate.suspect))) is not None
     ]
     logged = sorted({claim.index for claim in (*pending, *firsts)})
-    return Places(plan.index, announced.index, secret, tuple(drawn), tuple(logged[-LOGGED_MAX:]))
+    return CaseIndices(plan.index, announced.index, secret, tuple(drawn), tuple(logged[-LOGGED_MAX:]))
 
 
-def count(claims: Claims, case: OpenedCase, suspect: Mapping[str, bytes], reference: Mapping[str, bytes]) -> Counted:
+def count_attempts(
+    claims: Claims, case: OpenedCase, suspect: Mapping[str, bytes], reference: Mapping[str, bytes]
+) -> Counted:
     """Return the counts and dates from a complete log that a watermark test depends on (specs/coins.md, B17)."""
     owners = _list_owners(claims, case.owner)
-    shown = min(_list_openings(claims, case), default=None)
+    shown = min(_list_reveals(claims, case), default=None)
     until = claims.size if shown is None else shown
-    drawn = _list_drawn(claims, case.announced.coins.institute, case.announced.verified.index)
+    drawn = _list_beacons(claims, case.announced.coins.institute, case.announced.verified.index)
     findings = [claim for name, digest in suspect.items() for claim in claims.of(GradedFinding, name, digest)]
     firsts = _find_first(claims, suspect), _find_first(claims, suspect, besides=owners)
-    entries = {claim.index: _enter(claim) for claim in (*findings, *firsts) if claim is not None}
+    entries = {claim.index: _to_entry(claim) for claim in (*findings, *firsts) if claim is not None}
     compared = _find_first(claims, reference)
     sealed = Counter(author for author, index, _ in claims.shelf.seals() if case.born < index < until)
     return Counted(
         size=claims.size,
         owners=frozenset(owners),
         statements=sum(claim.author in owners and claim.index < until for claim in claims.every(Coins)),
-        opened=None if shown is None else _find_beginning(claims, shown),
+        opened=None if shown is None else _find_height_start(claims, shown),
         drawn=drawn[0].index if drawn else None,
         suspect=tuple([entries[index] for index in sorted(entries)]),
-        reference=None if compared is None else _enter(compared),
+        reference=None if compared is None else _to_entry(compared),
         tables=_count_tables(claims, case, until),
         sealed=sealed,
     )
@@ -111,7 +113,7 @@ def _count_tables(claims: Claims, case: OpenedCase, until: int) -> int:
     )
 
 
-def _list_drawn(claims: Claims, institute: str | None, commitment: int) -> list[Claim[Beacon]]:
+def _list_beacons(claims: Claims, institute: str | None, commitment: int) -> list[Claim[Beacon]]:
     """Return the institute's first beacon drawn after the height of leaf ``commitment``, and the beacon before it.
 
     Copies logged by other authors are ignored. Otherwise an owner who dislikes its key could log a copy in the same
@@ -128,7 +130,7 @@ def _list_drawn(claims: Claims, institute: str | None, commitment: int) -> list[
     return []
 
 
-def _list_openings(claims: Claims, case: OpenedCase) -> Iterator[int]:
+def _list_reveals(claims: Claims, case: OpenedCase) -> Iterator[int]:
     """Yield the log indices that prove the secret was revealed: tests that used it, and the plaintext secret.
 
     A test counts only if it names the key's digest. Otherwise anybody could fake one to protect later suspects.
@@ -143,7 +145,7 @@ def _list_openings(claims: Claims, case: OpenedCase) -> Iterator[int]:
             yield revealed.index
 
 
-def _find_beginning(claims: Claims, index: int) -> int:
+def _find_height_start(claims: Claims, index: int) -> int:
     """Return the first log index of a leaf's height.
 
     Blocks are visible before a height ends, so it has no inner order.
@@ -179,5 +181,5 @@ def _digests(resource: Resource) -> Mapping[str, bytes]:
     return {name: digest for name, digest in (resource.digest or {}).items() if isinstance(digest, bytes)}
 
 
-def _enter(claim: Claim[Predicate]) -> Entry:
+def _to_entry(claim: Claim[Predicate]) -> Entry:
     return Entry(claim.index, claim.author, claim.time, claim.id, claim.subjects, claim.predicate)

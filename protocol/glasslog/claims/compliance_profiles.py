@@ -11,13 +11,13 @@ from dataclasses import dataclass, replace
 from enum import Enum
 from typing import TypeAlias
 
+from glasslog.claims.attestations import Claims
 from glasslog.claims.attribution import find_cited
 from glasslog.claims.claim import Claim
-from glasslog.claims.ledger import Claims
-from glasslog.claims.licences import Trait, read_traits
+from glasslog.claims.derivations import list_segments
 from glasslog.claims.lineage import Lineage, PartKind
-from glasslog.claims.rules.releasing import count_flop
-from glasslog.claims.runs import list_segments
+from glasslog.claims.rules.releases import count_flop
+from glasslog.claims.terms import Trait, read_traits
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.evaluation import Evaluation
 from glasslog.predicates.model import Model
@@ -38,7 +38,7 @@ class Coverage(Enum):
 
 
 @dataclass(frozen=True, slots=True)
-class Documented:
+class RequirementResult:
     """A requirement's status, and the log indices of the attestations that cover it or omit the information."""
 
     coverage: Coverage
@@ -46,7 +46,7 @@ class Documented:
     note: str = ""
 
 
-Check: TypeAlias = Callable[[Claims, Lineage], Documented]
+Check: TypeAlias = Callable[[Claims, Lineage], RequirementResult]
 
 
 @dataclass(frozen=True, slots=True)
@@ -62,13 +62,13 @@ class Requirement:
 Requirements: TypeAlias = Sequence[Requirement]
 
 
-def _answer(found: Iterable[Claim[Predicate]], missing: str = "") -> Documented:
+def _answer(found: Iterable[Claim[Predicate]], missing: str = "") -> RequirementResult:
     """Return *missing* with the note ``missing`` if one is given, else *stated*."""
     indices = tuple(sorted({claim.index for claim in found}))
-    return Documented(Coverage.MISSING if missing else Coverage.STATED, indices, missing)
+    return RequirementResult(Coverage.MISSING if missing else Coverage.STATED, indices, missing)
 
 
-def _up_to_pins(lineage: Lineage, answer: Documented) -> Documented:
+def _up_to_pins(lineage: Lineage, answer: RequirementResult) -> RequirementResult:
     """Add a note that the answer does not cover the inputs of pinned base models (Q13)."""
     if not lineage.pins:
         return answer
@@ -92,11 +92,11 @@ def _licensed(claims: Claims, lineage: Lineage) -> list[Claim[Predicate]]:
     return [*(claim for claim in _models(claims, lineage) if claim.predicate.license), *_releases(claims, lineage)]
 
 
-def _unassessed(_claims: Claims, _lineage: Lineage) -> Documented:
-    return Documented(Coverage.NOT_ASSESSED)
+def _unassessed(_claims: Claims, _lineage: Lineage) -> RequirementResult:
+    return RequirementResult(Coverage.NOT_ASSESSED)
 
 
-def _use(claims: Claims, lineage: Lineage) -> Documented:
+def _use(claims: Claims, lineage: Lineage) -> RequirementResult:
     owners = {claim.author for claim in (*_models(claims, lineage), *_releases(claims, lineage))}
     terms = [claim for claim in claims.of(Rights, TENSORS, lineage.root) if claim.author in owners]
     policies = [claim for claim in terms if claim.predicate.assignee is None]
@@ -105,12 +105,12 @@ def _use(claims: Claims, lineage: Lineage) -> Documented:
     return _answer(terms, "terms of use are stated only for individual parties")
 
 
-def _release(claims: Claims, lineage: Lineage) -> Documented:
+def _release(claims: Claims, lineage: Lineage) -> RequirementResult:
     found = _releases(claims, lineage)
     return _answer(found, "" if found else "no release is stated")
 
 
-def _architecture(claims: Claims, lineage: Lineage) -> Documented:
+def _architecture(claims: Claims, lineage: Lineage) -> RequirementResult:
     found = _models(claims, lineage)
     whole = [claim for claim in found if claim.predicate.architecture]
     if whole or not found:
@@ -118,12 +118,12 @@ def _architecture(claims: Claims, lineage: Lineage) -> Documented:
     return _answer(found, "the parameter count is stated, but not the architecture")
 
 
-def _licence(claims: Claims, lineage: Lineage) -> Documented:
+def _licence(claims: Claims, lineage: Lineage) -> RequirementResult:
     found = _licensed(claims, lineage)
     return _answer(found or _models(claims, lineage), "" if found else "no licence is stated")
 
 
-def _training(claims: Claims, lineage: Lineage) -> Documented:
+def _training(claims: Claims, lineage: Lineage) -> RequirementResult:
     open_runs = [
         run.predicate.name
         for run in lineage.runs.values()
@@ -134,7 +134,7 @@ def _training(claims: Claims, lineage: Lineage) -> Documented:
     return _up_to_pins(lineage, _answer(lineage.runs.values(), missing))
 
 
-def _data(_: Claims, lineage: Lineage) -> Documented:
+def _data(_: Claims, lineage: Lineage) -> RequirementResult:
     stated = [claim for found in lineage.datasets.values() for claim in found]
     lacking = {
         "without an attestation": [root.hex()[:16] for root, found in lineage.datasets.items() if not found],
@@ -147,7 +147,7 @@ def _data(_: Claims, lineage: Lineage) -> Documented:
     return _up_to_pins(lineage, _answer(stated, note if lineage.datasets else "no dataset is named"))
 
 
-def _compute(claims: Claims, lineage: Lineage) -> Documented:
+def _compute(claims: Claims, lineage: Lineage) -> RequirementResult:
     found = [claim for claim in _summaries(claims, lineage) if claim.predicate.compute is not None]
     if found:
         return _answer(found)
@@ -158,12 +158,12 @@ def _compute(claims: Claims, lineage: Lineage) -> Documented:
     return _up_to_pins(lineage, _answer(counted, missing))
 
 
-def _summary(claims: Claims, lineage: Lineage) -> Documented:
+def _summary(claims: Claims, lineage: Lineage) -> RequirementResult:
     found = _summaries(claims, lineage)
     return _answer(found, "" if found else "no content summary is attested")
 
 
-def _copyright(claims: Claims, lineage: Lineage) -> Documented:
+def _copyright(claims: Claims, lineage: Lineage) -> RequirementResult:
     found = _summaries(claims, lineage)
     silent = [
         claim.predicate.name
@@ -177,17 +177,19 @@ def _copyright(claims: Claims, lineage: Lineage) -> Documented:
     return _answer(found, "; ".join(gaps))
 
 
-def _description(claims: Claims, lineage: Lineage) -> Documented:
+def _description(claims: Claims, lineage: Lineage) -> RequirementResult:
     described = [claim for claim in _models(claims, lineage) if claim.predicate.description]
     return _answer(described, "" if described else "no description is stated")
 
 
-def _downstream(claims: Claims, lineage: Lineage) -> Documented:
+def _downstream(claims: Claims, lineage: Lineage) -> RequirementResult:
     """Answer the points of Annex XII for which attestations have fields."""
     parts = [check(claims, lineage) for check in (_description, _use, _release, _architecture, _licence, _data)]
     gaps = [part.note for part in parts if part.coverage is Coverage.MISSING]
     indices = tuple(sorted({index for part in parts for index in part.indices}))
-    return _up_to_pins(lineage, Documented(Coverage.MISSING if gaps else Coverage.STATED, indices, "; ".join(gaps)))
+    return _up_to_pins(
+        lineage, RequirementResult(Coverage.MISSING if gaps else Coverage.STATED, indices, "; ".join(gaps))
+    )
 
 
 def _has_systemic_risk(claims: Claims, lineage: Lineage) -> bool | None:
@@ -205,19 +207,19 @@ def _has_systemic_risk(claims: Claims, lineage: Lineage) -> bool | None:
 def _if_systemic(check: Check) -> Check:
     """Apply a requirement only to models with systemic risk."""
 
-    def apply(claims: Claims, lineage: Lineage) -> Documented:
+    def apply(claims: Claims, lineage: Lineage) -> RequirementResult:
         is_systemic = _has_systemic_risk(claims, lineage)
         if is_systemic is None:
-            return Documented(Coverage.NOT_ASSESSED, (), "the log does not have the total training compute")
+            return RequirementResult(Coverage.NOT_ASSESSED, (), "the log does not have the total training compute")
         if is_systemic:
             return check(claims, lineage)
         note = "the stated training compute is at most 10^25 FLOP; the Commission can still designate the model"
-        return Documented(Coverage.NOT_ASKED, (), note)
+        return RequirementResult(Coverage.NOT_ASKED, (), note)
 
     return apply
 
 
-def _evaluations(claims: Claims, lineage: Lineage) -> Documented:
+def _evaluations(claims: Claims, lineage: Lineage) -> RequirementResult:
     cited = [
         find_cited(claims, release, Evaluation, reference)
         for release in _releases(claims, lineage)
@@ -242,24 +244,24 @@ def _list_exempt_releases(claims: Claims, lineage: Lineage) -> list[Claim[Releas
 def _unless_open_source(check: Check) -> Check:
     """Apply the open-source exemption of Article 53(2) to a requirement, unless the requirement is covered anyway."""
 
-    def apply(claims: Claims, lineage: Lineage) -> Documented:
+    def apply(claims: Claims, lineage: Lineage) -> RequirementResult:
         answer, releases = check(claims, lineage), _list_exempt_releases(claims, lineage)
         if answer.coverage is Coverage.STATED or not releases:
             return answer
         note = f"exempt by Article 53(2), as its weights are released under {releases[0].predicate.license}"
-        return Documented(Coverage.NOT_ASKED, (releases[0].index,), note)
+        return RequirementResult(Coverage.NOT_ASKED, (releases[0].index,), note)
 
     return apply
 
 
-def _exemption(claims: Claims, lineage: Lineage) -> Documented:
+def _exemption(claims: Claims, lineage: Lineage) -> RequirementResult:
     """Name the conditions of the exemption that the log cannot show."""
     if releases := _list_exempt_releases(claims, lineage):
         note = "applied here, but valid only if the model has no systemic risk and is not monetised"
-        return Documented(Coverage.NOT_ASSESSED, (releases[0].index,), note)
+        return RequirementResult(Coverage.NOT_ASSESSED, (releases[0].index,), note)
     if _has_systemic_risk(claims, lineage):
-        return Documented(Coverage.NOT_ASKED, (), "there is no exemption for a model with systemic risk")
-    return Documented(Coverage.NOT_ASKED, (), "no release of its weights has a licence known to be open source")
+        return RequirementResult(Coverage.NOT_ASKED, (), "there is no exemption for a model with systemic risk")
+    return RequirementResult(Coverage.NOT_ASKED, (), "no release of its weights has a licence known to be open source")
 
 
 _ACT = "Regulation (EU) 2024/1689"

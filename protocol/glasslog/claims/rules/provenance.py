@@ -5,13 +5,23 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import replace
 
-from glasslog.claims.attribution import find_first_entries, list_makers, resolve
+from glasslog.claims.attestations import Claims, count_unrevealed
+from glasslog.claims.attribution import find_first_entries, list_producing_runs, resolve
 from glasslog.claims.claim import Claim, Mention, digest_of, list_mentions
 from glasslog.claims.derivations import is_first_state
-from glasslog.claims.findings import examine, tell_link
-from glasslog.claims.ledger import Claims, count_shut
+from glasslog.claims.findings import describe_link, examine
 from glasslog.claims.lineage import Node, PartKind, follow
-from glasslog.claims.rule import Case, Judged, Outcome, Severity, failed, out_of_scope, passed, rule, unable
+from glasslog.claims.rule_engine import (
+    Case,
+    Outcome,
+    RuleInstance,
+    Severity,
+    failed,
+    out_of_scope,
+    passed,
+    rule,
+    undetermined,
+)
 from glasslog.detection.checking import work_out
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.dataset import Dataset
@@ -32,7 +42,7 @@ from glasslog.predicates.values import HEAD, RECORDS, STATEMENT, TENSORS
     shows="It never fails. It is undetermined if an attestation, run, model or dataset that is named is not logged.",
     does_not_show="That the referenced item does not exist.",
 )
-def dangling_reference(case: Case) -> Iterator[Judged]:
+def dangling_reference(case: Case) -> Iterator[RuleInstance]:
     """Look up every reference. Only the referring author can supply a missing attestation afterwards (Q6)."""
     claims, is_sound = case.claims, False
     for claim in case.all():
@@ -48,7 +58,7 @@ def dangling_reference(case: Case) -> Iterator[Judged]:
                 why = "which is not in the log"
             else:
                 why = "which is no attestation of a known type; other types were not searched"
-            yield unable(f"{mention.member} names {mention.digest.hex()[:16]}, {why}", claim.index)
+            yield undetermined(f"{mention.member} names {mention.digest.hex()[:16]}, {why}", claim.index)
         is_sound = is_sound or not (lost or isinstance(claim.predicate, ValidatorRules | SearchIndex))
     if is_sound:
         yield passed()
@@ -78,13 +88,13 @@ def _is_lost(claims: Claims, claim: Claim[Predicate], mention: Mention) -> bool:
     shows="It never fails. It is undetermined if nothing in the log says where the released tensors come from.",
     does_not_show="That their origin is not documented outside the log.",
 )
-def orphan_weights(case: Case) -> Iterator[Judged]:
+def orphan_weights(case: Case) -> Iterator[RuleInstance]:
     """Look for a run that produced the released weights, or a declared base model."""
     claims = case.claims
     for release in case.every(Release):
         root = release.digest(TENSORS)
         if root is None:
-            yield unable("the release states no content root", release.index)
+            yield undetermined("the release states no content root", release.index)
             continue
         model = resolve(claims, release, Model, release.predicate.model)
         views = {
@@ -97,10 +107,10 @@ def orphan_weights(case: Case) -> Iterator[Judged]:
             for claim in view.of(Model, TENSORS, root)
             if claim.predicate.base_model
         ]
-        makers = [run for view in views.values() for run, _ in list_makers(view, root)]
+        makers = [run for view in views.values() for run, _ in list_producing_runs(view, root)]
         runs = [run.candidates[0].attestations[0].index for run in makers]
         fact = f"{root.hex()[:16]} is released, and its author states no run or model that it comes from"
-        yield passed(release.index, *bases, *runs) if bases or runs else unable(fact, release.index)
+        yield passed(release.index, *bases, *runs) if bases or runs else undetermined(fact, release.index)
 
 
 @rule(
@@ -112,7 +122,7 @@ def orphan_weights(case: Case) -> Iterator[Judged]:
     " relation.",
     does_not_show="Which came first, whether the use was licensed, or that the test is right.",
 )
-def undeclared_derivation(case: Case) -> Iterator[Judged]:
+def undeclared_derivation(case: Case) -> Iterator[RuleInstance]:
     """Check that the lineages of each linked pair meet.
 
     A graded finding counts only with the grade *evidence*. An ungraded finding counts only against its own author.
@@ -135,13 +145,15 @@ def undeclared_derivation(case: Case) -> Iterator[Judged]:
         if examined is not None and examined.grade == "evidence":
             yield from (
                 judged
-                for _, judged in _check_link(case, graded, (examined.suspect, examined.reference), tell_link(examined))
+                for _, judged in _check_link(
+                    case, graded, (examined.suspect, examined.reference), describe_link(examined)
+                )
             )
 
 
 def _check_link(
     case: Case, finding: Claim[Predicate], pair: tuple[Node, Node], fact: str
-) -> Iterator[tuple[str, Judged]]:
+) -> Iterator[tuple[str, RuleInstance]]:
     """Yield, for each author of the suspect, whether its lineage shares a same-kind node with the reference's."""
     (suspect, reference), kind = pair, pair[0].kind
     predicate: type[Model | Dataset] = Model if kind is PartKind.MODEL else Dataset
@@ -153,7 +165,7 @@ def _check_link(
     else:
         gap = None
     if gap is not None:
-        yield from [(finding.author, unable(gap, finding.index))] if case.claims.counts(finding) else []
+        yield from [(finding.author, undetermined(gap, finding.index))] if case.claims.counts(finding) else []
         return
     entered = everyone.by(None, finding.index).of(predicate, kind.algorithm, reference.digest)
     related = {reference.digest}
@@ -178,7 +190,7 @@ def _list_above(own: Claims, node: Node) -> set[bytes]:
     shows="The finding's grade, p-value bound or share is stronger than its own numbers support.",
     does_not_show="Anything about the examined artifact. The fault is the examiner's and counts against nobody else.",
 )
-def overstated_finding(case: Case) -> Iterator[Judged]:
+def overstated_finding(case: Case) -> Iterator[RuleInstance]:
     """Recompute each graded finding from its own numbers."""
     for finding in case.checks(GradedFinding):
         faults = work_out(finding.predicate).faults
@@ -196,7 +208,7 @@ def overstated_finding(case: Case) -> Iterator[Judged]:
     shows="It never fails. It is undetermined if several authors attested identical weights.",
     does_not_show="Who had them first outside the log, or that either had no right to.",
 )
-def same_tensors_elsewhere(case: Case) -> Iterator[Judged]:
+def same_tensors_elsewhere(case: Case) -> Iterator[RuleInstance]:
     """Compare content roots over all authors, once for each author of a root."""
     everyone, seen = case.claims.everyone, set[tuple[bytes, str]]()
     for model in case.every(Model):
@@ -209,7 +221,7 @@ def same_tensors_elsewhere(case: Case) -> Iterator[Judged]:
             names = dict.fromkeys(other.author for other in others)
             entries = find_first_entries(everyone, root).values()
             first = next(entry for entry in entries if entry.author in (model.author, *names))
-            yield unable(
+            yield undetermined(
                 f"the same weights were also attested by {', '.join(names)}; {first.author} attested them first",
                 *dict.fromkeys((model.index, others[0].index, first.index)),
             )
@@ -225,16 +237,16 @@ def same_tensors_elsewhere(case: Case) -> Iterator[Judged]:
     shows="It never fails. It is undetermined if an author has sealed entries that were not revealed.",
     does_not_show="Their content. Sealing an entry is not a fault.",
 )
-def unopened_seals(case: Case) -> Iterator[Judged]:
+def unopened_seals(case: Case) -> Iterator[RuleInstance]:
     """Count each author's sealed entries that the author has not revealed."""
     if case.scope is not None:
         return
     for _, index, is_open in case.claims.shelf.seals():
         if is_open:
             yield passed(index)
-    for author, count, first in count_shut(case.claims):
+    for author, count, first in count_unrevealed(case.claims):
         entries = "1 sealed entry" if count == 1 else f"{count} sealed entries"
-        yield unable(f"not revealed: {entries} of {author}", first)
+        yield undetermined(f"not revealed: {entries} of {author}", first)
 
 
 @rule(
@@ -245,7 +257,7 @@ def unopened_seals(case: Case) -> Iterator[Judged]:
     shows="The attestation is malformed, so no rule can check it.",
     does_not_show="What its author meant.",
 )
-def unreadable_statement(case: Case) -> Iterator[Judged]:
+def unreadable_statement(case: Case) -> Iterator[RuleInstance]:
     """List the attestations that do not match their type's schema."""
     for index, why in case.claims.shelf.unreadable() if case.scope is None else ():
         yield failed(why, index)

@@ -12,8 +12,8 @@ from typing import cast
 from glasslog.audit.listening import AuditedBlock, ClosedHeight, Listener
 from glasslog.change.tenure import Tenure, Tenures
 from glasslog.claims.claim import Claim, P, digest_of, list_mentions, read_claim, read_entry
-from glasslog.claims.search import StatementSearch
-from glasslog.claims.shelf import Batch, Digest, Height, Sealed, Shelf, Shelved
+from glasslog.claims.claim_store import Batch, ClaimStore, Digest, Height, SealedCommitment, StoredClaim
+from glasslog.claims.digest_search import StatementSearch
 from glasslog.entry import SEALED_START, STATEMENT_START, Genesis, LeafKind, entry_prefix
 from glasslog.errors import ProtocolError
 from glasslog.membership import Membership
@@ -62,7 +62,7 @@ class ClaimsReader(Listener):
             if leaf[:2] == STATEMENT_START and _OURS in leaf:
                 self._take(index, author, number + place, leaf)
             elif leaf[:2] == SEALED_START:
-                self.batch.sealed.append(Sealed(index, author, leaf[-_COMMITMENT_BYTES:]))
+                self.batch.sealed.append(SealedCommitment(index, author, leaf[-_COMMITMENT_BYTES:]))
             else:
                 self.batch.others += 1
 
@@ -94,11 +94,11 @@ class ClaimsReader(Listener):
         for evidence in record.evidence:
             commitment = digest_of(evidence, SEALED)
             if commitment is not None:
-                self.batch.opened.append(Sealed(index, author, commitment))
+                self.batch.opened.append(SealedCommitment(index, author, commitment))
         mentions = tuple(dict.fromkeys((mention.algorithm, mention.digest) for mention in list_mentions(record)))
         subjects = _list_digests(read_subjects(statement))
         body = leaf[len(entry_prefix(LeafKind.STATEMENT, author, number)) :]
-        self.batch.statements.append(Shelved(index, leaf, name, sha256(body).digest(), subjects, mentions))
+        self.batch.statements.append(StoredClaim(index, leaf, name, sha256(body).digest(), subjects, mentions))
 
 
 def _list_digests(subjects: Sequence[Subject]) -> tuple[Digest, ...]:
@@ -115,7 +115,7 @@ class Claims(Listener):
     attestations withdrawn as errors, by other authors than ``author``, or logged at or after index ``before``.
     """
 
-    def __init__(self, shelf: Shelf, up_to: int | None = None, reader: type[ClaimsReader] = ClaimsReader) -> None:
+    def __init__(self, shelf: ClaimStore, up_to: int | None = None, reader: type[ClaimsReader] = ClaimsReader) -> None:
         self.tenures: Tenures = ()  # the membership of each epoch
         self._up_to = up_to
         self._shelf = shelf
@@ -150,12 +150,12 @@ class Claims(Listener):
     def take_block(self, block: AuditedBlock) -> None:
         """Collect the attestations of the next block."""
         self._reader.take_block(block)
-        self.shelve(_BUFFERED)
+        self.flush(_BUFFERED)
 
     def close_height(self, closed: ClosedHeight) -> None:
         """Record a height's log size, time and root."""
         self._reader.close_height(closed)
-        self.shelve(_BUFFERED)
+        self.flush(_BUFFERED)
 
     def part(self) -> ClaimsReader:
         """Return a listener for a worker that audits another range of the log."""
@@ -163,11 +163,11 @@ class Claims(Listener):
 
     def join(self, part: ClaimsReader) -> None:
         """Add the attestations that a worker collected from the next range."""
-        self.shelve()
+        self.flush()
         for batch in part.batches():
             self._shelf.add(batch)
 
-    def shelve(self, least: int = 1) -> None:
+    def flush(self, least: int = 1) -> None:
         """Write the buffered batch to the store if it has at least ``least`` items."""
         if len(self._reader.batch) >= least:
             self._shelf.add(self._reader.batch)
@@ -196,9 +196,9 @@ class Claims(Listener):
         return self.shelf.is_foreign(statement) is False or not self.has_foreign
 
     @property
-    def shelf(self) -> Shelf:
+    def shelf(self) -> ClaimStore:
         """The claim store, after flushing the buffered batch."""
-        self._whole.shelve()
+        self._whole.flush()
         return self._shelf
 
     # --- views (Q6, Q14) ------------------------------------------------------------------------
@@ -404,7 +404,7 @@ def _is_irrevocable(said: Predicate) -> bool:
     return is_contract or isinstance(said, EvaluationBar | CompromiseNotice | Withdrawal)
 
 
-def count_shut(claims: Claims) -> Sequence[tuple[str, int, int]]:
+def count_unrevealed(claims: Claims) -> Sequence[tuple[str, int, int]]:
     """Return, for each author with unrevealed sealed entries, its name, their count and the first log index."""
     found: dict[str, tuple[int, int]] = {}
     for author, index, is_open in claims.shelf.seals():
@@ -427,14 +427,14 @@ _KINDS = {
 
 
 @dataclass(frozen=True, slots=True)
-class Identified:
+class DigestDescription:
     """A description of a digest, and the content root of the model in the same attestation, if any."""
 
     what: str
     model: bytes | None = None
 
 
-def identify(claims: Claims, digest: bytes) -> Identified | None:
+def identify(claims: Claims, digest: bytes) -> DigestDescription | None:
     """Describe a digest that is not a model's content root; None if it is one, or is unknown.
 
     Users who ask about a model often copy the wrong digest from a lineage or a listing.
@@ -444,12 +444,12 @@ def identify(claims: Claims, digest: bytes) -> Identified | None:
     stated = claims.by_id(digest)
     if stated is not None:
         what = f"the id of the {stated.predicate.NAME} attestation at log index {stated.index}"
-        return Identified(what, stated.digest(TENSORS))
+        return DigestDescription(what, stated.digest(TENSORS))
     for algorithm, kind in _KINDS.items():
         for claim in claims.about(algorithm, digest):
             name = next(subject.called for subject in claim.subjects if subject.digest.get(algorithm) == digest)
-            return Identified(f"{kind} {name} (log index {claim.index})", claim.digest(TENSORS))
+            return DigestDescription(f"{kind} {name} (log index {claim.index})", claim.digest(TENSORS))
     for algorithm, kind in ((RECORDS, "a dataset"), (HEAD, "a run or segment"), (STATEMENT, "an attestation")):
         for claim in claims.naming(algorithm, digest):
-            return Identified(f"{kind} that log index {claim.index} refers to")
+            return DigestDescription(f"{kind} that log index {claim.index} refers to")
     return None

@@ -9,13 +9,13 @@ from decimal import Decimal
 from enum import Enum
 from typing import TYPE_CHECKING, TypeAlias, cast
 
-from glasslog.claims.attribution import ALGORITHMS, Basis, Candidate, Resolved
+from glasslog.claims.attribution import ALGORITHMS, Basis, Candidate, Resolution
 from glasslog.claims.claim import Claim, P
 from glasslog.predicates.base import Predicate
 
 if TYPE_CHECKING:
     from glasslog.audit.report import Report
-    from glasslog.claims.ledger import Claims
+    from glasslog.claims.attestations import Claims
 
 KEPT_MAX = 100  # instances of one rule that are listed; all are counted
 RULE_SET = "glasslog-custody/1"
@@ -64,7 +64,7 @@ class Question(Enum):
 
 
 @dataclass(frozen=True, slots=True)
-class Judged:
+class RuleInstance:
     """One application of a rule: the outcome, the log indices involved, and an explanation (``fact``).
 
     It is attributed to the attestation at ``charged``, by default the first of ``indices``. In final results,
@@ -91,27 +91,29 @@ class Judged:
         return {"indices": list(self.indices), "fact": self.fact, **charged}
 
 
-def passed(*indices: int, note: str = "") -> Judged:
+def passed(*indices: int, note: str = "") -> RuleInstance:
     """Return a pass, with an optional note for the reader."""
-    return Judged(Outcome.PASS, indices, note)
+    return RuleInstance(Outcome.PASS, indices, note)
 
 
-def out_of_scope(note: str, *indices: int) -> Judged:
+def out_of_scope(note: str, *indices: int) -> RuleInstance:
     """Return a note that the rule cannot check something that the log need not contain. It affects no verdict."""
-    return Judged(Outcome.NOT_APPLICABLE, indices, note)
+    return RuleInstance(Outcome.NOT_APPLICABLE, indices, note)
 
 
-def failed(fact: str, *indices: int) -> Judged:
+def failed(fact: str, *indices: int) -> RuleInstance:
     """Return a rule violation."""
-    return Judged(Outcome.FAIL, indices, fact)
+    return RuleInstance(Outcome.FAIL, indices, fact)
 
 
-def unable(fact: str, *indices: int) -> Judged:
+def undetermined(fact: str, *indices: int) -> RuleInstance:
     """Return an undetermined outcome."""
-    return Judged(Outcome.UNABLE, indices, fact)
+    return RuleInstance(Outcome.UNABLE, indices, fact)
 
 
-def weigh(resolved: Resolved[P], check: Callable[[Candidate[P]], Iterable[Judged]]) -> Iterator[Judged]:
+def check_candidates(
+    resolved: Resolution[P], check: Callable[[Candidate[P]], Iterable[RuleInstance]]
+) -> Iterator[RuleInstance]:
     """Check the use of a referenced source against each candidate author, so that no third party can harm it (Q6).
 
     The most favourable candidate counts, and the others' objections become notes. An attestation that only matches by
@@ -185,7 +187,7 @@ def _select(claims: Iterable[Claim[Predicate]], predicate: type[P]) -> Iterator[
     return (cast("Claim[P]", claim) for claim in claims if isinstance(claim.predicate, predicate))
 
 
-Check: TypeAlias = Callable[[Case], Iterator[Judged]]
+Check: TypeAlias = Callable[[Case], Iterator[RuleInstance]]
 
 
 @dataclass(frozen=True, slots=True)
@@ -213,8 +215,8 @@ class Result:
 
     rule: CustodyRule
     counts: dict[Outcome, int] = field(default_factory=lambda: dict.fromkeys(Outcome, 0))
-    kept: list[Judged] = field(default_factory=list[Judged])
-    notes: list[Judged] = field(default_factory=list[Judged])
+    kept: list[RuleInstance] = field(default_factory=list[RuleInstance])
+    notes: list[RuleInstance] = field(default_factory=list[RuleInstance])
 
     @property
     def outcome(self) -> Outcome:
@@ -224,7 +226,7 @@ class Result:
                 return outcome
         return Outcome.NOT_APPLICABLE
 
-    def add(self, judged: Judged) -> None:
+    def add(self, judged: RuleInstance) -> None:
         """Record one instance.
 
         Failures displace undetermined instances, so that a flood of those cannot hide a failure.

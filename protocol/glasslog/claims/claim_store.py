@@ -1,0 +1,252 @@
+"""Store a log's attestations by log index and look them up by digest: the interface, and an in-memory store.
+
+Large logs do not fit in memory, so the reader supplies an on-disk implementation.
+
+A shelf of claims in dictionaries, for small logs and for parts of large ones.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_right
+from collections import defaultdict
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import NamedTuple, Protocol, TypeAlias
+
+from glasslog.predicates.values import STATEMENT
+
+Digest: TypeAlias = tuple[str, bytes]  # algorithm, value
+
+
+class StoredClaim(NamedTuple):
+    """An attestation to store: its log index, its leaf, and its lookup keys."""
+
+    at: int
+    leaf: bytes
+    type: str
+    id: bytes
+    subjects: tuple[Digest, ...]
+    mentions: tuple[Digest, ...]
+
+
+class SealedCommitment(NamedTuple):
+    """A sealed entry, or an attestation that reveals one, at log index ``at``."""
+
+    at: int
+    author: str
+    commitment: bytes
+
+
+class Height(NamedTuple):
+    """The end of a height: log size, time in milliseconds since 1970, and the log's root there."""
+
+    size: int
+    time: int
+    root: bytes
+
+
+@dataclass(slots=True)
+class Batch:
+    """The rows that a range of leaves adds to a claim store, in log order. ``others`` counts foreign attestations."""
+
+    statements: list[StoredClaim] = field(default_factory=list[StoredClaim])
+    sealed: list[SealedCommitment] = field(default_factory=list[SealedCommitment])
+    opened: list[SealedCommitment] = field(default_factory=list[SealedCommitment])
+    unreadable: list[tuple[int, str]] = field(default_factory=list[tuple[int, str]])
+    heights: list[Height] = field(default_factory=list[Height])
+    others: int = 0
+
+    def __len__(self) -> int:
+        """Return the number of rows."""
+        listed = len(self.statements) + len(self.sealed) + len(self.opened) + len(self.unreadable) + len(self.heights)
+        return listed + (self.others > 0)
+
+
+@dataclass(frozen=True, slots=True)
+class StoreCounts:
+    """The numbers of entries that a claim store has seen, by kind."""
+
+    statements: int
+    sealed: int
+    unreadable: int
+    others: int
+
+
+class ClaimStore(Protocol):
+    """A searchable store of attestations. Batches must be added in log order; results are log indices in log order."""
+
+    def add(self, batch: Batch) -> None:
+        """Append the next batch."""
+        ...
+
+    def counts(self) -> StoreCounts:
+        """Count the entries by kind."""
+        ...
+
+    def has(self, index: int) -> bool:
+        """Return whether an attestation is stored at this log index."""
+        ...
+
+    def leaf(self, index: int) -> bytes:
+        """Return the leaf of a stored attestation."""
+        ...
+
+    def every(self, type_uri: str | None = None) -> Iterator[int]:
+        """Yield all attestations, or those of one type."""
+        ...
+
+    def named(self, statement: bytes) -> Sequence[int]:
+        """Return the attestations with this statement id."""
+        ...
+
+    def about(self, digest: Digest, type_uri: str | None = None) -> Sequence[int]:
+        """Return the attestations, optionally of one type, whose subject has this digest."""
+        ...
+
+    def mentioning(self, digest: Digest, type_uri: str | None = None) -> Sequence[int]:
+        """Return the attestations, optionally of one type, that refer to this digest."""
+        ...
+
+    def unknown(self) -> Iterator[bytes]:
+        """Yield the cited statement ids that are not stored and have not yet been searched for among foreign types."""
+        ...
+
+    def add_foreign(self, ids: Mapping[bytes, bool]) -> None:
+        """Record for each statement id whether the log has it as an attestation of a foreign type."""
+        ...
+
+    def is_foreign(self, statement: bytes) -> bool | None:
+        """Return whether the log has a foreign attestation with this id; None if it was not searched for."""
+        ...
+
+    def sealed(self, author: str, commitment: bytes) -> int | None:
+        """Return an author's first sealed entry with this commitment."""
+        ...
+
+    def seals(self) -> Iterator[tuple[str, int, bool]]:
+        """Yield each sealed commitment's author, first log index, and whether that author has revealed it."""
+        ...
+
+    def unreadable(self) -> Iterator[tuple[int, str]]:
+        """Yield the log index and error of each attestation that does not match its type's schema."""
+        ...
+
+    def last_height(self) -> Height | None:
+        """Return the end of the last height."""
+        ...
+
+    def height_of(self, index: int) -> Height | None:
+        """Return the end of the height that contains a leaf; None if that height is not stored."""
+        ...
+
+    def height_with(self, root: bytes) -> Height | None:
+        """Return the height that ended with this root."""
+        ...
+
+
+class MemoryClaimStore:
+    """A claim store in dictionaries, for small logs and for parts of large ones."""
+
+    def __init__(self) -> None:
+        self._leaves: dict[int, bytes] = {}
+        self._types: dict[int, str] = {}
+        self._by_type: dict[str, list[int]] = defaultdict(list)
+        self._ids: dict[bytes, list[int]] = defaultdict(list)
+        self._subjects: dict[Digest, list[int]] = defaultdict(list)
+        self._mentions: dict[Digest, list[int]] = defaultdict(list)
+        self._foreign: dict[bytes, bool] = {}
+        self._sealed: dict[tuple[str, bytes], int] = {}
+        self._opened: set[tuple[str, bytes]] = set()
+        self._unreadable: list[tuple[int, str]] = []
+        self._heights: list[Height] = []
+        self._roots: dict[bytes, Height] = {}
+        self._others = 0
+
+    def add(self, batch: Batch) -> None:
+        """See ``Shelf``."""
+        for stored in batch.statements:
+            self._leaves[stored.at] = stored.leaf
+            self._types[stored.at] = stored.type
+            self._by_type[stored.type].append(stored.at)
+            self._ids[stored.id].append(stored.at)
+            for digest in stored.subjects:
+                self._subjects[digest].append(stored.at)
+            for digest in stored.mentions:
+                self._mentions[digest].append(stored.at)
+        for sealed in batch.sealed:
+            self._sealed.setdefault((sealed.author, sealed.commitment), sealed.at)
+        self._opened.update((opening.author, opening.commitment) for opening in batch.opened)
+        self._unreadable += batch.unreadable
+        self._heights += batch.heights
+        self._roots.update({height.root: height for height in batch.heights})
+        self._others += batch.others
+
+    def counts(self) -> StoreCounts:
+        """See ``Shelf``."""
+        return StoreCounts(len(self._leaves), len(self._sealed), len(self._unreadable), self._others)
+
+    def has(self, index: int) -> bool:
+        """See ``Shelf``."""
+        return index in self._leaves
+
+    def leaf(self, index: int) -> bytes:
+        """See ``Shelf``."""
+        return self._leaves[index]
+
+    def every(self, type_uri: str | None = None) -> Iterator[int]:
+        """See ``Shelf``."""
+        yield from self._leaves if type_uri is None else self._by_type.get(type_uri, ())
+
+    def named(self, statement: bytes) -> Sequence[int]:
+        """See ``Shelf``."""
+        return self._ids.get(statement, ())
+
+    def about(self, digest: Digest, type_uri: str | None = None) -> Sequence[int]:
+        """See ``Shelf``."""
+        return self._of_type(self._subjects.get(digest, ()), type_uri)
+
+    def mentioning(self, digest: Digest, type_uri: str | None = None) -> Sequence[int]:
+        """See ``Shelf``."""
+        return self._of_type(self._mentions.get(digest, ()), type_uri)
+
+    def unknown(self) -> Iterator[bytes]:
+        """See ``Shelf``."""
+        known = self._ids.keys() | self._foreign.keys()
+        yield from sorted(digest for name, digest in self._mentions if name == STATEMENT and digest not in known)
+
+    def add_foreign(self, ids: Mapping[bytes, bool]) -> None:
+        """See ``Shelf``."""
+        self._foreign.update(ids)
+
+    def is_foreign(self, statement: bytes) -> bool | None:
+        """See ``Shelf``."""
+        return self._foreign.get(statement)
+
+    def sealed(self, author: str, commitment: bytes) -> int | None:
+        """See ``Shelf``."""
+        return self._sealed.get((author, commitment))
+
+    def seals(self) -> Iterator[tuple[str, int, bool]]:
+        """See ``Shelf``."""
+        for key, index in self._sealed.items():
+            yield key[0], index, key in self._opened
+
+    def unreadable(self) -> Iterator[tuple[int, str]]:
+        """See ``Shelf``."""
+        yield from self._unreadable
+
+    def last_height(self) -> Height | None:
+        """See ``Shelf``."""
+        return self._heights[-1] if self._heights else None
+
+    def height_of(self, index: int) -> Height | None:
+        """See ``Shelf``."""
+        at = bisect_right(self._heights, index, key=lambda height: height.size)
+        return self._heights[at] if at < len(self._heights) else None
+
+    def height_with(self, root: bytes) -> Height | None:
+        """See ``Shelf``."""
+        return self._roots.get(root)
+
+    def _of_type(self, indices: Sequence[int], type_uri: str | None) -> Sequence[int]:
+        return indices if type_uri is None else [at for at in indices if self._types[at] == type_uri]
