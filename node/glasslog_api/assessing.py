@@ -9,10 +9,10 @@ from pathlib import Path
 from typing import Any
 
 from glasslog.audit import Report
-from glasslog.claims import assessing
-from glasslog.claims.ledger import Claims, identify
-from glasslog.claims.profiles import PROFILES
-from glasslog.claims.rule import Outcome
+from glasslog.claims import assessment as assessing
+from glasslog.claims.attestations import Claims, identify
+from glasslog.claims.compliance_profiles import PROFILES
+from glasslog.claims.rule_engine import Outcome
 from glasslog.dating import Date
 from glasslog.predicates.values import TENSORS
 from glasslog_api.auditing import date_findings, resolve_settings, run_audit
@@ -28,15 +28,15 @@ from glasslog_reader.lineage.publisher import select_publisher
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class AssessResult:
-    """What a log says about a model. It is true only if ``status`` is 0.
+    """The assessment of a model. It is truthy only if ``status`` is 0.
 
     Attributes:
         content_root: The model's content root, in hexadecimal.
-        status: The command's exit code: 0 no contradiction and no gap, 1 a contradiction or a broken log, 2 the log
-            was not read completely, 3 gaps, contested weights, or a log that the trust policy does not confirm.
-        result: ``consistent``, ``contradictory``, ``incomplete``, ``contested``, or ``undetermined`` for a log that
-            is broken or was not read completely.
-        publisher: The author whose claim was assessed; None if nobody entered the weights.
+        status: The command's exit code: 0 no contradiction and no gap, 1 a contradiction or a broken log, 2 the log was
+            not read completely, 3 gaps, contested weights, or a log that the trust policy does not confirm.
+        result: ``consistent``, ``contradictory``, ``incomplete``, ``contested``, or ``undetermined`` for a log that is
+            broken or was not read completely.
+        publisher: The author whose claim was assessed; None if nobody logged the weights.
         claims: Each author's claim on the weights, in log order, with its ``author``, ``name`` and ``licences``.
         contested: Whether those claims conflict, whichever of them was assessed.
         known: Whether any attestation is about the model.
@@ -44,7 +44,7 @@ class AssessResult:
         verdicts: The separate verdicts on ``ledger``, ``signer``, ``claims`` and ``world``.
         failures: Each failed check, with its ``rule``, ``severity``, ``fact``, log ``indices``, ``author`` and
             ``model``.
-        missing: What the lineage lacks.
+        missing: The gaps in the lineage.
         trust_policy: The ``path``, ``source`` and ``sha256`` of the trust policy; None if there was none.
         details: The protocol's objects, from which the command prints its text. Not a stable interface.
     """
@@ -67,13 +67,16 @@ class AssessResult:
         return self.status == 0
 
     def to_dict(self) -> dict[str, Any]:
-        """Return the complete assessment, as ``glasslog assess --json`` prints it."""
+        """Return the complete assessment, as ``glasslog model assess --json`` prints it."""
         return deepcopy(self.details.value)
 
 
 @dataclass(frozen=True, slots=True)
 class AssessDetails:
-    """What an assessment found. ``dates`` replaces ``judgement.date``, whose database is closed afterwards."""
+    """The internal objects of an assessment.
+
+    ``dates`` replaces ``judgement.date``, whose database is closed by then.
+    """
 
     assessment: assessing.Assessment
     dates: Mapping[int, Date]
@@ -100,10 +103,10 @@ def assess(
 
     Args:
         model: A file, a folder, ``hf://ORG/NAME[@REVISION]``, an object-store URL, or a content root in hexadecimal.
-        log: A replica's folder, a folder of tiles or a URL. Default: ``GLASSLOG_LOG``, then the context.
+        log: A URL, a mirror's folder or a node's data folder. Default: ``GLASSLOG_LOG``, then the context.
         policy: The trust policy's file. Default: ``GLASSLOG_POLICY``, then the context. Without one the status is
             never 0.
-        publisher: The author whose claim to assess, where several entered the same weights. Default: the first, and
+        publisher: The author whose claim to assess, where several logged the same weights. Default: the first, and
             conflicting claims make the result ``contested``.
         at: Assess as of this log size. Default: the whole log.
         profile: Also list the documentation that a regulation requires, such as ``eu-gpai``.
@@ -115,7 +118,7 @@ def assess(
 
     Raises:
         OperatingError: The model, the log or the trust policy is not named or cannot be read; ASSESS-01 an unknown
-            profile; ASSESS-02 no height ends at ``at``; ASSESS-03 ``publisher`` did not enter the weights; FIND-03,
+            profile; ASSESS-02 no height ends at ``at``; ASSESS-03 ``publisher`` did not log the weights; FIND-03,
             FIND-08 not a model's content root.
 
     Example:
@@ -124,7 +127,7 @@ def assess(
         (True, ())
     """
     if profile is not None and profile not in PROFILES:
-        refuse("ASSESS-01", f"there is no profile {profile}", f"name one of {', '.join(PROFILES)}")
+        refuse("ASSESS-01", f"unknown profile {profile}", f"name one of {', '.join(PROFILES)}")
     with translate_errors():
         target, trusted, used = resolve_settings(log, policy)
         folder = optional_path(proofs)
@@ -176,23 +179,23 @@ def read_claims(
     at: int | None,
     on_progress: OnProgress | None,
 ) -> tuple[Claims, Report, bytes]:
-    """Audit a log, and return its claims as of size ``at``, or of its end, and the first of ``roots`` that it knows.
+    """Audit a log; return its attestations as of size ``at``, the report, and the first of ``roots`` that is logged.
 
     A model has a second root if an earlier release read its files differently.
 
     Raises:
-        OperatingError: ASSESS-02 no height ends at that size; FIND-08 the log knows the root as something other than
+        OperatingError: ASSESS-02 if no height ends at that size; FIND-08 if the root is logged as something other than
             a model; as ``run_audit``.
     """
     claims = auditor.claims(at)
     report, _ = run_audit(log, policy, (), claims, auditor=auditor, on_progress=on_progress)
     if at is not None and claims.size != at:
-        near = f"the last one before it ends at {claims.size}" if claims.size else "none ends before it"
+        near = f"the previous one ends at {claims.size}" if claims.size else "none ends before it"
         refuse("ASSESS-02", f"no height ends at size {at}: {near}")
     root = next((root for root in roots if claims.about(TENSORS, root)), roots[0])
     if (found := identify(claims, root)) is not None:
-        step = f"see what is said of it: {spell_command('find', root.hex(), log=log)}"
+        step = f"see its attestations: {spell_command('log', 'search', root.hex(), log=log)}"
         if found.model is not None:
             step += f"; the model in question has the content root {found.model.hex()}"
-        refuse("FIND-08", f"{root.hex()} is no model in this log, but {found.what}", step)
+        refuse("FIND-08", f"in this log, {root.hex()} is not a model but {found.what}", step)
     return claims, report, root

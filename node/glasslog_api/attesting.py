@@ -21,11 +21,11 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Attestation:
-    """An attestation, and what became of it.
+    """An attestation and its submission state.
 
     Attributes:
         raw_statement: The in-toto statement with digests as bytes, as ``glasslog_lab.client.Client`` takes it.
-        receipt: The answer of the node or the spool; None if the attestation was not submitted.
+        receipt: The response of the node or the spool; None if the attestation was not submitted.
         notes: Remarks for the user, such as which files to keep.
     """
 
@@ -69,7 +69,7 @@ class Attestation:
 
 @dataclass(frozen=True, slots=True)
 class Submitter:
-    """Submits to the node and the spool of ``places``. Without either, or in a dry run, it does nothing."""
+    """The submission options of an API call. Without a node or a spool, or in a dry run, nothing is submitted."""
 
     places: Places
     wait: bool
@@ -89,7 +89,7 @@ class Submitter:
         for path in outputs:
             if path is not None and not path.absolute().parent.is_dir():
                 fact = f"cannot write {path}: there is no folder {path.parent}"
-                refuse("FILE-08", fact, "make it, or name another file")
+                refuse("FILE-08", fact, "create it, or choose another file")
         if self.dry_run:
             return
         if self.places.node is not None:

@@ -34,7 +34,7 @@ from glasslog_lab.cache import Cache, find_cache_folder
 from glasslog_lab.collecting import collecting_seldom
 from glasslog_lab.datasets.croissant import open_croissant
 from glasslog_lab.datasets.facts import Facts, read_croissant_facts, read_facts, read_size
-from glasslog_lab.datasets.job import find_folder
+from glasslog_lab.datasets.index import find_folder
 from glasslog_lab.datasets.kernel import describe_kernel
 from glasslog_lab.datasets.manifest import keep_manifest
 from glasslog_lab.datasets.measure import DatasetMeasured, Means, measure_dataset, open_blinding, read_measured
@@ -103,27 +103,31 @@ def attest_dataset(  # noqa: D417, PLR0913  one keyword for each option; related
 ) -> DatasetAttestation:  # fmt: skip
     """Attest a dataset: its records, its files and what you declare about it.
 
-    Writes an index, and a secret unless there is one. Only ``node`` or ``spool`` submits it, never the environment.
+    Writes an index, and a secret unless one exists. Only ``node`` or ``spool`` submits it, never the environment.
 
     Args:
         dataset: A file, a folder, ``hf://datasets/ORG/NAME[@REVISION]`` or an object-store URL.
         source: Required, here or in ``facts``: ``public-dataset``, ``licensed-private``, ``other-private``,
             ``crawled``, ``user-data``, ``synthetic`` or ``other``.
         name, version, license: Its title (default: the file's or folder's name), version and SPDX expression.
-        size, consent: Sizes such as ``text=1200000``, published as bands; the legal basis for personal data.
-        origin, language, derived_from, rights: Country codes; language tags; source datasets; rights attestations.
+        size, consent: Sizes such as ``text=1200000``, published as ranges; the legal basis for personal data.
+        origin, language: The countries that the data comes from, such as ``DE``; its languages, such as ``en``.
+        derived_from, rights: The attestations of its source datasets; the rights attestations that cover it.
         facts, croissant: A TOML file with more fields, which arguments override; a Croissant file to check against.
-        options, exclude: How files are split into records (default: by type); files that are no part of it.
+        options, exclude: A ``glasslog.ReadOptions`` for splitting files into records; files to leave out.
         index, from_index: Where to write the index (default: ``NAME.records``); an index to attest instead of data.
-        plain, secret: Use no secret, so that anybody can compute the root; the secret (default: ``INDEX.secret``).
-        overlap, one_in, case: Also write an n-gram index; keep one n-gram in so many; the bundles that select them.
+        plain, secret: Use no secret, so that anyone can compute the root; the secret (default: ``INDEX.secret``).
+        overlap, one_in, case: Also write an n-gram index; keep one n-gram in this many; the bundles that select them.
         jobs, scheduler, cache: Worker processes (default: all processors); a Dask cluster; reuse an unchanged index.
         log, policy, node, token_file, spool: Where to look up references and to submit, as in ``attest_model``.
         wait, as_is, waive, dry_run: How to submit, as in ``attest_model``.
         on_progress, on_note: Called with a stage, the units done and the total; with each of the result's ``notes``.
 
+    Returns:
+        The attestation, its records root, the paths of its index and secret, and the receipt if it was submitted.
+
     Raises:
-        OperatingError: DATA-nn or FILE-nn the data, ATTEST-nn a reference, GATE-nn the check, CLIENT-nn the node.
+        OperatingError: DATA-nn, FILE-nn unreadable data; ATTEST-nn an invalid reference; GATE-nn, CLIENT-nn rejected.
 
     Example:
         >>> data = glasslog.attest_dataset("train.jsonl", source="synthetic", license="CC0-1.0")
@@ -132,8 +136,9 @@ def attest_dataset(  # noqa: D417, PLR0913  one keyword for each option; related
     """
     require_positive(jobs=jobs, one_in=one_in)
     notes = NoteCollector(on_note)
-    places = make_places(log, policy, node, token_file, spool, notes)
-    submitter = Submitter(places, wait=wait, as_is=as_is, waive=waive, dry_run=dry_run)
+    submitter = Submitter(
+        places := make_places(log, policy, node, token_file, spool, notes), wait, as_is, dry_run, waive
+    )
     facts, croissant, index, secret, case = map(optional_path, (facts, croissant, index, secret, case))
     with translate_errors(), collecting_seldom():
         submitter.check()
@@ -161,7 +166,7 @@ def _finish(
     indexed: IndexedDataset, declared: Facts, description: tuple[Facts | None, Sequence[str]], secret: Path | None,
     submitter: Submitter, notes: NoteCollector,
 ) -> DatasetAttestation:  # fmt: skip
-    """Make and submit the attestation; ``description`` is what a Croissant file declares, with remarks on it."""
+    """Build and submit the attestation. ``description`` has a Croissant file's fields and the remarks on them."""
     described, remarks = description
     _finish_index(indexed, remarks, secret, notes)
     ngram_facts = None if indexed.overlap is None else indexed.overlap.describe()
@@ -196,7 +201,7 @@ def index_dataset(  # noqa: PLR0913  optional keyword arguments
         OperatingError: DATA-nn, FILE-nn, CLUSTER-nn.
     """
     if dataset is None:
-        refuse("DATA-34", "no dataset is named", "name its file or folder, or --from-index")
+        refuse("DATA-34", "no dataset is given", "give its file or folder, or --from-index")
     location = as_location(dataset, "dataset")
     is_local = not is_url(location.text)
     index = index or Path(f"{Path(location.text).resolve().name if is_local else location.name}.records")
@@ -230,9 +235,9 @@ def _default_secret(index: Path) -> Path:
 
 
 def _open_index(index: Path, secret: Path | None, croissant: Path | None, *, has_reading: bool) -> IndexedDataset:
-    """Return what an existing index holds. ``has_reading``: arguments about reading data were given too."""
+    """Open an existing index. ``has_reading`` says that reading options were given too, which is an error."""
     if has_reading:
-        refuse("DATA-34", "--from-index reads no data, and what says which data to read, or how, stands beside it")
+        refuse("DATA-34", "--from-index reads no data, but a dataset or reading options are also given")
     secret = secret or _default_secret(index)
     measured, blinding = read_measured(index, secret, croissant=croissant)
     return IndexedDataset(measured, index, None if blinding is None else secret, blinding)
@@ -240,14 +245,14 @@ def _open_index(index: Path, secret: Path | None, croissant: Path | None, *, has
 
 @dataclass(frozen=True, slots=True)
 class _OverlapPlan:
-    """An n-gram index to be written, under the epoch of a case if one is given (specs/overlap.md, H5)."""
+    """The settings of an n-gram index to be written, with the case that selects its n-grams (specs/overlap.md, H5)."""
 
     one_in: int
     epoch: bytes
     case: Case | None
 
     def prepare(self, location: Location, index: Path, blinding: Blinding | None, options: ReadOptions) -> IndexMaker:
-        """Return its writer. Each epoch has its own file beside the records index."""
+        """Return the index writer. Each sampling epoch has its own file beside the records index."""
         from glasslog_lab.overlap.drawing import find_owner
 
         case, path = self.case, location.path or Path(location.name)
@@ -267,7 +272,7 @@ def _plan_overlap(
 ) -> _OverlapPlan | None:
     if not overlap:
         if folder is not None or one_in != ONE_IN:
-            refuse("DATA-34", "--case and --one-in say how to make an index of sequences", "add --overlap")
+            refuse("DATA-34", "--case and --one-in apply only to an n-gram index", "add --overlap")
         return None
     if from_index is not None:
         refuse("DATA-34", "--overlap needs the texts, and --from-index reads none", "name the dataset itself")
@@ -279,45 +284,50 @@ def _plan_overlap(
     with as_operating():
         drawn = case.draw_epoch()
     if drawn.beacon is None:
-        fact = f"{folder} proves no random bytes that an institute drew after both datasets were in the log"
-        step = "add the dated bundles of its first `beacon` drawn after them, and of the one before, and --policy"
+        fact = f"{folder} has no proof of a beacon value that was published after both datasets were logged"
+        step = (
+            "add --policy, and the dated bundles of an institute's first beacon value after them and of the one "
+            "before it"
+        )
         refuse("OVERLAP-04", fact, step)
     return _OverlapPlan(one_in, drawn.value, case)
 
 
 def _finish_index(indexed: IndexedDataset, remarks: Sequence[str], named_secret: Path | None, note: OnNote) -> None:
-    """Write the file manifest if one is needed, and note what was read, what to keep and what comes next."""
+    """Write the file manifest if one is needed, and report what was read, what to keep and what comes next."""
     measured = indexed.measured
     note(f"{measured.records} records, {measured.distinct} of them distinct, in {len(measured.files)} file(s)")
     checks = [f"{file.name}: {file.checked}" + (f" ({file.why})" if file.why else "") for file in measured.declared]
     for line in (*measured.notes, *remarks, *checks):
         note(line)
     if measured.records >= _MANY_RECORDS:
-        note(f"the native kernel, which measures faster, is {describe_kernel()}")
+        note(f"the native extension, which hashes faster, is {describe_kernel()}")
     if needs_manifest(measured):
         manifest = Path(f"{indexed.index}.files")
         keep_manifest(manifest, measured.manifest, measured.files, indexed.blinding)
         note(f"its files are listed in {manifest}: keep it")
     if indexed.secret is not None:
-        note(f"its secret is {indexed.secret}: keep it, and to yourself")
+        note(f"its secret is {indexed.secret}: keep it, and keep it private")
     kind = {"as": _name_record_kind(measured.record_form)}
-    step = spell_command("prove-record", indexed.index, "RECORD", secret=named_secret, **kind)
-    note(f"Next, to prove that a record is in it, or is not: {step}, where RECORD is its file")
+    step = spell_command("dataset", "prove", indexed.index, "RECORD", secret=named_secret, **kind)
+    note(f"Next, to prove that a record is or is not in the dataset: {step}, where RECORD is the record's file")
     if indexed.overlap is not None:
         _note_overlap(indexed.overlap, note)
 
 
-def _note_overlap(made: IndexMade, note: OnNote) -> None:
-    note(f"{made.kept} of its {made.sequences} word sequences are kept in {made.path}: keep it, to answer questions")
-    if made.without_text:
-        note(f"{made.without_text} of its records hold no text, and nothing of them can be found")
-    if made.kept < ENOUGH and made.one_in > 1:
-        better = max(1, made.one_in * made.kept // (2 * ENOUGH))
-        note(f"a share is told well from {ENOUGH} on: --one-in {better} keeps more")
+def _note_overlap(index: IndexMade, note: OnNote) -> None:
+    note(
+        f"{index.kept} of its {index.sequences} n-grams are indexed in {index.path}: keep it, to respond to challenges"
+    )
+    if index.without_text:
+        note(f"{index.without_text} of its records have no text, and cannot be searched")
+    if index.kept < ENOUGH and index.one_in > 1:
+        better = max(1, index.one_in * index.kept // (2 * ENOUGH))
+        note(f"a good overlap estimate needs {ENOUGH} n-grams: --one-in {better} keeps more")
 
 
 def _name_record_kind(form: str) -> str | None:
-    """Return the value for ``prove-record --as``; None for bytes, its default, and for mixed kinds."""
+    """Return the value for ``dataset prove --as``; None for bytes, its default, and for mixed kinds."""
     kinds = {part.partition(":")[2] for part in form.split("+")}
     return next(iter(kinds)) if len(kinds) == 1 and kinds != {"bytes"} and " field " not in form else None
 

@@ -49,7 +49,7 @@ class ModelAttestation(Attestation):
         content_root: The root over the tensors, in hexadecimal; None unless all weights were read; ``notes`` says why.
         origin: The recorded steps and operations that the model comes from; None unless ``run``, ``made_from`` or
             ``operation`` was passed.
-        origin_lines: The same for people.
+        origin_lines: The origin as lines of text.
     """
 
     content_root: str | None
@@ -86,7 +86,7 @@ def attest_model(  # noqa: PLR0913  keyword arguments, one for each option of th
         base_model: What it was made from: locations, attestation files, content roots, URIs or names.
         base_model_relation: ``finetune``, ``adapter``, ``merge``, ``quantized`` or ``distilled``.
         run: The journal of the run that produced it, or a folder of journals.
-        made_from: Locations of the weights that it was derived from. The derivation is redone and compared.
+        made_from: Locations of the weights that it was derived from. The derivation is recomputed and compared.
         operation: What was done to them: ``cast``, ``merged-adapter``, ``average`` or ``moving-average``.
         step_proof: With ``run``, where to write the proof that the run recorded this step.
         recipe: With ``run`` or ``made_from``, where to write the recipe of the derivation.
@@ -103,10 +103,10 @@ def attest_model(  # noqa: PLR0913  keyword arguments, one for each option of th
         policy: The trust policy that verifies what is looked up in ``log``.
         node: Submit to this node: its address or its configuration file.
         token_file: The node's token, if ``node`` is an address.
-        spool: Keep the attestation in this folder until a node takes it.
+        spool: Queue the attestation in this folder until a node accepts it.
         wait: Return only when a published checkpoint covers the attestation.
-        as_is: Submit even what the pre-submission check refuses.
-        waive: IDs of single findings of that check to let pass, as its refusal gives them.
+        as_is: Skip the pre-submission check for secrets and typos.
+        waive: IDs of single findings of that check to ignore, as its error gives them.
         dry_run: Submit nothing. ``node`` and ``spool`` are still used to look up references.
         on_progress: Called with ``"reading"``, the bytes done and the total; possibly from another thread.
         on_note: Called with each of the result's ``notes`` as it arises.
@@ -134,7 +134,7 @@ def attest_model(  # noqa: PLR0913  keyword arguments, one for each option of th
 
 
 class _Facts(NamedTuple):
-    """What the caller declares about a model, by the names of the predicate's fields."""
+    """The caller's declarations about a model, named like the predicate's fields."""
 
     name: str | None
     version: str | None
@@ -153,7 +153,7 @@ class _Facts(NamedTuple):
 
 
 class _Outputs(NamedTuple):
-    """The files to write."""
+    """The optional output files of ``attest_model``."""
 
     tensors: Path | None
     manifest: Path | None
@@ -175,18 +175,18 @@ class _Reader:
     on_progress: OnProgress | None
 
     def read_model(self, location: Location, *, has_manifest: bool) -> ModelMeasured:
-        how: dict[str, Any] = {} if has_manifest else {"on_listed": check_room}
-        how |= {"main": self.main, "weights": self.weights, "follow": self.follow, "as_files": self.as_files}
-        return self._measure(location, digests=self.digests or DIGESTS, **how)
+        options: dict[str, Any] = {} if has_manifest else {"on_listed": check_room}
+        options |= {"main": self.main, "weights": self.weights, "follow": self.follow, "as_files": self.as_files}
+        return self._measure(location, digests=self.digests or DIGESTS, **options)
 
     def read_source(self, location: Location) -> ModelMeasured:
         return self._measure(location, digests=("tensors",), follow=True)
 
     def check(self) -> None:
         if unknown := [name for name in self.digests if name not in DIGESTS]:
-            refuse("MODEL-05", f"there is no digest {unknown[0]!r}")
+            refuse("MODEL-05", f"unknown digest {unknown[0]!r}")
         if not 1 <= self.reading <= READING:
-            refuse("MODEL-05", f"there is no reading version {self.reading}", f"choose from 1 to {READING}")
+            refuse("MODEL-05", f"unknown reading version {self.reading}", f"choose from 1 to {READING}")
 
     def _measure(self, location: Location, **how: Any) -> ModelMeasured:  # noqa: ANN401  passed on to measure
         cache, on_read = Cache(find_cache_folder()) if self.cache else None, report_reading(location, self.on_progress)

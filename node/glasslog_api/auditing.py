@@ -14,7 +14,7 @@ from typing import Any
 from glasslog.audit import Listener, Report, audit_against
 from glasslog.audit.listening import Since, Together
 from glasslog.checkpoint import Checkpoint
-from glasslog.claims import judge_claims
+from glasslog.claims import check_claims
 from glasslog.claims.verdicts import Judgement
 from glasslog.dating import Date
 from glasslog.errors import ProtocolError
@@ -40,7 +40,7 @@ from glasslog_reader.sources import open_side, open_source
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class AuditResult:
-    """The outcome of an audit. It is true only if the log is intact and the trust policy confirms it.
+    """The outcome of an audit. It is truthy only if the log is intact and the trust policy confirms it.
 
     Attributes:
         verdict: ``intact``, ``broken`` or ``unable`` (incomplete, or not confirmed by the trust policy).
@@ -78,7 +78,7 @@ class AuditResult:
 
 @dataclass(frozen=True, slots=True)
 class AuditDetails:
-    """What an audit found. ``dates`` replaces ``judgement.date``, whose database is closed after the audit."""
+    """The internal objects of an audit. ``dates`` replaces ``judgement.date``, whose database is closed by then."""
 
     report: Report
     seconds: float
@@ -100,7 +100,7 @@ def audit(  # noqa: PLR0913  keyword arguments, one for each option of the comma
     A broken log is a result, not an error. Worker processes never import the calling script.
 
     Args:
-        log: A replica's folder, a folder of tiles or a URL. Default: ``GLASSLOG_LOG``, then the context.
+        log: A URL, a mirror's folder or a node's data folder. Default: ``GLASSLOG_LOG``, then the context.
         policy: The trust policy's file. Default: ``GLASSLOG_POLICY``, then the context. Without one the verdict is
             at best ``unable``.
         against: Other copies, checkpoints or bundles to compare with, to detect a split view.
@@ -130,16 +130,21 @@ def audit(  # noqa: PLR0913  keyword arguments, one for each option of the comma
     with translate_errors():
         target, trusted, used = resolve_settings(log, policy)
         with open_auditor(Means(processes, scheduler, optional_path(state)), log=target) as auditor:
-            heard = auditor.claims() if claims else None
+            attestations = auditor.claims() if claims else None
             growth = None if since is None else Since(_read_size(os.fspath(since)))
-            listeners = [listener for listener in (heard, growth) if listener is not None]
+            listeners = [listener for listener in (attestations, growth) if listener is not None]
             report, seconds = run_audit(
                 target, trusted, [*list_values(against), *list_values(since)],
                 Together(listeners) if listeners else None, auditor=auditor, on_progress=on_progress,
             )  # fmt: skip
             files = None if evidence_out is None else write_evidence(report.comparisons, Path(evidence_out))
             return _make_result(
-                report, seconds, None if heard is None else judge_claims(heard, report), growth, used, files
+                report,
+                seconds,
+                None if attestations is None else check_claims(attestations, report),
+                growth,
+                used,
+                files,
             )
 
 
@@ -175,7 +180,7 @@ def _make_result(
 
 
 def date_findings(judgement: Judgement) -> dict[int, Date]:
-    """Return the date of every entry that a rule's finding names. The auditor must still be open."""
+    """Return the date of every entry that a rule's finding cites. The auditor must still be open."""
     indices = {index for result in judgement.results for finding in result.kept for index in finding.indices}
     return {index: judgement.date(index) for index in indices}
 
@@ -189,7 +194,7 @@ def resolve_settings(log: StrPath | None, policy: StrPath | None) -> tuple[str, 
     target, trusted = resolve_log(log), resolve_policy(policy)
     if target is None:
         step = "pass log=, set GLASSLOG_LOG, or select a context that has a log or a node"
-        refuse("ARGUMENT-01", "no log is named", step)
+        refuse("ARGUMENT-01", "no log is given", step)
     return (
         target.value,
         None if trusted is None else trusted.path,
@@ -206,16 +211,19 @@ def run_audit(
     auditor: Auditor | None = None,
     on_progress: OnProgress | None = None,
 ) -> tuple[Report, float]:
-    """Audit the log at ``target`` and compare it with others; return the report and the seconds it took.
+    """Audit the log at ``target`` and compare it with other copies; return the report and the seconds it took.
 
-    ``listener`` receives what the audit reads, and must be ``Divisible``.
+    ``listener`` receives each audited entry, and must be divisible between workers.
 
     Raises:
-        OperatingError: a replica or the policy cannot be read; VERIFY-02 a comparison without a policy;
-            VERIFY-04 a comparison with itself.
+        OperatingError: A copy or the policy cannot be read; VERIFY-02 for a comparison without a policy; VERIFY-04 for
+            a comparison with itself.
     """
     if against and policy is None:
-        refuse("VERIFY-02", "--against and --since need --policy: whose its keys are, a replica may make up")
+        refuse(
+            "VERIFY-02",
+            "--against and --since need --policy, because a copy of the log can lie about its validators' keys",
+        )
     require_distinct([target, *against])
     trusted = None if policy is None else load_policy(policy)
     progress = on_progress or ignore_progress
@@ -226,7 +234,7 @@ def run_audit(
         others = [stack.enter_context(open_side(other)) for other in against]
         report = auditor.audit(source, target, trusted, listener, lambda done: progress("auditing", done, source.size))
         if policy is not None:
-            report.renewal = spell_command("trust", "update", policy, target)
+            report.renewal = spell_command("log", "policy", "update", log=target, policy=policy)
         if trusted is not None and others:
             audit_against(report, source, others, trusted)
     return report, time.monotonic() - start
@@ -237,4 +245,4 @@ def _read_size(old: str) -> int:
         try:
             return 0 if side.note is None else Checkpoint.parse(Note.parse(side.note).text).size
         except ProtocolError as error:
-            raise OperatingError("SOURCE-04", f"{old} has no checkpoint that can be read: {error}") from error
+            raise OperatingError("SOURCE-04", f"{old} has no readable checkpoint: {error}") from error

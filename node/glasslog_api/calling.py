@@ -1,4 +1,4 @@
-"""What all API functions share: argument types, callbacks and error translation."""
+"""Argument types, callbacks and error translation shared by the API functions."""
 
 from __future__ import annotations
 
@@ -18,10 +18,10 @@ OneOrMany: TypeAlias = StrPath | Iterable[StrPath]
 """A repeatable argument. A single string is one value, not a sequence of characters."""
 
 OnProgress: TypeAlias = Callable[[str, int, int], None]
-"""Called with the name of a stage, the units done and the total number of units."""
+"""A callback for the name of a stage, the units done and the total number of units."""
 
 OnNote: TypeAlias = Callable[[str], None]
-"""Called with a line that the command would print on standard error."""
+"""A callback for each line that the command would print on standard error."""
 
 
 def ignore_progress(_stage: str, _done: int, _total: int) -> None:
@@ -33,7 +33,7 @@ def ignore_note(_line: str) -> None:
 
 
 class NoteCollector:
-    """Collects notes for a result and forwards each to the caller's callback."""
+    """A callback that collects notes for a result and forwards each to the caller's callback."""
 
     def __init__(self, on_note: OnNote | None) -> None:
         self.lines: list[str] = []
@@ -51,11 +51,7 @@ def optional_path(value: StrPath | None) -> Path | None:
 
 
 def require_positive(**numbers: int | None) -> None:
-    """Refuse an argument below 1; None is the default.
-
-    Raises:
-        OperatingError: ARGUMENT-01.
-    """
+    """Raise OperatingError ARGUMENT-01 if an argument is below 1. None means the default."""
     for name, number in numbers.items():
         if number is not None and number < 1:
             raise OperatingError("ARGUMENT-01", f"{name} is {number}", "pass at least 1, or leave it out")

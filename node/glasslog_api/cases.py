@@ -1,4 +1,4 @@
-"""A case of two datasets as a folder: bundles, or mere statements, under any names (specs/overlap.md, H6)."""
+"""Read an overlap case: a folder with the proof bundles or attestations of two datasets (specs/overlap.md, H6)."""
 
 from __future__ import annotations
 
@@ -17,25 +17,25 @@ if TYPE_CHECKING:
 
 
 def read_case(folder: Path, policy: Path | None, on_note: OnNote) -> Case:
-    """Return the case that a folder holds. Without a policy nothing in it is proved, which leaves leads.
+    """Read the overlap case in a folder. Without a policy nothing is verified, so a result is at most a lead.
 
     Raises:
-        OperatingError: OVERLAP-04, it is not of two datasets; FILE-01; NOTE-nn, POLICY-nn, BUNDLE-nn, a bundle does
-            not verify; EXPORT-nn or IMPORT-nn, a file of statements has a fault.
+        OperatingError: OVERLAP-04 unless it has two datasets; FILE-01; NOTE-nn, POLICY-nn, BUNDLE-nn if a bundle does
+            not verify; EXPORT-nn or IMPORT-nn for a malformed attestation file.
     """
     from glasslog.detection.overlap.case import Case
     from glasslog_lab.formats.logged import read_trusted
 
     trusted, files = None if policy is None else read_trusted(policy), list_files(folder)
     if trusted is None:
-        on_note(f"nothing in {folder} is verified, as no --policy is given: what follows is a lead")
-    stated = [one for path in files for one in _read_stated(path, trusted)]
+        on_note(f"nothing in {folder} is verified, because no --policy is given: the result is at most a lead")
+    attestations = [attestation for path in files for attestation in _read_stated(path, trusted)]
     with as_operating():
-        return Case(stated)
+        return Case(attestations)
 
 
 def list_files(folder: Path | None) -> list[Path]:
-    """Return the files of a case; none where there is no case.
+    """Return the files in a case folder, or an empty list for None.
 
     Raises:
         OperatingError: FILE-01.
@@ -43,12 +43,12 @@ def list_files(folder: Path | None) -> list[Path]:
     try:
         found = [] if folder is None else sorted(folder.iterdir())
     except OSError as error:
-        raise cannot_read(folder, error, "name the folder with the case's bundles") from error
-    return [one for one in found if one.is_file() and not one.name.startswith(".")]
+        raise cannot_read(folder, error, "give the folder with the case's proof bundles") from error
+    return [path for path in found if path.is_file() and not path.name.startswith(".")]
 
 
 def _read_stated(path: Path, policy: Policy | None) -> Iterator[Stated]:
-    """Yield the statements of a file; none where it is another, such as the questions."""
+    """Yield the attestations in a file. Other files, such as a challenge, yield nothing."""
     from glasslog.bundle.form import BUNDLE_BYTES_MAX, BUNDLE_HEADS
     from glasslog.detection.overlap.case import Stated, read_bundle
     from glasslog_reader.files import about_file
@@ -60,5 +60,5 @@ def _read_stated(path: Path, policy: Policy | None) -> Iterator[Stated]:
         return
     data = read_small(path, BUNDLE_BYTES_MAX)
     with about_file(path):
-        stated = read_bundle(data, policy)
-    yield stated
+        attestation = read_bundle(data, policy)
+    yield attestation

@@ -1,41 +1,42 @@
-"""Comparing copies of a log: the check of the arguments, and the evidence of a fork (specs/auditing.md)."""
+"""Compare copies of a log, and write the evidence of a fork (specs/auditing.md)."""
 
 from __future__ import annotations
 
 import json
 from collections.abc import Sequence
+from contextlib import ExitStack
+from itertools import combinations
 from pathlib import Path
 
 from glasslog.audit import Comparison
-from glasslog.audit.comparison import collect_culprits
+from glasslog.audit.comparison import collect_culprits, compare, find_earlier
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.files import cannot_write, write_whole
+from glasslog_reader.files import load_policy
+from glasslog_reader.sources import open_side
 
 _CHECK = (
-    "Both notes are C2SP signed notes: verify them with the policy's keys. Where sizes differ, proof is an RFC 9162 "
-    "consistency proof from prefix_root, at the smaller size, to the root of the larger note; prefix_root is not what "
-    "the smaller note states. Each culprit's first and second line stand under the smaller and the larger note. "
-    "Each *.evidence file is two votes, or two blocks with one number, by one key that no rule lets it make both."
+    "Both .note files are C2SP signed checkpoints: verify them with the trust policy's keys. If their sizes differ, "
+    "proof is an RFC 9162 consistency proof from prefix_root, at the smaller size, to the root of the larger "
+    "checkpoint; prefix_root differs from the root in the smaller checkpoint. Each culprit's first and second line "
+    "are its signatures on the smaller and the larger checkpoint. Each *.evidence file has two conflicting votes, or "
+    "two blocks with the same number, signed by one key."
 )
-EVIDENCE_LIMIT = "These keys signed both. Who held them is not shown: a stolen key signs as well."
+EVIDENCE_LIMIT = "These keys signed both. This does not show who held them: they may have been stolen."
 
 
 def require_distinct(sides: Sequence[str]) -> None:
-    """Require that nothing is compared with itself.
-
-    Raises:
-        OperatingError: VERIFY-04, one path or address is named twice.
-    """
+    """Raise OperatingError VERIFY-04 if a path or address is given twice."""
     places = {name if "://" in name else str(Path(name).resolve()) for name in sides}
     if len(places) < len(sides):
-        refuse("VERIFY-04", "one replica is named twice")
+        refuse("VERIFY-04", "the same copy of the log is given twice")
 
 
 def write_evidence(comparisons: Sequence[Comparison], folder: Path) -> list[Path]:
-    """Write what convicts into a new folder: the notes, the proof, the votes. Nothing is written where nobody is named.
+    """Write the conflicting checkpoints, proofs and votes to a new folder, if any signer misbehaved.
 
     Raises:
-        OperatingError: FILE-10, the folder exists; FILE-08, it cannot be written.
+        OperatingError: FILE-10 if the folder exists; FILE-08 if it cannot be written.
     """
     culprits = collect_culprits(comparisons)
     if not culprits:
@@ -54,9 +55,26 @@ def write_evidence(comparisons: Sequence[Comparison], folder: Path) -> list[Path
     try:
         folder.mkdir(parents=True)
     except FileExistsError as error:
-        raise OperatingError("FILE-10", f"{folder} is there already", "name a new folder") from error
+        raise OperatingError("FILE-10", f"{folder} already exists", "name a new folder") from error
     except OSError as error:
         raise cannot_write(folder, error) from error
     for name, data in files.items():
         write_whole(folder / name, data)
     return [folder / name for name in sorted(files)]
+
+
+def run_comparison(sides: Sequence[str], policy: Path) -> list[Comparison]:
+    """Compare every pair of copies.
+
+    Raises:
+        OperatingError: A copy or the policy cannot be read; COMPARE-01 for fewer than two; VERIFY-04 for a duplicate.
+    """
+    if len(sides) < 2:
+        refuse("COMPARE-01", "a comparison needs at least two copies")
+    require_distinct(sides)
+    bft = load_policy(policy).bft()
+    with ExitStack() as stack:
+        opened = [stack.enter_context(open_side(side)) for side in sides]
+        logs = [side.source for side in opened if side.source is not None]
+        earlier = find_earlier(opened, bft)
+        return [compare(first, second, bft, logs, earlier) for first, second in combinations(opened, 2)]

@@ -1,4 +1,4 @@
-"""The digests that an argument names: directly, or as the location of a model."""
+"""Resolve an argument, either a digest or a model's location, to the digests that identify it in a log."""
 
 from __future__ import annotations
 
@@ -31,29 +31,29 @@ _LENGTHS = {
     **dict.fromkeys(("gitCommit", "gitTree", "gitBlob", "gitTag"), (20, 32)),
     "md5": (16,),
 }
-"""How many bytes digests have, by the names of in-toto's DigestSet and ours; of other names nothing is known."""
+"""Digest lengths in bytes, by in-toto's and glasslog's algorithm names. Other names are not checked."""
 _NAMES = {name.lower(): name for name in _LENGTHS}
 
 Digests = Mapping[str, bytes]
 
 
 def read_sought(sought: StrPath, on_progress: OnProgress | None = None) -> tuple[Digests, str | None]:
-    """Return the digests of ``[ALGORITHM:]HEX`` or of the model at a location, and the algorithm if it is named.
+    """Return the digests of ``[ALGORITHM:]HEX`` or of the model at a location, and the algorithm if one is given.
 
-    They are by algorithm, ``any`` where that is not known. If 0.1.0 or 0.2.0 gave the weights another root, there
-    is also a digest that finds what those releases attested (K23).
+    The digests are keyed by algorithm, or by ``any`` if it is unknown. If 0.1.0 or 0.2.0 gave the weights another root,
+    a digest that finds those releases' attestations is included (K23).
 
     Raises:
-        OperatingError: FILE-01 neither a digest nor a file; FIND-07 digests of this algorithm have another length;
-            FILE-nn and the like, the weights cannot be read.
+        OperatingError: FILE-01 if it is neither a digest nor a file; FIND-07 for a wrong length; FILE-nn and others if
+            the weights cannot be read.
     """
     text = os.fspath(sought)
     found = _DIGEST.fullmatch(text)
     if is_url(text) or Path(text).exists():
         return _list_search_digests(*_measure(text, on_progress)), None
     if found is None or len(found["hex"]) % 2:
-        step = "name weights, or a digest in hexadecimal, such as sha256:1f2e..."
-        refuse("FILE-01", f"there is no file {text}, and it is no digest", step)
+        step = "give weights, or a digest in hexadecimal such as sha256:1f2e..."
+        refuse("FILE-01", f"{text} is neither a file nor a digest", step)
     digest = bytes.fromhex(found["hex"])
     if found["name"] is None:
         return {"any": digest}, None
@@ -61,7 +61,7 @@ def read_sought(sought: StrPath, on_progress: OnProgress | None = None) -> tuple
     lengths = _LENGTHS.get(name, (len(digest),))
     if len(digest) not in lengths:
         usual = " or ".join(map(str, lengths))
-        refuse("FIND-07", f"{text} has {len(digest)} bytes, and a digest by {name} has {usual}")
+        refuse("FIND-07", f"{text} has {len(digest)} bytes, but a {name} digest has {usual}")
     return {name: digest}, name
 
 
@@ -85,19 +85,16 @@ def _list_search_digests(location: Location, measured: ModelMeasured) -> Digests
 
 
 def read_model(sought: StrPath, on_progress: OnProgress | None = None) -> bytes:
-    """Return the content root that a user names, by itself or by weights that have it.
-
-    Raises:
-        OperatingError: as ``read_roots``.
-    """
+    """Return the content root given directly or by a model's location. Raises as ``read_roots``."""
     return read_roots(sought, on_progress)[0]
 
 
 def read_roots(sought: StrPath, on_progress: OnProgress | None = None) -> list[bytes]:
-    """Return the content root that a user names, then the one that 0.1.0 and 0.2.0 gave the same weights, if another.
+    """Return a model's content root, followed by the root that 0.1.0 and 0.2.0 computed if that differs.
 
     Raises:
-        OperatingError: as ``read_sought``; FIND-03, the weights have no content root, or the digest is another one.
+        OperatingError: As ``read_sought``; FIND-03 if the weights have no content root, or the digest is of another
+            kind.
     """
     text, cause = os.fspath(sought), ""
     if is_url(text) or Path(text).exists():
@@ -108,7 +105,7 @@ def read_roots(sought: StrPath, on_progress: OnProgress | None = None) -> list[b
     root = digests.get(TENSORS, digests.get("any"))
     if root is None or len(root) != 32:
         text = mask_credentials(text) if is_url(text) else text
-        refuse("FIND-03", f"{text} has no content root: {', '.join(sorted(digests))} is known of it{cause}")
+        refuse("FIND-03", f"{text} has no content root, only {', '.join(sorted(digests))}{cause}")
     return [root, *filter(None, [digests.get(EARLIER_ROOT)])]
 
 
@@ -124,14 +121,14 @@ def read_digests(location: Location, on_progress: OnProgress | None = None) -> D
 
 
 def report_reading(location: Location, on_progress: OnProgress | None) -> Callable[[int], None]:
-    """Return the ``on_read`` for ``measure`` that calls ``on_progress``, from one thread at a time."""
+    """Adapt ``on_progress`` to the thread-safe ``on_read`` callback that ``measure`` takes."""
     if on_progress is None:
         return lambda _count: None
     from glasslog_lab.walking import find_size
     from glasslog_lab.weights.joining import list_model
 
     total, lock = 0, Lock()
-    with suppress(OperatingError, OSError):  # the reader reports it
+    with suppress(OperatingError, OSError):  # reading the model reports the error
         total = sum(map(find_size, list_model(location, follow=True).values()))
     advance = count_steps(on_progress, READING_BYTES, total)
 

@@ -1,4 +1,4 @@
-"""Compares the files and tensors at a location with a model attestation. No digest cache is used."""
+"""Compare the files and tensors at a location with a model attestation, without using the digest cache."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ _LFS_POINTER_BYTES_MAX = 1_024
 
 @dataclass(frozen=True, slots=True)
 class _Reading:
-    """One pass over the files. ``error`` says why their tensors could not be read."""
+    """The result of one pass over the files. ``error`` says why their tensors could not be read."""
 
     measured: ModelMeasured
     error: OperatingError | None = None
@@ -90,7 +90,7 @@ class ModelFiles:
             # Also when all files match: the lineage is about the content root, so it must be the root of these files.
             reasons += self._compare_tensors(released, proof, reading, files_match=not reasons)
         else:
-            with suppress(OperatingError):  # refused already; the tensors may show that the proof is another model's
+            with suppress(OperatingError):  # already refused; the tensors may show that the proof is for another model
                 found = self._compare_tensors(released, proof, _Reading(self.read_weights(released)))
                 reasons += [reason for reason in found if reason.code == "other-model"]
         return sorted(reasons, key=lambda reason: reason.code != "other-model")
@@ -108,7 +108,7 @@ class ModelFiles:
                 "file-added", f"{quote(file.name)} holds further weights", "do not load it; remove the file", file.name
             )
             for file in measured.files
-            if file.blake3 not in attested and any(held.tensor.content not in contents for held in file.tensors)
+            if file.blake3 not in attested and any(stored.tensor.content not in contents for stored in file.tensors)
         ]
         return self._compare_tensors(released, proof, _Reading(measured)) or added
 
@@ -145,7 +145,7 @@ class ModelFiles:
         return is_small and (self.location.read_file(name, _LFS_POINTER_BYTES_MAX) or b"").startswith(_LFS_POINTER)
 
     def _compare_without_list(self, released: Released, proof: ModelProof | None) -> list[Reason]:
-        """Compare by the manifest's digest alone: the log has no more of a model with very many files."""
+        """Compare by the manifest's digest, which is all that the log has for a model with very many files."""
         if released.model.manifest is None:
             fact = f"the attestation of {released.title} lists no files"
             refuse("VERIFY-08", fact, "compare its tensors alone with --weights-only")
@@ -162,7 +162,7 @@ class ModelFiles:
         root, measured = released.root, reading.measured
         if root is None or root == measured.content_root:
             return []
-        # A root of reading version 1 may be of a side file, so then only the files' digests can vouch for the weights.
+        # A version 1 root may cover only a side file; then only the file digests can confirm the weights.
         if root == measured.earlier_root and (files_match or measured.earlier_covers_weights):
             return []
         if reading.error is not None:
@@ -185,22 +185,24 @@ class ModelFiles:
         return [Reason("weights-changed", fact, step)]
 
     def _read(self, names: Collection[str], digests: Collection[Digest], main: str | None) -> _Reading:
-        wanted, algorithms = frozenset(names), frozenset(digests)
+        selected, algorithms = frozenset(names), frozenset(digests)
         for known_names, known_algorithms, known_main, known in self._readings:
-            if known_names == wanted and algorithms <= known_algorithms and known_main == main:
+            if known_names == selected and algorithms <= known_algorithms and known_main == main:
                 return known
 
         def run(**options: Any) -> ModelMeasured:  # noqa: ANN401  passed to measure
-            return measure(self.location, skip=lambda name: name not in wanted, on_read=self._count(wanted), **options)
+            return measure(
+                self.location, skip=lambda name: name not in selected, on_read=self._count(selected), **options
+            )
 
         def run_for_tensors() -> ModelMeasured:
             try:
                 return run(digests=algorithms, main=main)
             except OperatingError as error:
-                standard = next((name for name in STANDARD_WEIGHTS if name in wanted), None)
+                standard = next((name for name in STANDARD_WEIGHTS if name in selected), None)
                 if error.code != "MODEL-01" or main is not None or standard is None:
                     raise
-                return run(digests=algorithms, main=standard)  # of several models, the one that was chosen on the Hub
+                return run(digests=algorithms, main=standard)  # among several models, the standard file name wins
 
         try:
             reading = _Reading(run_for_tensors())
@@ -208,7 +210,7 @@ class ModelFiles:
             if error.code.startswith(("FILE-01", "FILE-05", "LOCATION-", "EXTRA-")):
                 raise
             reading = _Reading(run(digests=algorithms, as_files=True), error)  # a damaged file still has a digest
-        self._readings.append((wanted, algorithms, main, reading))
+        self._readings.append((selected, algorithms, main, reading))
         return reading
 
     def _count(self, names: Collection[str]) -> Callable[[int], None]:

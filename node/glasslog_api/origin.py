@@ -1,4 +1,4 @@
-"""The origin of a model for ``attest_model``: its run and the weights that it was made from (K13 to K15)."""
+"""Link a model to the recorded run and the weights that it was derived from, for ``attest_model`` (K13 to K15)."""
 
 from __future__ import annotations
 
@@ -27,12 +27,12 @@ _RUNS_NAMED = 3
 
 
 class NoOriginError(OperatingError):
-    """MODEL-06: the model comes from none of the runs. The command exits with 1, not 2."""
+    """The error MODEL-06: the model comes from none of the given runs. The command exits with 1, not 2."""
 
 
 @dataclass(frozen=True, slots=True)
 class OriginRequest:
-    """What the caller says of a model's origin, and where to write the proof of its step and its recipe."""
+    """The caller's claims about a model's origin, and the output paths for its step proof and recipe."""
 
     run: Path | None
     made_from: Sequence[str]
@@ -43,7 +43,7 @@ class OriginRequest:
 
 @dataclass(frozen=True, slots=True)
 class ModelOrigin:
-    """An origin as keyword arguments of ``Model``, as lines for people, and as JSON values."""
+    """A model's origin as keyword arguments of ``Model``, as lines of text, and as JSON values."""
 
     fields: dict[str, Any]
     lines: tuple[str, ...]
@@ -57,13 +57,13 @@ def check_request(request: OriginRequest, base_model: object) -> list[Run]:
         OperatingError: MODEL-07, MODEL-09 arguments that do not go together; RECORD-nn no journal.
     """
     if request.step_proof is not None and request.run is None:
-        refuse("MODEL-07", "a step is proved from the run's journal, and none is named")
+        refuse("MODEL-07", "--step-proof needs the run's journal, and none is given")
     if request.operation is not None and request.operation not in OPERATIONS:
-        refuse("MODEL-09", f"there is no operation {quote(request.operation)}", f"choose {', '.join(OPERATIONS)}")
+        refuse("MODEL-09", f"unknown operation {quote(request.operation)}", f"choose {', '.join(OPERATIONS)}")
     if request.operation is not None and not (request.run or request.made_from or base_model):
-        refuse("MODEL-09", f"nothing says what {quote(request.operation)} was done to")
+        refuse("MODEL-09", f"the operation {quote(request.operation)} is given without its sources")
     if request.recipe is not None and not (request.run or request.made_from):
-        refuse("MODEL-09", "a recipe needs sources, and none are named", "add --run JOURNAL or --made-from FILE")
+        refuse("MODEL-09", "a recipe needs sources, and none are given", "add --run JOURNAL or --made-from FILE")
     if request.run is None:
         return []
     from glasslog_lab.derivation.runs import read_runs
@@ -80,10 +80,10 @@ def find_model_origin(
     bases: Sequence[Resource],
     read: Callable[[Location], ModelMeasured],
 ) -> ModelOrigin:
-    """Return where a model comes from. ``bases`` are already cited; ``read`` measures what it was made from.
+    """Return a model's origin. ``bases`` are the references given by the caller; ``read`` hashes a source.
 
     Raises:
-        NoOriginError: the model comes from none of the runs.
+        NoOriginError: The model comes from none of the runs.
         OperatingError: MODEL-nn, RECORD-nn.
     """
     from glasslog_lab.derivation.linking import Weights
@@ -116,18 +116,18 @@ def _link(model: Weights, runs: Sequence[Run], sources: Sequence[Weights], opera
         return link
     if adapts and sources and not runs:
         bases = " and ".join(source.label for source in sources)
-        return _report(f"{model.label} is an adapter for {bases}", (), (), None)
+        return _make_unchecked_link(f"{model.label} is an adapter for {bases}", (), (), None)
     if operation and not (adapts and runs) and (not sources or operation == "moving-average"):
-        return _accept(model, runs, sources, operation, search)
+        return _attest_unchecked(model, runs, sources, operation, search)
     if sources and not adapts:
-        link = _redo(model, runs, sources, _name_operation(sources, operation))
+        link = _recompute(model, runs, sources, _name_operation(sources, operation))
         if link.states or not runs:
             return link
-    raise _explain(model, runs, search)
+    raise _explain_no_origin(model, runs, search)
 
 
 def _check_sources(model: Weights, link: Link, sources: Sequence[Weights], operation: str | None) -> None:
-    """Refuse what the caller said if a link that was found without it contradicts it."""
+    """Reject a declared operation or source that contradicts the derivation that was found."""
     from glasslog_lab.derivation.linking import link_start
 
     names = {done.name for done in link.fields["operations"]}
@@ -155,7 +155,7 @@ def _name_operation(sources: Sequence[Weights], operation: str | None) -> str:
     return operation or ("cast" if len(sources) == 1 else "average")
 
 
-def _redo(model: Weights, runs: Sequence[Run], sources: Sequence[Weights], operation: str) -> Link:
+def _recompute(model: Weights, runs: Sequence[Run], sources: Sequence[Weights], operation: str) -> Link:
     from glasslog_lab.derivation.linking import link_average, link_files
     from glasslog_lab.derivation.names import is_adapter
     from glasslog_lab.derivation.planner import Planner
@@ -168,13 +168,15 @@ def _redo(model: Weights, runs: Sequence[Run], sources: Sequence[Weights], opera
         case "average", count, 0 if count > 1:
             return link_average(model, models, runs, Planner())
         case _:
-            fact = f"{operation} of {len(sources)} files, {len(adapters)} of them adapters, cannot be redone"
+            fact = f"cannot recompute {operation} of {len(sources)} files, {len(adapters)} of them adapters"
             next_step = "name one model for a cast, a base and an adapter for a merge, or several models for an average"
             raise OperatingError("MODEL-08", fact, next_step)
 
 
-def _accept(model: Weights, runs: Sequence[Run], sources: Sequence[Weights], operation: str, search: Search) -> Link:
-    """Attest an operation that is not redone: on the files' recorded states, or else on the run's last one."""
+def _attest_unchecked(
+    model: Weights, runs: Sequence[Run], sources: Sequence[Weights], operation: str, search: Search
+) -> Link:
+    """Attest an operation without recomputing it, on the sources' recorded states or else the run's last state."""
     from glasslog_lab.derivation.planner import Planner
     from glasslog_lab.derivation.searching import Search
 
@@ -184,7 +186,7 @@ def _accept(model: Weights, runs: Sequence[Run], sources: Sequence[Weights], ope
         recorded += [found.state.recorded] if found else []
         roots.append(found.state.tensors.root if found else source.listed.root)
     if runs and sources and not recorded:
-        raise _explain(model, runs, search)
+        raise _explain_no_origin(model, runs, search)
     what = " and ".join(source.label for source in sources)
     if runs and not sources:
         ended = [(run, run.journal.end.params) for run in runs if run.journal.end.params is not None]
@@ -193,10 +195,14 @@ def _accept(model: Weights, runs: Sequence[Run], sources: Sequence[Weights], ope
         [(run, root)] = ended
         recorded, roots = [run.name_state(run.journal.end.last_step, root)], [root]
         what = f"the last state of {run.label}"
-    return _report(f"{model.label} is made by {operation}{what and f' from {what}'}", recorded, roots, operation)
+    return _make_unchecked_link(
+        f"{model.label} is made by {operation}{what and f' from {what}'}", recorded, roots, operation
+    )
 
 
-def _report(claim: str, recorded: Sequence[RecordedState], roots: Sequence[bytes], operation: str | None) -> Link:
+def _make_unchecked_link(
+    claim: str, recorded: Sequence[RecordedState], roots: Sequence[bytes], operation: str | None
+) -> Link:
     from glasslog_lab.derivation.linking import Link
 
     sources = tuple(Commitment(digest={TENSORS: root}) for root in dict.fromkeys(roots))
@@ -206,7 +212,7 @@ def _report(claim: str, recorded: Sequence[RecordedState], roots: Sequence[bytes
     return Link(fields, None, (f"{claim}; this is self-reported and was not checked",))
 
 
-def _explain(model: Weights, runs: Sequence[Run], search: Search) -> NoOriginError:
+def _explain_no_origin(model: Weights, runs: Sequence[Run], search: Search) -> NoOriginError:
     ends = "; ".join(run.describe_end() for run in runs[:_RUNS_NAMED])
     ends += f"; and {len(runs) - _RUNS_NAMED} more runs" if len(runs) > _RUNS_NAMED else ""
     if search.cause is not None:
@@ -214,7 +220,7 @@ def _explain(model: Weights, runs: Sequence[Run], search: Search) -> NoOriginErr
     next_step = "name the weights that it was made from with --made-from, or a self-reported step with --operation"
     if all(run.journal.end.params is None for run in runs):
         next_step = "leave --run out, and name the run in the model's release with --runs, which is self-reported"
-    return NoOriginError("MODEL-06", f"{model.label} is found in no recorded step: {ends}", next_step)
+    return NoOriginError("MODEL-06", f"{model.label} matches no recorded step: {ends}", next_step)
 
 
 def _list_bases(model: Weights, link: Link, sources: Sequence[Weights]) -> list[Weights]:
@@ -242,24 +248,24 @@ def _cite(source: Weights) -> Resource:
 
 
 def _write_proof(model: Weights, link: Link, path: Path | None) -> list[str]:
-    """Write the proof of the model's step if it is wanted, and return the command that verifies it."""
+    """Write the proof of the model's step if a path is given, and return the command that verifies it."""
     from glasslog_lab.derivation.guessing import is_state
 
     if path is None:
         return []
     if not link.states or any(operation.name in OPERATIONS for operation in link.fields["operations"]):
         next_step = "leave --step-proof out, or attest the weights that were trained"
-        refuse("MODEL-07", f"{model.label} itself is no recorded step", next_step)
+        refuse("MODEL-07", f"{model.label} itself is not a recorded step", next_step)
     proof, segment = link.states[0].prove()
     write_whole(path, proof.encode())
     checkable = is_state(model.measured, proof.ties, link.states[0].tensors.root)
-    options = {"model": model.location} if checkable else {}
-    return [f"Next: {spell_command('verify-step', path, steps_root=segment.steps_root.hex(), **options)}"]
+    options = {"content": model.location} if checkable else {}
+    return [f"Next: {spell_command('verify', path, root=segment.steps_root.hex(), **options)}"]
 
 
 def _write_recipe(link: Link, path: Path | None) -> list[str]:
     if path is not None and link.recipe is None:
-        return [f"{path} was not written: nothing was redone, so there is no recipe"]
+        return [f"{path} was not written: no derivation was recomputed, so there is no recipe"]
     if path is not None and link.recipe is not None:
         write_whole(path, link.recipe)
     return []

@@ -1,4 +1,4 @@
-"""``glasslog.toml``: what a project declares about its model and datasets. It never holds a trust policy or a node."""
+"""Read and update ``glasslog.toml``, a project's model and dataset metadata. It never sets a trust policy or node."""
 
 from __future__ import annotations
 
@@ -60,10 +60,10 @@ class Project:
 
     def describe_dataset(self, location: str) -> dict[str, str]:
         """Return what the file declares about a dataset, given as an absolute path or a URL."""
-        wanted = {self._normalize(location)}
+        keys = {self._normalize(location)}
         if location.startswith("hf://"):  # a run pins the commit, and the file need not
-            wanted.add(location.partition("@")[0])
-        tables = [dict(facts) for key, facts in self.datasets.items() if self._normalize(key) in wanted]
+            keys.add(location.partition("@")[0])
+        tables = [dict(facts) for key, facts in self.datasets.items() if self._normalize(key) in keys]
         found = tables[0] if tables else dict[str, str]()
         return found | ({"facts": str(self.path.parent / found["facts"])} if "facts" in found else {})
 
@@ -79,7 +79,7 @@ class Project:
         data = (before + "\n".join(lines) + "\n").encode()
         try:
             self.datasets = self._parse(self.path, data).datasets
-        except OperatingError:  # the file spells its datasets as an inline table, which cannot be extended
+        except OperatingError:  # the file has its datasets in an inline table, which cannot be extended
             return False
         write_whole(self.path, data)
         return True

@@ -1,4 +1,4 @@
-"""Finds what a model was made from: its recorded run, its base model, and the adapter or checkpoint in between."""
+"""Find a model's recorded run, its base model, and the adapter or checkpoint in between, for ``publish``."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ _PARENTS_SEARCHED = 3
 
 @dataclass(frozen=True, slots=True)
 class Provenance:
-    """What was found.
+    """The run, base model and derivations that a model comes from.
 
     Attributes:
         journal: The run that produced the model.
@@ -61,7 +61,7 @@ class Provenance:
 
 @dataclass(slots=True)
 class ProvenanceFinder:
-    """Searches for the provenance of one model. ``read`` hashes the tensors at a location."""
+    """The search for one model's provenance. ``read`` hashes the tensors at a location."""
 
     location: Location
     measured: ModelMeasured

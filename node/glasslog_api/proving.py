@@ -1,4 +1,4 @@
-"""Bundles out of a log that no node serves: of one entry, or of all that ``find`` found or ``assess`` rests on."""
+"""Build proof bundles from a copy of the log, without a node: for one entry, or for a search's results."""
 
 from __future__ import annotations
 
@@ -23,11 +23,11 @@ _ID = re.compile("[0-9a-f]{64}")
 
 
 def make_from_log(log: str, entry: str, *, dated: bool = True) -> bytes:
-    """Return the bundle of an entry out of a log that no node serves; it proves the entry's date where it is ``dated``.
+    """Build an entry's proof bundle from a copy of the log. With ``dated`` it also proves the entry's date.
 
     Raises:
-        RequestError: PROVE-01, there is no such entry, or it is in no published block.
-        OperatingError: the log cannot be read.
+        RequestError: PROVE-01 if there is no such entry, or it is not published yet.
+        OperatingError: The log cannot be read.
     """
     author, _, number = entry.rpartition("/")
     with open_source(log) as source:
@@ -39,56 +39,53 @@ def make_from_log(log: str, entry: str, *, dated: bool = True) -> bytes:
         elif _ID.fullmatch(entry):
             index = reader.search(statement=bytes.fromhex(entry))
         else:
-            step = "give a log index, a statement's id (64 hexadecimal digits), or AUTHOR/NUMBER"
-            raise RequestError("PROVE-01", f"{entry} names no entry of a log", step, status=0)
+            step = "give a log index, an attestation's id (64 hexadecimal digits), or AUTHOR/NUMBER"
+            raise RequestError("PROVE-01", f"{entry} is not a reference to a log entry", step, status=0)
         if index is None:
-            fact = f"none of the {source.size} leaves of {log} is {entry}"
+            fact = f"{entry} is not among the {source.size} leaves of {log}"
             raise RequestError("PROVE-01", fact, status=0)
         try:
             return (make_dated_bundle if dated else make_bundle)(reader, index)
         except ProtocolError as error:
-            step = f"name an author's entry below the published size, or audit the log: {spell_command('audit', log)}"
+            step = (
+                f"give an author's entry below the published size, or audit the log: {spell_command('audit', log=log)}"
+            )
             raise RequestError("PROVE-01", error.fact, step, status=0) from error
 
 
 @dataclass(frozen=True, slots=True)
 class Proof:
-    """The file of a leaf's bundle, or why there is none."""
+    """The path of an entry's proof bundle, or the reason why there is none."""
 
     path: Path | None
     missing: str = ""
 
     def to_value(self) -> dict[str, object]:
-        """Return it as members of a JSON object."""
+        """Return the proof's JSON fields."""
         return {"bundle": None if self.path is None else str(self.path), "unproved": self.missing or None}
 
 
 def require_policy(policy: Path | None, proofs: Path | None) -> None:
-    """Require a policy where proofs are asked for.
-
-    Raises:
-        OperatingError: VERIFY-02, there is none.
-    """
+    """Raise OperatingError VERIFY-02 if proofs are requested without a trust policy."""
     if proofs is not None and policy is None:
         refuse("VERIFY-02", "--proofs needs --policy: a bundle is verified before it is written")
 
 
 def describe_proofs(proofs: Mapping[int, Proof], policy: Path | None) -> str:
-    """Return how many leaves have a bundle, and how to verify one of them."""
-    made = [proof.path for proof in proofs.values() if proof.path is not None]
-    step = f". Next: {spell_command('verify', made[0], policy=policy)}" if made else ""
-    return f"{len(made)} of {len(proofs)} leaves have a bundle{step}"
+    """Return a line that counts the bundles written and shows how to verify one."""
+    paths = [proof.path for proof in proofs.values() if proof.path is not None]
+    step = f". Next: {spell_command('verify', paths[0], policy=policy)}" if paths else ""
+    return f"{len(paths)} of {len(proofs)} entries have a proof bundle{step}"
 
 
 def write_proofs(log: str, policy: Path | None, indices: Iterable[int], folder: Path | None) -> dict[int, Proof]:
-    """Write a bundle for each leaf, verified against the policy first, and return what came of each by log index.
+    """Verify and write a proof bundle for each log index, and return the outcomes. Without a folder, do nothing.
 
-    A file that is there is evidence already: it stays, and if it is not the same bundle, nothing is written at all.
-    Without a folder nothing is asked for.
+    Existing files are evidence and are never overwritten: if one differs from its new bundle, nothing is written.
 
     Raises:
-        OperatingError: FIND-06, another bundle has a name that is needed; the log or the policy cannot be read, or a
-            file not be read or written.
+        OperatingError: FIND-06 if a different bundle has the same name; the log, the policy or a file cannot be read or
+            written.
     """
     proofs: dict[int, Proof] = {}
     if folder is None or policy is None:
@@ -101,8 +98,11 @@ def write_proofs(log: str, policy: Path | None, indices: Iterable[int], folder: 
     with open_source(log) as source:
         reader = SourceReader(source)
         paths = {index: folder / _name_proof(reader, index) for index in indices}
-        there = {index for index, path in paths.items() if os.path.lexists(path)}
-        for index in [*sorted(there), *sorted(paths.keys() - there)]:  # nothing is written before all is compared
+        existing = {index for index, path in paths.items() if os.path.lexists(path)}
+        for index in [
+            *sorted(existing),
+            *sorted(paths.keys() - existing),
+        ]:  # compare all existing files before writing any
             path = paths[index]
             try:
                 bundle = make_dated_bundle(reader, index)
@@ -110,23 +110,27 @@ def write_proofs(log: str, policy: Path | None, indices: Iterable[int], folder: 
             except ProtocolError as error:
                 proofs[index] = Proof(None, f"{error.fact} ({error.code})")
                 continue
-            if index not in there:
+            if index not in existing:
                 write_whole(path, bundle)
-            elif not _holds(path, bundle):
-                fact = f"{path} is there with other contents, of another history, size or version; nothing was written"
+            elif not _has_contents(path, bundle):
+                fact = (
+                    f"{path} exists with different contents, from another history, size or version; nothing was written"
+                )
                 refuse("FIND-06", fact)
             proofs[index] = Proof(path)
     return proofs
 
 
-def _holds(path: Path, data: bytes) -> bool:
+def _has_contents(path: Path, data: bytes) -> bool:
     with path.open("rb") as file:
         return file.read(len(data) + 1) == data
 
 
 def _name_proof(reader: SourceReader, index: int) -> str:
-    """Return the name of a leaf's bundle: its place in the log, which never changes, and its author."""
+    """Return a bundle's file name, from the entry's log index and author."""
     place = reader.locate(index)
     header = None if place is None else reader.entry(place.first_index + place.leaves - 1)
-    author = "nobody" if header is None else decode_header_leaf(header)[0].author  # such a leaf gets no bundle
+    author = (
+        "nobody" if header is None else decode_header_leaf(header)[0].author
+    )  # an entry without a header gets no bundle
     return f"{index:09}-{author}.bundle"

@@ -163,7 +163,7 @@ def publish(  # noqa: PLR0913  keyword arguments, one for each option of the com
 ) -> Publication:  # fmt: skip
     """Publish a model: attest its datasets, run, weights, fingerprint, evaluations and release, and write its proof.
 
-    Nothing is sent if the attestations would contradict each other or the log. Calling it again enters nothing twice.
+    Nothing is sent if the attestations would contradict each other or the log. Calling it again logs nothing twice.
 
     Args:
         model: A folder, a file, a Hugging Face cache snapshot, ``hf://ORG/NAME[@REVISION]`` or an object-store URL.
@@ -186,8 +186,8 @@ def publish(  # noqa: PLR0913  keyword arguments, one for each option of the com
         policy: A trust policy that the proof must satisfy. Default: ``GLASSLOG_POLICY``, then the context's.
         log: Where to read the log, such as the node's data folder. Default: the node.
         dry_run: Send nothing and write no proof; return what would become public.
-        as_is: Send even what the pre-submission check takes for a secret or a typo.
-        waive: IDs of single findings of that check to let pass, as its refusal gives them.
+        as_is: Skip the pre-submission check for secrets and typos.
+        waive: IDs of single findings of that check to ignore, as its error gives them.
         timeout: How many seconds to wait for the validators.
         ask: Asks the user for a dataset's source or licence. Without it, a missing one is an error.
         on_progress: Called with a stage, the units done and the total.
@@ -203,22 +203,22 @@ def publish(  # noqa: PLR0913  keyword arguments, one for each option of the com
         >>> glasslog.publish("out/merged", name="smol-sums@1", license="Apache-2.0").proof
         'out/merged/glasslog.proof'
     """
-    with _advising(), translate_errors(), as_operating(), ExitStack() as stack:
+    with _adapting_next_steps(), translate_errors(), as_operating(), ExitStack() as stack:
         project, target, waivers = Project.find(), resolve_node(node), read_waivers(waive)
         facts = _check_facts(project, name, license, description)
         results = [Result.parse(text) for text in list_values(evaluations)]
         if target is None and not dry_run:
-            refuse("CLIENT-03", "no node is named", "add --node with your node's config.toml, or add a context")
+            refuse("CLIENT-03", "no node is given", "add --node with your node's config.toml, or add a context")
         session = None if target is None else _open_session(stack, target, token_file, log, policy, timeout)
         request = _Request(
             location=resolve(model), **facts, results=results, harness=harness, data=list_values(data), main=main,
             run=None if run is True else run if run is None or run is False else Path(run),
             base=None if base is None else os.fspath(base), fingerprint=fingerprint,
-            adapters=[resolve(each).require_path("adapters are searched locally") for each in list_values(adapter)],
+            adapters=[resolve(where).require_path("adapters are searched locally") for where in list_values(adapter)],
             data_source=data_source, data_license=data_license, dry_run=dry_run, as_is=as_is, waivers=waivers,
             on_progress=on_progress or ignore_progress, on_note=NoteCollector(on_note),
         )  # fmt: skip
-        return _release(request, project, session, _place_proof(request, proof), ask)
+        return _release(request, project, session, _choose_proof_path(request, proof), ask)
 
 
 def _open_session(
@@ -242,26 +242,26 @@ def _release(
     terms = {"source": request.data_source, "license": request.data_license}
     given = {key: text for key, text in terms.items() if text is not None}
     plan = ReleasePlan(request.name, request.version, request.license, measured, own, notes, history)
-    _fill(plan, request, ReleaseDatasets(project, given, own.find, ask, notes))
+    _add_attestations(plan, request, ReleaseDatasets(project, given, own.find, ask, notes))
     planned = compare_with_log(plan.statements, own)
-    plan.check_is_corrected(any(each.logged is None and not each.retracted for each in planned[:-1]))
-    pending = [each for each in planned if each.logged is None]
-    gaps = _check([each.statement for each in pending], own, request)
+    plan.check_is_corrected(any(item.logged is None and not item.retracted for item in planned[:-1]))
+    pending = [item for item in planned if item.logged is None]
+    gaps = _check([item.statement for item in pending], own, request)
     if session is not None and not dry_run:
         session.send(pending, as_is=request.as_is, waivers=request.waivers)
         planned = _write_proof(plan, session.own, request.location, proof_path)
-    new = {each.id for each in pending}
+    new = {item.id for item in pending}
     return Publication(
         name=request.name, version=request.version, publisher=None if session is None else session.author,
         content_root=None if measured.content_root is None else measured.content_root.hex(),
         files=tuple(file.name for file in measured.files), dry_run=dry_run, gaps=gaps, notes=tuple(notes.lines),
         proof=_name_proof(request.location) if proof_path is None else str(proof_path),
-        attestations=tuple(_describe(each, is_new=each.id in new) for each in planned),
+        attestations=tuple(_describe(item, is_new=item.id in new) for item in planned),
     )  # fmt: skip
 
 
 @contextmanager
-def _advising() -> Generator[None]:
+def _adapting_next_steps() -> Generator[None]:
     """Replace next steps that name options of other commands."""
     try:
         yield
@@ -294,7 +294,7 @@ def _check_facts(project: Project, name: str | None, licence: str | None, descri
 
 
 def _measure(request: _Request) -> ModelMeasured:
-    """Hash the model. Recorder files in its folder are refused: whoever uploads it would leak their secrets."""
+    """Hash the model. Recorder files in its folder are rejected, because uploading it would leak their secrets."""
     location = request.location
     for entry in list_entries(location, skip=is_metadata):
         if RECORDS_FOLDER in entry.name.split("/") or entry.name.endswith((".records.secret", ".inputs")):
@@ -307,14 +307,14 @@ def _measure(request: _Request) -> ModelMeasured:
 
 
 def _choose_policy(given: StrPath | None, node: Setting) -> Path | None:
-    """Return the policy for the node's log. A context's policy says nothing about another node's network."""
+    """Return the trust policy for the node's log. A context's policy does not apply to another context's node."""
     policy = resolve_policy(given)
     if policy is None or (policy.source.startswith("context") and policy.source != node.source):
         return None
     return policy.path
 
 
-def _place_proof(request: _Request, given: StrPath | None) -> Path | None:
+def _choose_proof_path(request: _Request, given: StrPath | None) -> Path | None:
     """Return the proof's local path, or None to write it into the model's location; checked before anything is sent."""
     location = request.location
     if given is None and not location.is_read_only:
@@ -338,7 +338,7 @@ def _name_proof(location: Location) -> str:
     return f"{location.text.rstrip('/')}/{proof_name(location)}" if location.is_folder else f"{location.text}.proof"
 
 
-def _fill(plan: ReleasePlan, request: _Request, datasets: ReleaseDatasets) -> None:
+def _add_attestations(plan: ReleasePlan, request: _Request, datasets: ReleaseDatasets) -> None:
     """Add all attestations of the release to the plan."""
     measured = plan.measured
     plan.check_not_withdrawn()
@@ -367,7 +367,9 @@ def _fill(plan: ReleasePlan, request: _Request, datasets: ReleaseDatasets) -> No
     for result in request.results:
         tested_on = index_input(result.dataset, records, request.on_progress, ignore_note)
         if not plan.has_result(result, datasets.name(tested_on)):
-            same = find_same_records(result.dataset, trained_on)  # then the custody rules see the contamination
+            same = find_same_records(
+                result.dataset, trained_on
+            )  # reuse the training dataset's root, so that the custody rules detect contamination
             plan.add_evaluation(result, datasets.cite(same or tested_on), request.harness)
     plan.add_release()
     plan.statements[:0] = datasets.statements
@@ -421,7 +423,7 @@ def _write_proof(plan: ReleasePlan, own: OwnEntries, location: Location, path: P
     """Write the proof file, and return the attestations with their entries."""
     assert own.lookup is not None, "only a dry run has no log"
     root, planned = plan.measured.content_root, compare_with_log(plan.statements, own)
-    entries = [each.logged for each in planned if each.logged is not None]
+    entries = [item.logged for item in planned if item.logged is not None]
     if len(entries) < len(planned):
         refuse("PUBLISH-08", "the node reports the attestations as published, but its log does not have them all")
     lineage = [] if root is None else own.lookup.lineage(root, author=own.author)
@@ -436,18 +438,20 @@ def _write_proof(plan: ReleasePlan, own: OwnEntries, location: Location, path: P
         else:
             write_whole(path, data)
     except OperatingError as error:
-        step = "run the same command again, with --proof FILE if need be; it enters nothing twice"
+        step = "run the same command again, with --proof FILE if needed; it logs nothing twice"
         raise OperatingError("PUBLISH-08", f"the release is in the log, but: {error.fact}", step) from error
     return planned
 
 
 def _describe(planned: Planned, *, is_new: bool) -> PublishedAttestation:
-    said, title = read_statement(planned.statement), list_subjects(planned.statement)[0].called
-    assert said is not None, "publish makes only attestations of its own types"
-    if isinstance(said, Evaluation):
-        title = describe_evaluation(said)
-    elif isinstance(said, Release):
-        title = f"{said.purl}, {said.license}"
+    predicate, title = read_statement(planned.statement), list_subjects(planned.statement)[0].called
+    assert predicate is not None, "publish makes only attestations of its own types"
+    if isinstance(predicate, Evaluation):
+        title = describe_evaluation(predicate)
+    elif isinstance(predicate, Release):
+        title = f"{predicate.purl}, {predicate.license}"
     index = None if planned.logged is None else planned.logged.index
     value = json.loads(to_json(planned.statement))
-    return PublishedAttestation(_KINDS.get(said.NAME, said.NAME), title, planned.id.hex(), index, is_new, value)
+    return PublishedAttestation(
+        _KINDS.get(predicate.NAME, predicate.NAME), title, planned.id.hex(), index, is_new, value
+    )

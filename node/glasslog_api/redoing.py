@@ -1,4 +1,4 @@
-"""``verify --made-from``: redo the recipes of a release, instead of taking the publisher's word that they hold."""
+"""``verify --made-from``: recompute a release's derivations instead of trusting the publisher's claim."""
 
 from __future__ import annotations
 
@@ -20,34 +20,40 @@ from glasslog_reader.searching.query import Entry
 def redo_derivations(
     model: Weights, released: Released, entries: Sequence[Entry], proof: ModelProof | None, made_from: Sequence[str]
 ) -> list[str]:
-    """Redo the derivations of the model and of its run's initial weights; return a note for each.
+    """Recompute the derivations of the model and of its run's initial weights; return a note for each.
 
     Raises:
-        VerificationError: A recipe does not give what its attestation says.
-        OperatingError: VERIFY-08 there is no recipe; MODEL-14 a source is missing; as ``measure``.
+        VerificationError: A recipe does not produce the attested weights.
+        OperatingError: VERIFY-08 if there is no recipe; MODEL-14 if a source is missing; as ``measure``.
     """
-    derived = [(said, target) for said, target in _list_models(model, released, entries) if said.derivation is not None]
+    derived = [
+        (attested, target)
+        for attested, target in _list_models(model, released, entries)
+        if attested.derivation is not None
+    ]
     if not derived:
-        refuse("VERIFY-08", f"{released.title} attests no derivation that could be redone", "leave out --made-from")
+        refuse("VERIFY-08", f"{released.title} attests no derivation to recompute", "leave out --made-from")
     locations = [resolve(where, weights_only=True) for where in made_from]
     sources = [Weights(location, measure(location, digests=("tensors",))) for location in locations]
     notes: list[str] = []
-    for said, target in derived:
-        assert said.derivation is not None, "selected above"
-        recipe = None if proof is None else proof.attachment(read_digest(said.derivation.recipe, "sha256"))
+    for attested, target in derived:
+        assert attested.derivation is not None, "selected above"
+        recipe = None if proof is None else proof.attachment(read_digest(attested.derivation.recipe, "sha256"))
         if recipe is None:
             step = "get the publisher's glasslog.proof and name it with --proof, or leave out --made-from"
-            refuse("VERIFY-08", f"the recipe of {said.name} is not in a proof file here", step)
+            refuse("VERIFY-08", f"the recipe of {attested.name} is not in a proof file here", step)
         try:
-            is_for_root = Recipe.decode(recipe).target.attested_root == read_digest(said.content_root, TENSORS)
-            if not is_for_root or redo(recipe, target, sources) != said.derivation:
-                refuse("MODEL-08", f"the recipe of {said.name} does not give what its attestation says")
+            is_for_root = Recipe.decode(recipe).target.attested_root == read_digest(attested.content_root, TENSORS)
+            if not is_for_root or redo(recipe, target, sources) != attested.derivation:
+                refuse("MODEL-08", f"the recipe of {attested.name} does not produce the attested weights")
         except OperatingError as error:
             if error.code not in ("MODEL-08", "MODEL-13"):
                 raise
             reason = Reason("derivation-failed", error.fact, "do not rely on its lineage; tell the publisher")
             raise VerificationError(REFUSED, [reason], released.summarize(entries)) from error
-        notes.append(f"The derivation of {said.name} was redone here, and holds ({said.derivation.checked}).")
+        notes.append(
+            f"The derivation of {attested.name} was recomputed locally, and matches ({attested.derivation.checked})."
+        )
     return notes
 
 
@@ -59,7 +65,7 @@ def _list_models(
     roots = {read_digest(run.initial_weights, TENSORS) for run in runs} - {
         read_digest(run.parent, TENSORS) for run in runs
     }
-    for entry, said in select(entries, Model, released.entry.author):
+    for entry, attested in select(entries, Model, released.entry.author):
         if roots.intersection(list_subject_digests(entry, TENSORS)) and not is_retracted(entry, entries):
-            yield said, None
+            yield attested, None
     yield released.model, model

@@ -1,8 +1,8 @@
-"""How one statement refers to another: what a person names, and what the log knows that by (V5).
+"""Resolve a user's references to the digests by which one attestation cites another (V5).
 
-Wherever a member of a predicate takes a resource, an option and a facts file may name it by a word: a file of
-statements, an id, an entry of a log, weights, a data set's index, a digest, an address, a name. All come through here.
-What knows the kinds of statements is imported when there is a word to look up: it loads nearly every predicate.
+Wherever a predicate's field takes a resource, an option or a facts file may give an attestation file, an id, a log
+entry, weights, a dataset index, a digest, a URI or a name. The table of reference types is imported lazily, because it
+loads nearly every predicate.
 """
 
 from __future__ import annotations
@@ -31,20 +31,28 @@ from glasslog_lab.unfetched import POINTER_BYTES_MAX, recognise_pointer
 if TYPE_CHECKING:
     from glasslog.predicates.referring import Wanted
 
-Facts: TypeAlias = dict[str, Any]  # as JSON: a record's members by their names in a statement
+Facts: TypeAlias = dict[str, Any]  # a record's fields as JSON values, by their names in a statement
 
 _INDEX = b"glasslog-records-index/"
-_OF_THE_MODEL = ("version", "license", "runs")  # what a release says again of its model
-_OF_THE_RELEASED = frozenset({"model", "evaluations", "content_summary"})
-_DIGITS = re.compile("[0-9a-fA-F]{20,}")  # an id that was cut, and no name
+_INHERITED_FROM_MODEL = ("version", "license", "runs")  # the fields that a release copies from its model
+_FIELDS_ABOUT_RELEASE = frozenset({"model", "evaluations", "content_summary"})
+_DIGITS = re.compile("[0-9a-fA-F]{20,}")  # a truncated id, not a name
 _DIGEST = re.compile(r"(?:(?P<name>.+)=)?(?P<algorithm>[A-Za-z][A-Za-z0-9_-]*):(?P<digest>[^/:\s]+)")
-_OURS = values.TENSORS, RECORDS, values.ORDER, values.STEPS, HEAD, STATEMENT, values.SEALED
-_LENGTHS = {**DIGEST_HEX, **dict.fromkeys(_OURS, 64)}
-_ALGORITHMS = {re.sub("[-_]", "", name).lower(): name for name in _LENGTHS}  # as others spell them: SHA-256
+_OWN_ALGORITHMS = values.TENSORS, RECORDS, values.ORDER, values.STEPS, HEAD, STATEMENT, values.SEALED
+_LENGTHS = {**DIGEST_HEX, **dict.fromkeys(_OWN_ALGORITHMS, 64)}
+_ALGORITHMS = {re.sub("[-_]", "", name).lower(): name for name in _LENGTHS}  # also accepts spellings such as SHA-256
 _URI = re.compile(r"[A-Za-z][A-Za-z0-9+.-]+:[!-~]+")
-_OBJECT_STORES = ("s3://", "s3a://", "gs://", "gcs://", "az://", "abfs://", "abfss://")  # other URLs are only names
+_OBJECT_STORES = (
+    "s3://",
+    "s3a://",
+    "gs://",
+    "gcs://",
+    "az://",
+    "abfs://",
+    "abfss://",
+)  # other URLs are cited without being read
 _BASE_FIELDS = frozenset({"base_model", "base_models", "parent"})
-# Names that end so are taken for files: one that is not here was mistyped, and is no name to be stated for ever.
+# A name with one of these suffixes must be an existing file, so that a typo does not become a permanent name.
 _FILE_SUFFIXES = frozenset(
     {
         ".arrow", ".bz2", ".cbor", ".csv", ".docx", ".gz", ".html", ".ipynb", ".json", ".jsonl", ".log", ".md",
@@ -56,20 +64,16 @@ _FILE_SUFFIXES = frozenset(
 
 @dataclass(frozen=True, slots=True)
 class References:
-    """Turns words into what a statement refers to. ``places`` are where ids and entries are looked up.
+    """A resolver of references. ``places`` are the sources in which ids and log entries are looked up.
 
-    ``met`` are the statements that were referred to, each with its word and the member.
+    ``resolved`` lists each attestation cited so far, with the argument and the field that cited it.
     """
 
     places: Places = field(default_factory=Places)
-    met: list[tuple[str, str, Statement]] = field(default_factory=list[tuple[str, str, Statement]])
+    resolved: list[tuple[str, str, Statement]] = field(default_factory=list[tuple[str, str, Statement]])
 
     def complete(self, record: type[object], facts: Facts) -> Facts:
-        """Return a record's members with every word in the place of a resource, or of an organisation, looked up.
-
-        Raises:
-            OperatingError: as ``refer``.
-        """
+        """Return a record's fields with every reference and organisation name resolved. Raises as ``refer``."""
         listed = {member.name: member for member in list_members(record)}
         return {
             name: value if name not in listed else self._complete_member(record, listed[name], value)
@@ -79,18 +83,18 @@ class References:
     def refer(
         self, record: type[object], field: str, word: str, *, many: bool = False, digits: str | None = None
     ) -> list[Resource]:
-        """Return what a word says in a member that takes a resource; several only where the member takes ``many``.
+        """Resolve one reference in a resource field. It gives several resources only if the field takes ``many``.
 
-        ``digits`` is the algorithm that 64 digits alone are of, unless the named log or spool has them as an id.
+        ``digits`` is the algorithm assumed for 64 bare hexadecimal digits, unless they are an id in the log or spool.
 
         Raises:
-            OperatingError: FILE-01 no such file; ATTEST-05 no such entry, or none can be looked up; ATTEST-06 a
-                statement of another kind, or several; ATTEST-07 digits that may be an id or something else.
+            OperatingError: FILE-01 for a missing file; ATTEST-05 for an entry that cannot be found; ATTEST-06 for an
+                attestation of the wrong type, or several; ATTEST-07 for ambiguous digits.
         """
         from glasslog.predicates.referring import REFERENCES
 
-        wanted = REFERENCES.get((record, field))
-        if wanted is None:
+        accepted = REFERENCES.get((record, field))
+        if accepted is None:
             return [say_resource(word)]
         if digits is not None and is_id(word):
             if (found := _find_id(word, self.places)) is None:
@@ -98,16 +102,16 @@ class References:
         else:
             found = find_statements(word, self.places) if _read_digest(word) is None else None
         if found is not None:
-            picked = _pick(word, found, wanted, field, many=many)
-            self.met.extend((word, field, one) for one in picked)
-            return [_refer_to(one, wanted) for one in picked]
-        return [_say_wanted(word, wanted, field, self.places)]
+            picked = _pick(word, found, accepted, field, many=many)
+            self.resolved.extend((word, field, statement) for statement in picked)
+            return [_refer_to(statement, accepted) for statement in picked]
+        return [_resolve_resource(word, accepted, field, self.places)]
 
     def read_about(self, predicate: PredicateType, words: Sequence[str]) -> tuple[list[Subject], Facts]:
-        """Return the subjects of these words' statements, and the members of the new one that they say for it.
+        """Resolve ``--about``: return the cited attestations' subjects, and the fields that the new one inherits.
 
         Raises:
-            OperatingError: ATTEST-03 no statement, FILE-01 no file; as ``refer``.
+            OperatingError: ATTEST-03 if an argument is not an attestation; FILE-01 for a missing file; as ``refer``.
         """
         from glasslog.predicates.referring import ABOUT, Wanted
 
@@ -120,25 +124,27 @@ class References:
                 raise _refuse_about(word)
             if len(found) > 1:
                 found = _pick(word, found, Wanted(ABOUT.get(predicate, ())), "about", many=predicate in ABOUT)
-            for one in found:
-                subjects += [replace(each, name=each.called) for each in list_subjects(one)]  # ours name each
+            for statement in found:
+                subjects += [
+                    replace(subject, name=subject.called) for subject in list_subjects(statement)
+                ]  # glasslog's attestations name every subject
             if len(words) == len(found) == 1:
                 try:
-                    facts = _take_members(predicate, found[0])
+                    facts = _inherit_fields(predicate, found[0])
                 except ProtocolError as error:
-                    raise OperatingError(error.code, f"{word}: {error.fact}", "correct the statement") from error
+                    raise OperatingError(error.code, f"{word}: {error.fact}", "correct that attestation") from error
         return subjects, facts
 
-    def list_strangers(self, predicate: PredicateType, subjects: Sequence[Subject]) -> list[str]:
-        """Return the words of a release that name statements about something else than what is released."""
+    def list_unrelated(self, predicate: PredicateType, subjects: Sequence[Subject]) -> list[str]:
+        """Return a release's references to attestations that share no subject with the release."""
         from glasslog.predicates.release import Release
 
-        about = {pair for one in subjects for pair in one.digest.items()}
+        about = {pair for subject in subjects for pair in subject.digest.items()}
         return [
             word
-            for word, member, statement in self.met
-            if predicate is Release and member in _OF_THE_RELEASED
-            if not about & {pair for one in list_subjects(statement) for pair in one.digest.items()}
+            for word, member, statement in self.resolved
+            if predicate is Release and member in _FIELDS_ABOUT_RELEASE
+            if not about & {pair for subject in list_subjects(statement) for pair in subject.digest.items()}
         ]
 
     def _complete_member(self, record: type[object], member: RecordMember, value: Any) -> Any:  # noqa: ANN401 - a JSON value
@@ -147,23 +153,23 @@ class References:
         if not isinstance(kind, RecordKind) or many != isinstance(value, list):
             return value
         found = list[Any]()
-        for one in cast("list[object]", value) if many else [value]:
-            if isinstance(one, dict) and kind.record not in (Resource, Commitment, Organisation):
-                found.append(self.complete(kind.record, cast("Facts", one)))
-            elif isinstance(one, str) and kind.record is Organisation:
-                found.append({"name": one})
-            elif isinstance(one, str) and kind.record in (Resource, Commitment):
+        for item in cast("list[object]", value) if many else [value]:
+            if isinstance(item, dict) and kind.record not in (Resource, Commitment, Organisation):
+                found.append(self.complete(kind.record, cast("Facts", item)))
+            elif isinstance(item, str) and kind.record is Organisation:
+                found.append({"name": item})
+            elif isinstance(item, str) and kind.record in (Resource, Commitment):
                 is_fixed = kind.record is Commitment
-                said = self.refer(record, member.field, one, many=many)
-                found += [_as_json(resource, member, is_fixed=is_fixed) for resource in said]
+                resources = self.refer(record, member.field, item, many=many)
+                found += [_as_json(resource, member, is_fixed=is_fixed) for resource in resources]
             else:
-                found.append(one)
+                found.append(item)
         return found if many else found[0]
 
 
 def _find_id(word: str, places: Places) -> Sequence[Statement] | None:
-    """Look up digits that are otherwise taken as a root, and say so if they are not found as an id."""
-    advice = "If it is an attestation's id, add --in LOG or give the attestation's file."
+    """Look up hexadecimal digits as an attestation id; if there is none, note that they are taken as a root."""
+    advice = "If it is an attestation's id, add --log LOG or give the attestation's file."
     try:
         if (found := find_statements(word, places)) is not None:
             return found
@@ -173,34 +179,37 @@ def _find_id(word: str, places: Places) -> Sequence[Statement] | None:
     return None
 
 
-def _say_wanted(word: str, wanted: Wanted, field: str, places: Places) -> Resource:
-    """Return what a word says that names no statement: weights, a data set's index, a digest, an address, a name."""
+def _resolve_resource(word: str, accepted: Wanted, field: str, places: Places) -> Resource:
+    """Resolve a reference that is not an attestation: weights, a dataset index, a digest, a URI or a name."""
     from glasslog.predicates.dataset import Dataset
     from glasslog.predicates.model import Model
 
-    path, kinds = Path(word), ", ".join(one.NAME for one in wanted.kinds)
+    path, kinds = Path(word), ", ".join(kind.NAME for kind in accepted.kinds)
     if is_id(word):
-        if wanted.algorithms == (STATEMENT,):
+        if accepted.algorithms == (STATEMENT,):
             return Resource(digest={STATEMENT: bytes.fromhex(word)})
-        forms = " or ".join(f"{one}:{word.lower()}" for one in wanted.algorithms)
-        step = f"name the statement's file, look it up with --in LOG, or say what it is: {forms}"
-        raise OperatingError("ATTEST-07", f"{word} may be a statement's id or the digest of what it is about", step)
+        forms = " or ".join(f"{algorithm}:{word.lower()}" for algorithm in accepted.algorithms)
+        step = f"give the attestation's file, look it up with --log LOG, or add the algorithm: {forms}"
+        raise OperatingError("ATTEST-07", f"{word} could be an attestation's id or its subject's digest", step)
     if _DIGITS.fullmatch(word):
         fact = f"{word} has {len(word)} hexadecimal digits, and an id has 64"
-        raise OperatingError("ATTEST-07", fact, "copy it whole, or say which digest it is: ALGORITHM:HEX")
-    if Model in wanted.kinds and _read_digest(word) is None:
+        raise OperatingError("ATTEST-07", fact, "copy the complete id, or give a digest as ALGORITHM:HEX")
+    if Model in accepted.kinds and _read_digest(word) is None:
         is_hub_model = word.lower().startswith("hf://") and not word[5:].startswith("datasets/")
-        if is_hub_model or (Dataset not in wanted.kinds and word.lower().startswith(_OBJECT_STORES)):
+        if is_hub_model or (Dataset not in accepted.kinds and word.lower().startswith(_OBJECT_STORES)):
             return _cite_remote_model(word, field, places)
         if path.is_dir() or _is_weights_file(path):
             return _cite_model(word, field, places)
-    if Dataset in wanted.kinds and path.is_dir():
-        step = f"attest it, and name its statement: {spell_command('attest', 'dataset', path, output='dataset.json')}"
-        raise OperatingError("ATTEST-02", f"{word} is a folder, which no digest names", step)
-    if path.is_file() and Dataset in wanted.kinds and (root := _read_index(path)) is not None:
+    if Dataset in accepted.kinds and path.is_dir():
+        step = (
+            "attest it first, and give that attestation: "
+            f"{spell_command('attest', 'dataset', path, output='dataset.json')}"
+        )
+        raise OperatingError("ATTEST-02", f"{word} is a folder, which has no digest", step)
+    if path.is_file() and Dataset in accepted.kinds and (root := _read_index(path)) is not None:
         return Resource(name=path.name.removesuffix(".records"), digest={RECORDS: root})
-    if path.is_file() and not {Model, Dataset} & set(wanted.kinds):
-        fact = f"{word} holds no statement, and {field} takes one{' of type ' + kinds if kinds else ''}"
+    if path.is_file() and not {Model, Dataset} & set(accepted.kinds):
+        fact = f"{word} is not an attestation, and {field} takes one{' of type ' + kinds if kinds else ''}"
         raise OperatingError("ATTEST-06", fact)
     return say_resource(word)
 
@@ -240,7 +249,7 @@ def _is_weights_file(path: Path) -> bool:
 
 
 def _read_index(path: Path) -> bytes | None:
-    """Return the records root of a data set's index; None where the file is none."""
+    """Return the records root of a dataset index, or None if the file is not one."""
     from glasslog_lab.datasets.index import RecordsIndex
 
     with path.open("rb") as file:
@@ -250,20 +259,20 @@ def _read_index(path: Path) -> bytes | None:
         return index.exact.roots.records
 
 
-def _pick(word: str, found: Sequence[Statement], wanted: Wanted, field: str, *, many: bool) -> Sequence[Statement]:
-    """Return the statements that a member takes, of those that a word names."""
-    types = {one.type_uri() for one in wanted.kinds}
-    fitting = [one for one in found if not types or one["predicateType"] in types]
+def _pick(word: str, found: Sequence[Statement], accepted: Wanted, field: str, *, many: bool) -> Sequence[Statement]:
+    """Select the attestations of the types that a field accepts."""
+    types = {kind.type_uri() for kind in accepted.kinds}
+    fitting = [statement for statement in found if not types or statement["predicateType"] in types]
     if fitting and (many or len(fitting) == 1):
         return fitting
-    kinds = " or ".join(one.NAME for one in wanted.kinds) or "any type"
+    kinds = " or ".join(kind.NAME for kind in accepted.kinds) or "any type"
     if not fitting:
-        held = ", ".join(dict.fromkeys(_name_kind(one) for one in found))
-        fact = f"{word} is a statement of type {held}, and {field} takes one of type {kinds}"
-        raise OperatingError("ATTEST-06", fact, f"name a statement of type {kinds}")
-    places = [f"{word}/{number}" for number, one in enumerate(found) if one in fitting]
-    step = f"name one: {', '.join(places[:5])}{' …' if len(places) > 5 else ''}"
-    raise OperatingError("ATTEST-06", f"{word} holds {len(fitting)} statements, and {field} takes one", step)
+        actual = ", ".join(dict.fromkeys(_name_kind(statement) for statement in found))
+        fact = f"{word} is an attestation of type {actual}, but {field} takes one of type {kinds}"
+        raise OperatingError("ATTEST-06", fact, f"give an attestation of type {kinds}")
+    places = [f"{word}/{number}" for number, statement in enumerate(found) if statement in fitting]
+    step = f"choose one: {', '.join(places[:5])}{' …' if len(places) > 5 else ''}"
+    raise OperatingError("ATTEST-06", f"{word} has {len(fitting)} attestations, but {field} takes one", step)
 
 
 def _name_kind(statement: Statement) -> str:
@@ -271,78 +280,80 @@ def _name_kind(statement: Statement) -> str:
     return BY_TYPE[kind].NAME if kind in BY_TYPE else kind
 
 
-def _refer_to(statement: Statement, wanted: Wanted) -> Resource:
+def _refer_to(statement: Statement, accepted: Wanted) -> Resource:
     from glasslog.predicates.referring import refer_to
 
     try:
-        return refer_to(statement, wanted)
+        return refer_to(statement, accepted)
     except ProtocolError as error:
-        raise OperatingError(error.code, error.fact, "correct the statement that is referred to") from error
+        raise OperatingError(error.code, error.fact, "correct the cited attestation") from error
 
 
-def _as_json(said: Resource, member: RecordMember, *, is_fixed: bool = False) -> Facts:
-    """Return a resource as facts have it; of what only fixes something, its digests alone."""
-    digests = {name: one.hex() if isinstance(one, bytes) else one for name, one in (said.digest or {}).items()}
+def _as_json(resource: Resource, member: RecordMember, *, is_fixed: bool = False) -> Facts:
+    """Convert a resource to JSON. A commitment (``is_fixed``) keeps only its digests."""
+    digests = {
+        name: digest.hex() if isinstance(digest, bytes) else digest for name, digest in (resource.digest or {}).items()
+    }
     if is_fixed:
         if not digests:
-            word = said.name or said.uri or ""
-            raise OperatingError("ATTEST-02", f"{member.name} is no digest: {word[:60]!r}", "give ALGORITHM:HEX")
+            word = resource.name or resource.uri or ""
+            raise OperatingError("ATTEST-02", f"{member.name} is not a digest: {word[:60]!r}", "give ALGORITHM:HEX")
         return {"digest": digests}
-    members = {"name": said.name, "uri": said.uri, "digest": digests}
+    members = {"name": resource.name, "uri": resource.uri, "digest": digests}
     return {name: value for name, value in members.items() if value}
 
 
 def _refuse_about(word: str) -> OperatingError:
     if is_id(word):
-        step = "name the statement's file, or --in LOG to look it up"
-        return OperatingError("ATTEST-03", f"an id alone does not say what {word} is about", step)
+        step = "give the attestation's file, or add --log LOG to look it up"
+        return OperatingError("ATTEST-03", f"the subjects of {word} cannot be determined from its id alone", step)
     if not Path(word).exists():
         return OperatingError("FILE-01", f"cannot read {word}: there is no such file")
-    return OperatingError("ATTEST-03", f"{word} is no statement")
+    return OperatingError("ATTEST-03", f"{word} is not an attestation")
 
 
-def _take_members(predicate: PredicateType, statement: Statement) -> Facts:
-    """Return the members of a new statement that the one it is about has said already."""
+def _inherit_fields(predicate: PredicateType, statement: Statement) -> Facts:
+    """Return the fields that a new attestation inherits from the one that it is about."""
     from glasslog.predicates.model import Model
     from glasslog.predicates.referring import REFERENCES, REPEATED, Wanted
     from glasslog.predicates.release import Release
 
-    taken = Facts()
+    inherited = Facts()
     field = REPEATED.get(predicate)
-    wanted = Wanted() if field is None else REFERENCES[predicate, field]
-    said = read_statement(statement)
-    if field is not None and (not wanted.kinds or type(said) in wanted.kinds):
-        member = next(one for one in list_members(predicate) if one.field == field)
+    accepted = Wanted() if field is None else REFERENCES[predicate, field]
+    cited = read_statement(statement)
+    if field is not None and (not accepted.kinds or type(cited) in accepted.kinds):
+        member = next(candidate for candidate in list_members(predicate) if candidate.field == field)
         is_fixed = isinstance(member.kind, RecordKind) and member.kind.record is Commitment
-        found = _as_json(_refer_to(statement, wanted), member, is_fixed=is_fixed)
-        taken[member.name] = [found] if isinstance(member.kind, ListKind) else found
-    if predicate is Release and isinstance(said, Model):
-        heads = dict.fromkeys(one.run.digest[HEAD] for one in said.recorded if HEAD in one.run.digest)
-        runs = [{"digest": {HEAD: one.hex() if isinstance(one, bytes) else one}} for one in heads]
-        known = {"version": said.version, "license": said.license, "runs": runs}
-        taken |= {name: known[name] for name in _OF_THE_MODEL if known[name]}
-    return taken
+        found = _as_json(_refer_to(statement, accepted), member, is_fixed=is_fixed)
+        inherited[member.name] = [found] if isinstance(member.kind, ListKind) else found
+    if predicate is Release and isinstance(cited, Model):
+        heads = dict.fromkeys(state.run.digest[HEAD] for state in cited.recorded if HEAD in state.run.digest)
+        runs = [{"digest": {HEAD: head.hex() if isinstance(head, bytes) else head}} for head in heads]
+        known = {"version": cited.version, "license": cited.license, "runs": runs}
+        inherited |= {name: known[name] for name in _INHERITED_FROM_MODEL if known[name]}
+    return inherited
 
 
 def may_be_taken(predicate: PredicateType, field: str) -> bool:
-    """Whether a member need not be given where ``--about`` names a statement that has said it."""
+    """Return whether a field can be inherited from the attestation given with ``--about``."""
     from glasslog.predicates.referring import REPEATED
     from glasslog.predicates.release import Release
 
-    return field == REPEATED.get(predicate) or (predicate is Release and field in _OF_THE_MODEL)
+    return field == REPEATED.get(predicate) or (predicate is Release and field in _INHERITED_FROM_MODEL)
 
 
 def say_resource(word: str) -> Resource:
-    """Return a file or what else is known by itself: ``NAME=ALGORITHM:HEX``, ``ALGORITHM:HEX``, a URI, a name.
+    """Parse a resource that needs no lookup: a file, ``[NAME=]ALGORITHM:HEX``, a URI or a name.
 
     Raises:
-        OperatingError: ATTEST-02 a folder, or nothing; FILE-01 it cannot be read; FILE-06 it was never fetched;
-            LOCATION-01 a URL with credentials.
+        OperatingError: ATTEST-02 for a folder or empty text; FILE-01 for an unreadable file; FILE-06 for a placeholder
+            such as a Git LFS pointer; LOCATION-01 for a URL with credentials.
     """
     if not word.strip():
-        raise OperatingError("ATTEST-02", "a word that names a resource is empty")
-    if (said := _read_digest(word)) is not None:
-        return said
+        raise OperatingError("ATTEST-02", "a reference is empty")
+    if (resource := _read_digest(word)) is not None:
+        return resource
     path = Path(word)
     if path.is_file():
         digest = bytes.fromhex(digest_file(path))
@@ -350,8 +361,8 @@ def say_resource(word: str) -> Resource:
             raise OperatingError("FILE-06", f"{word} is {pointer.what}", pointer.next_step)
         return Resource(name=path.name, digest={"sha256": digest})
     if _DIGITS.fullmatch(word):
-        fact = f"{word} is a digest, and nothing says of which algorithm"
-        raise OperatingError("ATTEST-07", fact, f"say which one, such as sha256:{word.lower()}")
+        fact = f"{word} is a digest without an algorithm"
+        raise OperatingError("ATTEST-07", fact, f"add the algorithm, as in sha256:{word.lower()}")
     if word.lower().startswith(_OBJECT_STORES) and "***@" in (shown := mask_credentials(word)):
         step = "remove them from the URL, and give them to the store's client in its environment variables"
         raise OperatingError("LOCATION-01", f"{shown} contains credentials, which would become public", step)
@@ -360,16 +371,16 @@ def say_resource(word: str) -> Resource:
     if path.is_dir():
         raise OperatingError("ATTEST-02", f"{word} is a folder")
     if _looks_like_path(word):
-        step = "give a file that is here, NAME=sha256:HEX, a URI or a name"
+        step = "give an existing file, NAME=sha256:HEX, a URI or a name"
         raise OperatingError("FILE-01", f"cannot read {word}: there is no such file", step)
     return Resource(name=word)
 
 
 def _read_digest(word: str) -> Resource | None:
-    """Return what ``NAME=ALGORITHM:HEX`` or ``ALGORITHM:HEX`` says; None where a word is of another form.
+    """Parse ``[NAME=]ALGORITHM:HEX``; return None for any other form.
 
     Raises:
-        OperatingError: ATTEST-07, it is not a digest of that algorithm.
+        OperatingError: ATTEST-07 if the digest is invalid for its algorithm.
     """
     found = _DIGEST.fullmatch(word)
     if found is None or "://" in word:
@@ -379,7 +390,7 @@ def _read_digest(word: str) -> Resource | None:
     if algorithm is None:
         return Resource(name=found["name"], digest={found["algorithm"]: bytes.fromhex(digits)}) if is_whole else None
     if not is_whole or len(digits) not in {_LENGTHS[algorithm], 64 if algorithm == "gitCommit" else 0}:
-        fact = f"{word} is no {algorithm}, which has {_LENGTHS[algorithm]} hexadecimal digits"
+        fact = f"{word} is not a {algorithm} digest, which has {_LENGTHS[algorithm]} hexadecimal digits"
         raise OperatingError("ATTEST-07", fact)
     return Resource(name=found["name"], digest={algorithm: bytes.fromhex(digits)})
 

@@ -1,4 +1,4 @@
-"""The datasets of a publication: each is attested once, with a source and a licence that are asked for once."""
+"""Attest each dataset of a publication once, asking for its source and licence if they are missing."""
 
 from __future__ import annotations
 
@@ -28,16 +28,16 @@ SOURCES: tuple[str, ...] = get_args(SourceCategory)
 UNKNOWN_LICENSE = "unknown"
 
 Ask: TypeAlias = Callable[[str, Callable[[str], str | None]], str]
-"""Is given a question and a check that returns what is wrong with an answer, or None. Returns an accepted answer."""
+"""A prompt callback. It takes a question and a validator (answer to error or None), and returns a valid answer."""
 
 
 def check_source(text: str) -> str | None:
-    """Return what is wrong with a dataset's source category."""
+    """Return why a dataset's source category is invalid, or None."""
     return None if text in SOURCES else f"{quote(text)} is not one of {', '.join(SOURCES)}"
 
 
 def check_license(text: str) -> str | None:
-    """Return what is wrong with a dataset's licence."""
+    """Return why a dataset's licence is invalid, or None."""
     objection = None if text == UNKNOWN_LICENSE else judge_licence(text)
     return objection and f"{quote(text)} is neither an SPDX expression nor {UNKNOWN_LICENSE!r}: {objection}"
 
@@ -60,7 +60,7 @@ def find_same_records(where: str, datasets: Sequence[DatasetInput]) -> DatasetIn
 
 @dataclass(slots=True)
 class ReleaseDatasets:
-    """Collects the dataset attestations that a publication needs.
+    """The dataset attestations that a publication needs.
 
     Attributes:
         project: The project file, which also keeps the answers.
@@ -115,15 +115,15 @@ class ReleaseDatasets:
     def _attest(self, dataset: DatasetInput) -> str:
         facts = self._complete(dataset, self._list_declared(dataset))
         license_ = facts.get("license")
-        made = attest_dataset(
+        attestation = attest_dataset(
             from_index=dataset.index, secret=dataset.secret, source=facts.get("source"),
             license=None if license_ == UNKNOWN_LICENSE else license_, name=facts.get("name"),
             version=facts.get("version"), facts=facts.get("facts"),
         )  # fmt: skip
-        if made.records_root != dataset.root.hex():
+        if attestation.records_root != dataset.root.hex():
             refuse("PUBLISH-07", f"the index {dataset.index} is not that of {dataset.location} during the run")
-        self.statements.append(made.raw_statement)
-        return Dataset.read(made.raw_statement).name
+        self.statements.append(attestation.raw_statement)
+        return Dataset.read(attestation.raw_statement).name
 
     def _complete(self, dataset: DatasetInput, facts: dict[str, str]) -> dict[str, str]:
         """Return the facts with a valid source and licence, asking for what is missing."""

@@ -1,4 +1,4 @@
-"""Builds the attestations of a publication, reusing those that the author has already logged."""
+"""Build the attestations of a publication, reusing those that the author has already logged."""
 
 from __future__ import annotations
 
@@ -52,7 +52,7 @@ _NEW_VERSION = "publish it under a new version"
 
 
 def today() -> str:
-    """Return the day in UTC, as a release gives it."""
+    """Return the current UTC date, as a release records it."""
     return datetime.now(UTC).date().isoformat()
 
 
@@ -85,7 +85,7 @@ class OwnEntries:
     lookup: Lookup | None
 
     def find(self, digests: Sequence[bytes], types: Sequence[type[Predicate]] | None = None) -> list[Entry]:
-        """Return those that have one of these digests as id, subject or reference."""
+        """Return the author's entries that have one of these digests as id, subject or reference."""
         return [] if self.lookup is None else self.lookup.find(digests, types=types, author=self.author)
 
     def with_withdrawals(self, entries: Sequence[Entry]) -> list[Entry]:
@@ -158,7 +158,7 @@ class ReleasePlan:
             self._refuse_change("another description")
 
     def note_uncited(self, base: Resource | None) -> None:
-        """Say so if a base that is neither pinned nor the author's own matches other members' attestations (Q6)."""
+        """Add a note if the base model is neither pinned nor the author's own, but others have logged it (Q6)."""
         root, lookup = read_digest(base, TENSORS), self.own.lookup
         if root is None or lookup is None or read_pin(base) is not None:
             return
@@ -166,7 +166,7 @@ class ReleasePlan:
             authors = dict.fromkeys(entry.author for entry in lookup.find([root], types=[Model], subjects_only=True))
             if authors and self.own.author not in authors:
                 names = ", ".join(list(authors)[:5])
-                self.on_note(f"The base model matches weights entered by {names}. No attestation of them is cited.")
+                self.on_note(f"The base model matches weights logged by {names}. None of their attestations is cited.")
 
     def add_run(self, provenance: Provenance, datasets: Sequence[Resource]) -> Resource | None:
         """Add the run, its first state and its segments; return the parent that the run's attestation names."""
@@ -194,7 +194,7 @@ class ReleasePlan:
     def add_model(
         self, provenance: Provenance, parent: Resource | None, facts: dict[str, Any], *, is_named: bool
     ) -> None:
-        """Add the model. ``is_named`` says that the caller named its lineage, so an earlier one cannot stand in."""
+        """Add the model. If the caller gave its lineage (``is_named``), it must match that of an earlier release."""
         base, fields = provenance.base_reference, {**provenance.fields, **facts}
         if base is not None and read_digest(parent, TENSORS) != read_digest(base, TENSORS):
             fields["base_model"] = (base,)
@@ -210,11 +210,16 @@ class ReleasePlan:
         self._subjects, self._model_id = list_subjects(statement), statement_id(statement)
 
     def has_result(self, result: Result, dataset_name: str) -> bool:
-        """Whether the earlier release cites this result. Its dataset's root may have been keyed on another machine."""
+        """Return whether the earlier release cites this result.
+
+        Datasets match by name, since roots depend on a secret.
+        """
         cited = () if self.earlier is None else self.earlier.release.evaluations
         entries = self.own.find([read_digest(reference, STATEMENT) or b"" for reference in cited], [Evaluation])
-        wanted = (result.metric, result.value, dataset_name)
-        return any((said.metric, said.value, said.dataset.name) == wanted for _, said in select(entries, Evaluation))
+        key = (result.metric, result.value, dataset_name)
+        return any(
+            (logged.metric, logged.value, logged.dataset.name) == key for _, logged in select(entries, Evaluation)
+        )
 
     def add_evaluation(self, result: Result, dataset: Resource, harness: str | None) -> None:
         """Add a self-reported result."""
@@ -234,7 +239,9 @@ class ReleasePlan:
         )  # fmt: skip
         if self.earlier is not None:
             release = self.earlier.release
-        cited = {read_digest(each, STATEMENT): each for each in (*release.evaluations, *self._evaluations)}
+        cited = {
+            read_digest(reference, STATEMENT): reference for reference in (*release.evaluations, *self._evaluations)
+        }
         if self.earlier is not None and len(cited) == len(release.evaluations):
             self.statements.append(self.earlier.entry.statement)
         else:

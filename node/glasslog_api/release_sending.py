@@ -1,4 +1,4 @@
-"""Submits a publication so that no attestation is entered twice, and assembles its proof file."""
+"""Submit a publication so that no attestation is logged twice, and assemble its proof file."""
 
 from __future__ import annotations
 
@@ -69,12 +69,12 @@ def compare_with_log(statements: Sequence[Statement], own: OwnEntries) -> list[P
 
 
 class LogSession:
-    """A lab's node, and the log behind it. ``own`` searches the newest checkpoint that this session has waited for."""
+    """A connection to a lab's node and its log. ``own`` searches the newest checkpoint that the session waited for."""
 
     def __init__(self, client: Client, log: str, policy: Path | None, timeout: float, stack: ExitStack) -> None:
         self._client, self._log, self._policy, self._timeout, self._stack = client, log, policy, timeout, stack
         self._release_key = ""
-        name = _ask(client, "/v1/status").get("name")
+        name = _fetch_json(client, "/v1/status").get("name")
         self.author = name if isinstance(name, str) else refuse("CLIENT-02", "the node's status has no member name")
         self.own = OwnEntries(self.author, None)
 
@@ -124,15 +124,15 @@ class LogSession:
         for key in keys:
             while True:
                 seconds = max(1, min(_POLL_SECONDS, int(deadline - time.monotonic())))
-                state = _ask(self._client, f"/v1/submissions/{key}?wait=published&timeout={seconds}")
+                state = _fetch_json(self._client, f"/v1/submissions/{key}?wait=published&timeout={seconds}")
                 if state.get("state") == "published":
                     size = max(size, int(state["checkpoint"]))
                     break
                 if time.monotonic() >= deadline:
-                    fact = (
-                        f"the node holds this version's attestations, but after {self._timeout:g} s no checkpoint does"
+                    fact = f"the node accepted the attestations, but they were not published within {self._timeout:g} s"
+                    refuse(
+                        "PUBLISH-08", fact, "see why with `glasslog node status --why`, then run the same command again"
                     )
-                    refuse("PUBLISH-08", fact, "see why with `glasslog status --why`, then run the same command again")
         self._open(size)
 
     def _open(self, at_least: int) -> None:
@@ -142,7 +142,7 @@ class LogSession:
 
 def _is_known(client: Client, key: str) -> bool:
     try:
-        _ask(client, f"/v1/submissions/{key}")
+        _fetch_json(client, f"/v1/submissions/{key}")
     except ClientError as error:
         if error.status != 404:
             raise
@@ -150,11 +150,11 @@ def _is_known(client: Client, key: str) -> bool:
     return True
 
 
-def _ask(client: Client, path: str) -> dict[str, Any]:
+def _fetch_json(client: Client, path: str) -> dict[str, Any]:
     try:
         return dict(json.loads(client.fetch(path)))
     except (TypeError, ValueError):
-        refuse("CLIENT-02", f"the answer to {path.partition('?')[0]} is not that of a glasslog node")
+        refuse("CLIENT-02", f"the response to {path.partition('?')[0]} is not that of a glasslog node")
 
 
 def make_proof(

@@ -1,4 +1,4 @@
-"""The base model and datasets of a training run, hashed before it starts (specs/custody.md, C12)."""
+"""Hash the base model and datasets of a training run before it starts (specs/custody.md, C12)."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ def measure_inputs(
     base_input = None
     if model is not None:
         root, _ = measure_base(model, on_progress)
-        base_input = BaseInput(_name_again(model), root)
+        base_input = BaseInput(_stable_location(model), root)
         on_note(f"base model {model.pin.url if model.pin else model.text}: content root {root.hex()[:16]}")
     datasets = [index_input(location, records, on_progress, on_note) for location in locations]
     return RunInputs(base_input, tuple({dataset.root: dataset for dataset in datasets}.values()))
@@ -61,7 +61,7 @@ def index_input(where: Where, records: Path, on_progress: OnProgress, on_note: O
         OperatingError: RECORD-06 ``records`` is inside the dataset; FILE-08; as ``resolve`` and ``index_dataset``.
     """
     location = _resolve_dataset(where, records)
-    name = _name_again(location)
+    name = _stable_location(location)
     folder = records.absolute() / "datasets" / sha256(os.fsencode(name)).hexdigest()[:16]
     make_private_folder(folder)
     secret = folder / "secret"
@@ -70,7 +70,9 @@ def index_input(where: Where, records: Path, on_progress: OnProgress, on_note: O
             indexed = index_dataset(
                 location, index=folder / "latest.records", secret=secret, on_progress=on_progress, on_note=on_note
             )
-            index = folder / f"{indexed.records_root.hex()[:16]}.records"  # stays when the data changes for a later run
+            index = (
+                folder / f"{indexed.records_root.hex()[:16]}.records"
+            )  # kept even if the data changes before a later run
             if not index.exists():
                 _link_or_copy(indexed.index, index)
     except OSError as error:
@@ -99,8 +101,8 @@ def _link_or_copy(source: Path, target: Path) -> None:
         partial.replace(target)
 
 
-def _name_again(location: Location) -> str:
-    """Return what resolves to the same files later and from any directory: a Hub repository is named by its commit."""
+def _stable_location(location: Location) -> str:
+    """Return a location that resolves to the same files later and from any directory; a Hub URL is pinned."""
     if location.pin is not None and location.text.lower().startswith("hf://"):
         return location.pin.url
     return location.text if location.path is None else os.path.abspath(location.path)  # noqa: PTH100  keeps the links of a cache snapshot

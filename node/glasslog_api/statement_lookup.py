@@ -1,4 +1,4 @@
-"""Find the statements that an argument names: by file, by id or by log entry (V5, V6)."""
+"""Find the attestations that an argument refers to: by file, by id or by log entry (V5, V6)."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ from glasslog_host.texts import in_utf8
 
 _ID = re.compile("[0-9a-fA-F]{64}")
 _ENTRY = re.compile(r"(?P<index>[0-9]{1,19})|(?!10\.[0-9])(?P<group>[^/:\s]+)/(?P<position>[0-9]{1,9})")
-_MARKS = (b"in-toto.io/Statement/", b"glasslog/bundle/v")
+_SIGNATURES = (b"in-toto.io/Statement/", b"glasslog/bundle/v")
 _HEAD_BYTES = 1 << 16
 FILE_BYTES_MAX = 64 << 20
 _CBOR_HEADS = (b"\xa3", b"\xa4")  # a statement is a map of three or four fields
@@ -30,7 +30,7 @@ _CBOR_HEADS = (b"\xa3", b"\xa4")  # a statement is a map of three or four fields
 
 @dataclass(frozen=True, slots=True)
 class Places:
-    """Where statements are looked up, besides files: a log, the user's own node, their spool."""
+    """The sources in which attestations are looked up besides files: a log, the user's node and their spool."""
 
     log: str | None = None
     policy: Path | None = None
@@ -49,24 +49,24 @@ def make_places(
     spool: StrPath | None,
     on_note: OnNote,
 ) -> Places:
-    """Return the places that the arguments of an API function name."""
+    """Collect the lookup sources from an API function's arguments."""
     log, node = (None if value is None else os.fspath(value) for value in (log, node))
     return Places(log, optional_path(policy), node, optional_path(token_file), optional_path(spool), on_note)
 
 
 def is_id(word: str) -> bool:
-    """Whether a word can be a statement's id, or another digest of 32 bytes."""
+    """Return whether a text is 64 hexadecimal digits: an attestation id or another 32-byte digest."""
     return _ID.fullmatch(word) is not None
 
 
 def find_statements(word: str, places: Places) -> Sequence[Statement] | None:
-    """Return what a word names: the statements of a file, or one of them as ``FILE/NUMBER``, or that of an entry.
+    """Return the attestations that a reference names: a file, ``FILE/NUMBER``, an id or a log entry.
 
-    None where it names no statement: it may be another file, a name, or an id that nothing here can look up.
+    Return None for anything else: another kind of file, a name, or an id with no source to look it up in.
 
     Raises:
-        OperatingError: ATTEST-05 an entry, and no log is named, or it holds no statement to be read; EXPORT-01,
-            IMPORT-nn a file of statements with a fault; EXPORT-05, it does not verify; what the log or the node says.
+        OperatingError: ATTEST-05 for an entry without a log, or without a readable attestation; EXPORT-01, IMPORT-nn
+            for a malformed file; EXPORT-05 if it does not verify; the log's or the node's own code.
     """
     if (found := read_file(word)) is not None:
         return found
@@ -82,10 +82,13 @@ def find_statements(word: str, places: Places) -> Sequence[Statement] | None:
     if places.node is None:
         if (found := find_in_default_log(word, places)) is not None:
             return found
-        what = "a log index" if entry["index"] else "an entry of a log"
-        step = "add --in LOG, a copy or an address of it, or --node with your own; a mere name goes into a --facts file"
-        raise OperatingError("ATTEST-05", f"{word} is {what}, and no log is named to look it up in", step)
-    return [_ask_node(entry, places.node, places.token_file)]
+        what = "a log index" if entry["index"] else "a log entry"
+        step = (
+            "add --log with the log's address or a copy, or --node with your node; to use it as a name, put it "
+            "in a --facts file"
+        )
+        raise OperatingError("ATTEST-05", f"{word} is {what}, and no log is given to look it up in", step)
+    return [_fetch_from_node(entry, places.node, places.token_file)]
 
 
 def find_in_default_log(word: str, places: Places) -> Sequence[Statement] | None:
@@ -102,10 +105,9 @@ def find_in_default_log(word: str, places: Places) -> Sequence[Statement] | None
 
 
 def read_file(word: str) -> Sequence[Statement] | None:
-    """Return the statements of a file, or one of them as ``FILE/NUMBER``; None where there is no such file.
+    """Return the attestations in a file, or one of them for ``FILE/NUMBER``; None if there is no such file.
 
-    Raises:
-        OperatingError: as ``find_statements``.
+    Raises as ``find_statements``.
     """
     path = Path(word)
     if path.is_file():
@@ -115,8 +117,8 @@ def read_file(word: str) -> Sequence[Statement] | None:
         return None
     found = _read_if_statements(Path(place))
     if found is None or int(number) >= len(found):
-        held = "no statement" if found is None else f"{len(found)} statements, counted from 0"
-        raise OperatingError("ATTEST-05", f"there is no {word}: {place} holds {held}")
+        contents = "no attestation" if found is None else f"{len(found)} attestations, counted from 0"
+        raise OperatingError("ATTEST-05", f"there is no {word}: {place} has {contents}")
     return [found[int(number)]]
 
 
@@ -125,8 +127,8 @@ def _read_if_statements(path: Path) -> Sequence[Statement] | None:
 
     with path.open("rb") as file:
         head = file.read(_HEAD_BYTES)
-    plain = head.replace(b"\0", b"").replace(b"\\/", b"/")  # without the zeros of UTF-16, and as other writers escape
-    if not any(mark in plain for mark in _MARKS):
+    plain = head.replace(b"\0", b"").replace(b"\\/", b"/")  # ignore UTF-16's zero bytes and JSON's escaped slashes
+    if not any(signature in plain for signature in _SIGNATURES):
         return None
     if head[:1] in BUNDLE_HEADS:
         return [_open_bundle(read_small(path, FILE_BYTES_MAX), str(path))]
@@ -134,10 +136,10 @@ def _read_if_statements(path: Path) -> Sequence[Statement] | None:
 
 
 def read_statements(path: Path) -> list[Statement]:
-    """Return the statements of a file: one in JSON, a list of them, one a line, or CBOR, as ``-o`` writes them.
+    """Read the statements in a file, in any form that ``-o`` writes: JSON, a JSON list, JSONL or CBOR.
 
     Raises:
-        OperatingError: FILE-nn not readable, EXPORT-01 no statements.
+        OperatingError: FILE-nn if it cannot be read; EXPORT-01 if it has no statements.
     """
     return parse_statements(read_small(path, FILE_BYTES_MAX), path)
 
@@ -153,25 +155,25 @@ def parse_statements(data: bytes, path: Path) -> list[Statement]:
         if data.lstrip().startswith(b"["):
             listed = load_json(data, str(path))
             assert isinstance(listed, list), "what begins with a bracket is a list"
-            return [from_json(json.dumps(one)) for one in listed]
+            return [from_json(json.dumps(item)) for item in listed]
         try:
             return [from_json(data)]
         except DecodeError:
             if (printed := _read_printed(data)) is not None:
                 return printed
-            lines = [one for one in data.splitlines() if one.strip()]
+            lines = [line for line in data.splitlines() if line.strip()]
             if len(lines) < 2:
                 raise
-            return [from_json(one) for one in lines]
+            return [from_json(line) for line in lines]
     except DecodeError as error:
-        raise OperatingError("EXPORT-01", f"{path} holds no statements: {error.code} {error.fact}") from error
+        raise OperatingError("EXPORT-01", f"{path} has no attestations: {error.code} {error.fact}") from error
 
 
 def _read_printed(data: bytes) -> list[Statement] | None:
-    """Return the statements in the one object that ``--json`` prints; None where it is no such object."""
+    """Return the statements in a command's ``--json`` output, or None if the data is something else."""
     with suppress(ValueError, RecursionError, KeyError, TypeError):
         value: Any = json.loads(data)
-        return [from_json(json.dumps(one["statement"])) for one in value["statements"]]
+        return [from_json(json.dumps(item["statement"])) for item in value["statements"]]
     return None
 
 
@@ -185,7 +187,7 @@ def _read_sequence(data: bytes) -> list[Statement]:
 
 
 def _read_spool(word: str, spool: Path | None) -> Statement | None:
-    """Return a statement that waits in a spool, or was sent from there: by its id, or as ``SUBMISSION/POSITION``."""
+    """Return an attestation from a spool, queued or already sent, by its id or as ``SUBMISSION/POSITION``."""
     from glasslog_lab.spool import Spool
 
     key, _, position = word.partition("/")
@@ -193,7 +195,9 @@ def _read_spool(word: str, spool: Path | None) -> Statement | None:
         return None
     for folder in (spool, spool / "done"):
         waiting = Spool(folder).read(f"{key}.cbor") if folder.is_dir() else None
-        if waiting is None or (not position and waiting.ids != (key,)):  # several together have a key, and no one id
+        if waiting is None or (
+            not position and waiting.ids != (key,)
+        ):  # a batch has its own key, which is not an attestation's id
             continue
         at, before = 0, int(position or 0)
         if before < len(waiting.ids):
@@ -210,12 +214,12 @@ def _read_logged(word: str, log: str, places: Places) -> Statement:
     bundle = make_from_log(log, word)
     if places.policy is not None:
         return read_logged(bundle, word, read_trusted(places.policy)).statement
-    places.on_note(f"{word} is taken as {log} has it, and not verified: no --policy is given")
+    places.on_note(f"{word} was read from {log} without verification, because no --policy is given")
     return _open_bundle(bundle, word)
 
 
 def _open_bundle(data: bytes, where: str) -> Statement:
-    """Return the statement that a bundle is of; nothing is verified but the form."""
+    """Return the statement in a proof bundle, without verifying the proof."""
     from glasslog.bundle.form import Bundle
     from glasslog.entry import StatementEntry, decode_leaf
 
@@ -224,12 +228,14 @@ def _open_bundle(data: bytes, where: str) -> Statement:
         if isinstance(leaf, StatementEntry):
             return decode_statement(leaf.statement)
     except ProtocolError as error:
-        raise OperatingError("ATTEST-05", f"{where} is a bundle with a fault: {error}", "fetch it again") from error
-    step = "give the statement's own file or its id"
-    raise OperatingError("ATTEST-05", f"{where} is an entry that shows no statement: it is sealed, or another's", step)
+        raise OperatingError("ATTEST-05", f"{where} is a damaged proof bundle: {error}", "fetch it again") from error
+    step = "give the attestation's own file or its id"
+    raise OperatingError(
+        "ATTEST-05", f"{where} is an entry without a readable attestation: it is sealed, or of another kind", step
+    )
 
 
-def _ask_node(entry: re.Match[str], node: str, token_file: Path | None) -> Statement:
+def _fetch_from_node(entry: re.Match[str], node: str, token_file: Path | None) -> Statement:
     from glasslog_lab.client import Client
 
     submission, position = quote(entry["group"] or "", safe=""), entry["position"]

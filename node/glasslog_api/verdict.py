@@ -1,4 +1,4 @@
-"""What ``glasslog.verify`` returns or raises."""
+"""The result and error types of ``glasslog.verify``."""
 
 from __future__ import annotations
 
@@ -15,11 +15,11 @@ _REASONS_IN_MESSAGE = 5
 
 @dataclass(frozen=True, slots=True)
 class Reason:
-    """Why a model is not verified.
+    """A reason why a model was not verified.
 
     Attributes:
         code: A stable code for programs, such as ``file-changed`` (specs/publishing.md lists them).
-        fact: What was found, for people.
+        fact: What was found, as a sentence.
         next_step: What to do about it.
         file: The file that it is about, relative to the model's folder.
     """
@@ -31,7 +31,7 @@ class Reason:
 
     @classmethod
     def from_error(cls, error: OperatingError) -> Reason:
-        """Return the reason for an error that prevented a verdict; it keeps the error's code."""
+        """Convert an error that prevented a verdict to a reason with the same code."""
         return cls(error.code, error.fact, error.next_step)
 
     def to_dict(self) -> dict[str, Any]:
@@ -41,7 +41,7 @@ class Reason:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ReleaseFacts:
-    """What a publisher attested about a release. The log proves who attested it and when, not that it is true.
+    """A publisher's claims about a release. The log proves who attested it and when, not that it is true.
 
     Attributes:
         publisher: The member who signed the release.
@@ -74,10 +74,10 @@ class ReleaseFacts:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class WeightsClaim:
-    """One author's claim on weights that several authors entered. The log shows who was first, not who made them.
+    """One author's claim on weights that several authors logged. The log shows who was first, not who made them.
 
     Attributes:
-        author: The member who entered the weights.
+        author: The member who logged the weights.
         name: Its name for them.
         licenses: The licences that it states.
         log_index: Where its first attestation of them is in the log.
@@ -93,7 +93,7 @@ class WeightsClaim:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class VerifiedModel:
-    """A model that is what its publisher released.
+    """A model whose files match its publisher's release.
 
     Attributes:
         path: The local folder or file that was verified, to pass to ``from_pretrained``; for ``hf://`` the cache
@@ -106,7 +106,7 @@ class VerifiedModel:
         withdrawals_checked: Whether the log was searched for withdrawals. A proof file cannot rule them out.
         trust_policy: The path, source and SHA-256 of the trust policy.
         notes: What else a user should know, such as a withdrawn dataset.
-        claims: If other authors are known to have entered the same weights, all claims in log order.
+        claims: If other authors are known to have logged the same weights, all claims in log order.
         contested: Whether those claims conflict. Neither field affects the verdict.
         statements: The in-toto statements of the lineage, each with its ``author`` and ``log_index``.
     """
@@ -131,7 +131,7 @@ class VerifiedModel:
 
 
 class VerificationError(OperatingError):
-    """A model must not be loaded.
+    """The error for a model that failed verification and must not be loaded.
 
     Attributes:
         status: 1 if the model was refused, 2 if no verdict was possible; the command's exit status.

@@ -84,7 +84,7 @@ def verify(  # noqa: PLR0913  keyword arguments, one for each option of the comm
         weights_only: Compare only the tensors, however they are stored. Code, configuration and tokenizer are then
             not verified.
         proof: The proof file, if it is not ``glasslog.proof`` in the model's folder.
-        made_from: The base model and, for a merge, the adapter. The recipes in the proof are then redone here.
+        made_from: The base model and, for a merge, the adapter. The recipes in the proof are then recomputed locally.
         on_progress: Called with a stage, the bytes read and the total.
 
     Returns:
@@ -115,7 +115,7 @@ def verify(  # noqa: PLR0913  keyword arguments, one for each option of the comm
             else:
                 evidence = _search_log(files, proof, log, setting.path, demands)
             released = _choose(files, evidence, demands, weights_only=weights_only, is_offline=log is None)
-            redone = _redo(files, released, evidence, list_values(made_from))
+            redone = _recompute(files, released, evidence, list_values(made_from))
     except VerificationError as error:
         error.trust_policy = used
         raise
@@ -157,7 +157,7 @@ def read_proof(location: Location, given: StrPath | None) -> ModelProof | None:
 
 
 def _choose_log(given: StrPath | None, policy: Setting, *, offline: bool) -> str | None:
-    """Return the log to search. A context's node alone does not end offline use, nor does another policy's log."""
+    """Return the log to search, or None for offline. A context's node, or its log under another policy, is not used."""
     if offline:
         return None if given is None else refuse("VERIFY-06", "--log and --offline exclude each other", "give one")
     if (explicit := resolve_explicit("log", given)) is not None:
@@ -169,7 +169,7 @@ def _choose_log(given: StrPath | None, policy: Setting, *, offline: bool) -> str
 
 
 def _check_policy_location(policy: Path, location: Location) -> None:
-    """Refuse a policy that came with the model: whoever forged the model could have forged it too."""
+    """Reject a trust policy that came with the model, because a forger of the model could forge it too."""
     if location.path is None or not location.is_folder:
         return
     folder = location.path.resolve()
@@ -271,7 +271,7 @@ def _check_not_behind(lookup: Lookup, proof: ModelProof | None, policy: Path) ->
     try:
         newest = [] if proof is None else verify_bundles(proof.bundles[:1], load_policy(policy))
     except ProtocolError:
-        return  # the log decides; a proof of another epoch or a forged one changes nothing
+        return  # a forged proof, or one from another epoch, is ignored here: the log decides
     if newest and newest[0].size > lookup.size:
         fact = f"this copy of the log has {lookup.size:,} entries, and the proof file shows {newest[0].size:,}"
         refuse("LOOKUP-04", fact, "use a current node or mirror as --log")
@@ -280,7 +280,7 @@ def _check_not_behind(lookup: Lookup, proof: ModelProof | None, policy: Path) ->
 def _reject_unreleased(
     lookup: Lookup, files: ModelFiles, publisher: str, entries: Sequence[Entry], proof: ModelProof | None
 ) -> NoReturn:
-    """Say why the log has no release of the model by this publisher."""
+    """Raise the error that explains why the log has no release of this model by this publisher."""
     root, _ = files.identify()
     for entry, _ in select(entries, Release):
         if root in list_subject_digests(entry, TENSORS):
@@ -299,7 +299,7 @@ def _reject_unreleased(
 
 
 def _list_compromised(lookup: Lookup, candidates: Sequence[Released]) -> Iterator[int]:
-    """Yield the releases that their publisher, by a compromise notice, no longer trusts its own key for (V8)."""
+    """Yield the log indices of releases signed with a key that the publisher reported as compromised (V8)."""
     for entry in (released.entry for released in candidates):
         member, leaf = decode_leaf(Bundle.decode(lookup.bundle(entry.index)).member), decode_leaf(entry.leaf)
         assert isinstance(member, MembershipLeaf), "the lookup proved it"
@@ -317,7 +317,7 @@ def _choose(
     """Return a release that passes every check; otherwise refuse with the reasons for the closest one."""
     compare = files.compare_weights if weights_only else files.compare
     compared = [(released, compare(released, evidence.proof)) for released in evidence.candidates]
-    # A withdrawal for cause is about the files, also where an earlier release has them under another name.
+    # A withdrawal for cause applies to the files, even if an earlier release has them under another name.
     for_cause = [
         pair
         for released, differences in compared
@@ -336,7 +336,7 @@ def _choose(
     raise VerificationError(REFUSED, [*objections, *differences], released.summarize(evidence.entries))
 
 
-def _redo(files: ModelFiles, released: Released, evidence: _Evidence, made_from: Sequence[str]) -> list[str]:
+def _recompute(files: ModelFiles, released: Released, evidence: _Evidence, made_from: Sequence[str]) -> list[str]:
     if not made_from:
         return []
     from glasslog_api.redoing import redo_derivations  # lazy: it needs NumPy

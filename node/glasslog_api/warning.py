@@ -1,4 +1,4 @@
-"""Warnings about attestations that would contradict one another or the log. They never block a submission."""
+"""Warn about attestations that would contradict one another or the log. Warnings never block a submission."""
 
 from __future__ import annotations
 
@@ -22,7 +22,10 @@ if TYPE_CHECKING:
     from glasslog_reader.precheck import Problem
 
 _UNKNOWN_AUTHOR = "unknown.invalid"
-_QUICK_TYPES = (":model:", ":dataset:")  # loading the rules would take longer than attesting a small one
+_QUICK_TYPES = (
+    ":model:",
+    ":dataset:",
+)  # loading the custody rules would take longer than attesting a small model or dataset
 _REMEDIES = {
     "parent-mismatch": "correct --parent, or use `glasslog publish`, which derives the start from the base model",
     "output-mismatch": "check that the model and the run belong together; `glasslog publish` links them by itself",
@@ -60,7 +63,7 @@ def list_warnings(statements: Sequence[Statement], node: str | None) -> list[str
 
 
 def _check_against_log(statements: Sequence[Statement], node: str | None) -> tuple[list[Problem] | None, int | None]:
-    """Return the problems and the size of the log; None for both if there is no node to say who the author is."""
+    """Return the problems and the log's size, or None for both if no node identifies the author."""
     from glasslog_reader.precheck import precheck
 
     if (own := resolve_node(node)) is None:
@@ -99,5 +102,5 @@ def _describe(problem: Problem, size: int | None, statements: Sequence[Statement
         withdraw = spell_command(
             "attest", "withdrawal", target=wrong, subject=subject, reason="error", since=today, node=node
         )
-        step += f". It is submitted all the same; to withdraw it: {withdraw}"
+        step += f". It is submitted anyway; to withdraw it: {withdraw}"
     return f"warning: {cause}. Next: {step}"

@@ -9,11 +9,18 @@ Publish a model with its lineage, and load a download only if it verifies::
     model = glasslog.verify("downloaded/", publisher="lab-1.example", policy="policy")
     AutoModelForCausalLM.from_pretrained(model.path)
 
-``attest_model`` and ``attest_dataset`` make single attestations, ``assess`` checks a model's lineage against the
-custody rules, and ``audit`` verifies a whole copy of the log (specs/python.md).
+Make single attestations, check a model's lineage against the custody rules, or verify a whole copy of the log::
 
-The modules of this package are the pure protocol: no I/O, clock, randomness or threads. The names above are the one
-exception. They are defined in ``glasslog_api``, and imported on first use.
+    glasslog.attest_dataset("train.jsonl", source="synthetic", license="CC0-1.0", node="config.toml")
+    glasslog.attest_model("out/merged", name="smol-sums", node="config.toml")
+
+    glasslog.assess("downloaded/", log="https://log.example", policy="policy").failures
+    glasslog.audit("https://log.example", policy="policy").verdict
+
+Each function documents its arguments, and raises ``OperatingError`` with a code and a next step (specs/python.md).
+
+The modules of this package are the pure protocol: no I/O, clock, randomness or threads. The exported names are the one
+exception. They are defined in ``glasslog_api`` and other packages, and imported on first use.
 """
 
 from __future__ import annotations
@@ -30,10 +37,12 @@ if TYPE_CHECKING:
     from glasslog_api.verdict import VerificationError, VerifiedModel
     from glasslog_api.verifying import verify
     from glasslog_host.errors import OperatingError
+    from glasslog_lab.datasets.options import ReadOptions, Table
 
 __all__ = [
     "AssessResult", "AuditResult", "DatasetAttestation", "ModelAttestation", "OperatingError", "Publication",
-    "VerificationError", "VerifiedModel", "assess", "attest_dataset", "attest_model", "audit", "publish", "verify",
+    "ReadOptions", "Table", "VerificationError", "VerifiedModel", "assess", "attest_dataset", "attest_model", "audit",
+    "publish", "verify",
 ]  # fmt: skip
 
 _MODULES = {
@@ -43,6 +52,8 @@ _MODULES = {
     "ModelAttestation": "glasslog_api.attesting_models",
     "OperatingError": "glasslog_host.errors",
     "Publication": "glasslog_api.publishing",
+    "ReadOptions": "glasslog_lab.datasets.options",
+    "Table": "glasslog_lab.datasets.options",
     "VerificationError": "glasslog_api.verdict",
     "VerifiedModel": "glasslog_api.verdict",
     "assess": "glasslog_api.assessing",

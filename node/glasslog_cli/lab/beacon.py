@@ -1,4 +1,4 @@
-"""``glasslog attest beacon``: random bytes that nobody could know before (specs/coins.md, B4)."""
+"""``glasslog node beacon``: publish values of the randomness beacon (specs/coins.md, B4)."""
 
 from __future__ import annotations
 
@@ -9,8 +9,14 @@ from typing import Annotated
 import typer
 
 from glasslog.dating import show_time
-from glasslog_cli.lab.emit import AsJson, Destination, NodeAddress, ShowPublic, TokenFile, emit
+from glasslog_cli.lab.emit import Destination, NodeAddress, ShowPublic, TokenFile, emit
 from glasslog_cli.lab.own_log import list_beacons, open_own_log
+from glasslog_cli.options import JsonFlag
+from glasslog_cli.output import (
+    print_error,
+    print_json,
+    print_line,
+)
 from glasslog_host.commands import spell_command
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_lab.client import Client
@@ -20,31 +26,32 @@ from glasslog_reader.listing import CheckedLog
 
 def attest_beacon(
     hourly: Annotated[
-        bool, typer.Option("--hourly", help="Go on until Ctrl-C: fresh bytes on each hour, for a service manager.")
+        bool, typer.Option("--hourly", help="Keep running and publish a value every hour, for use as a service.")
     ] = False,
     node: NodeAddress = None,
     token_file: TokenFile = None,
     show_public: ShowPublic = False,
-    as_json: AsJson = False,
+    as_json: JsonFlag = False,
 ) -> None:
-    """Enter 32 fresh random bytes into the log, in a statement that names your one before it, and the log's size.
+    """Publish 32 fresh random bytes as a randomness beacon.
 
-    Owners make keys with them (`glasslog coins new --institute YOU`), and nobody can know the bytes before they are in
-    the log. So they go to your node at once, and to no file.
+    Each value names your previous one and the log's size. Labs mix the values into their watermark keys (`glasslog
+    watermark init --institute YOU`), so nobody may see a value before it is in the log: it goes straight to your node,
+    never to a file.
     """
     if show_public:
         emit([draw_beacon(None, 0)], Destination(show_public=True, as_json=as_json))
         return
     if node is None:
-        step = f"{spell_command('attest', 'beacon', node='CONFIG')}, where CONFIG is your node's configuration file"
-        refuse("CLIENT-03", "random bytes are worth something only in the log, and no node is named", step)
+        step = f"{spell_command('node', 'beacon', node='CONFIG')}, where CONFIG is your node's configuration file"
+        refuse("CLIENT-03", "no node is given, and a beacon value is only useful in the log", step)
 
-    def tell(entered: Entered) -> None:
+    def print_entry(entered: Entered) -> None:
         moment = show_time(entered.time)
         if as_json:
-            typer.echo(json.dumps({"statement": entered.id.hex(), "index": entered.index, "date": moment}))
+            print_json({"statement": entered.id.hex(), "index": entered.index, "date": moment})
         else:
-            typer.echo(f"{moment} random bytes at log index {entered.index}: statement {entered.id.hex()}")
+            print_line(f"{moment} beacon value at log index {entered.index}: attestation {entered.id.hex()}")
 
     with Client(node, token_file=token_file) as client:
 
@@ -54,20 +61,20 @@ def attest_beacon(
                 return next(list_beacons(CheckedLog(source), author), None)
 
         if not hourly:
-            tell(enter_beacon(client, find_last(client, find_known())))
+            print_entry(enter_beacon(client, find_last(client, find_known())))
             return
         try:
             keep_hourly(
                 client,
                 find_known,
-                tell=tell,
-                complain=_complain,
+                tell=print_entry,
+                complain=_warn_of_retry,
                 now_ms=lambda: time.time_ns() // 1_000_000,
                 sleep=time.sleep,
             )
         except KeyboardInterrupt:
-            typer.echo("stopped; the next start goes on from the last bytes in the log", err=True)
+            print_error("stopped; the next start continues from the last beacon value in the log")
 
 
-def _complain(error: OperatingError) -> None:
-    typer.echo(f"{error}. Asked again until it answers", err=True)
+def _warn_of_retry(error: OperatingError) -> None:
+    print_error(f"{error}. Retrying until the node responds")

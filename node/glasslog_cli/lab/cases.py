@@ -10,7 +10,9 @@ import typer
 CaseFolder = Annotated[
     Path,
     typer.Option(
-        "--case", metavar="FOLDER", help="The bundles of both data sets, of the index that is asked, and of beacons."
+        "--case",
+        metavar="FOLDER",
+        help="A folder with the proof bundles of both datasets, the queried index and the beacon values.",
     ),
 ]
 CaseBeside = Annotated[
@@ -18,13 +20,14 @@ CaseBeside = Annotated[
     typer.Option(
         "--case",
         metavar="FOLDER",
-        help="With --overlap and --policy: the bundles of both data sets and of a beacon, which decides what is kept.",
+        help="With --overlap and --policy: the proof bundles of both datasets and of the beacon value that "
+        "selects the n-grams.",
     ),
 ]
 CasePolicy = Annotated[
     Path | None,
     typer.Option(
         "--policy",
-        help="Whose signatures you trust. Without it nothing in the case is verified: a lead at best.",
+        help="The trust policy. Without it the case is not verified, and the result is at most a lead.",
     ),
 ]

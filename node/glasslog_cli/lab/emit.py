@@ -1,26 +1,32 @@
-"""Where what a command states goes: onto the screen, into a file, into a spool, to a node; the same options everywhere.
+"""The options and code that print, write, spool or submit a command's attestations.
 
-A command that states something has a parameter ``to``, in whose place ``with_destination`` puts the options below, and
-ends with ``emit``. Nothing leaves the machine unless a node is named, and with ``--show-public`` not even then. A node
-is named by ``--node`` or GLASSLOG_NODE, never by a context.
+A command that attests has a parameter ``to``, which ``with_destination`` expands into options, and ends with ``emit``.
+Nothing leaves the machine unless ``--node`` or GLASSLOG_NODE names a node; a context never does.
 """
 
 from __future__ import annotations
 
 import json
-import sys
 from collections.abc import Callable, Generator, Mapping, Sequence
 from contextlib import contextmanager
-from dataclasses import dataclass, field, fields
-from functools import wraps
+from dataclasses import dataclass, field
 from hashlib import sha256
-from inspect import Parameter, Signature, signature
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated, Any, Protocol, get_type_hints
+from typing import TYPE_CHECKING, Annotated, Any, Protocol
 
 import typer
 
-from glasslog_cli.output import print_error, print_json, print_line
+from glasslog_cli.option_groups import with_options
+from glasslog_cli.options import JsonFlag
+from glasslog_cli.output import (
+    print_document,
+    print_error,
+    print_json,
+    print_line,
+    print_lines,
+    print_text,
+)
+from glasslog_cli.reading.attribution import print_with_verdict
 from glasslog_host.commands import spell_command
 from glasslog_host.contexts import PolicyUsed, resolve_node
 from glasslog_host.errors import OperatingError, as_operating
@@ -32,56 +38,64 @@ if TYPE_CHECKING:
     from glasslog.gate.faults import Waive
     from glasslog.rules import Rules
     from glasslog.statement import Statement
-    from glasslog_lab.client import Drained, Receipt
+    from glasslog_api.statement_lookup import Places
+    from glasslog_lab.client import Receipt
 
-_SPOOL_PATIENCE_SECONDS = 60.0  # a spool may be larger than what the node takes at once
+_SPOOL_PATIENCE_SECONDS = 60.0  # a spool may hold more than the node accepts at once
 EXIT_LEFT = 1
 
 ShowPublic = Annotated[
-    bool, typer.Option("--show-public", help="Print the exact bytes that others will see, and send nothing.")
+    bool, typer.Option("--show-public", help="Print exactly what would become public, and send nothing.")
 ]
-AsJson = Annotated[bool, typer.Option("--json", help="Print one JSON object.")]
 Output = Annotated[
     Path | None,
     typer.Option(
-        "--output", "-o", help="Write the statements to this file: .json, .jsonl, or .cbor as they are hashed."
+        "--output",
+        "-o",
+        help="Write the attestations to this file: .json, .jsonl, or .cbor (the bytes that are hashed).",
     ),
 ]
 SpoolFolder = Annotated[
     Path | None,
-    typer.Option("--spool", envvar="GLASSLOG_SPOOL", help="Keep them in this folder, to be sent by `glasslog submit`."),
+    typer.Option(
+        "--spool", envvar="GLASSLOG_SPOOL", help="Queue the attestations in this folder for `glasslog log submit`."
+    ),
 ]
 NodeAddress = Annotated[
     str | None,
     typer.Option(
         "--node",
         envvar="GLASSLOG_NODE",
-        help="Send statements to your node: http://127.0.0.1:8001, unix:/path, or its configuration file.",
+        help="Submit to this node: its configuration file, http://HOST:PORT or unix:/PATH.",
     ),
 ]
 TokenFile = Annotated[
     Path | None,
-    typer.Option("--token-file", envvar="GLASSLOG_TOKEN_FILE", help="With an address: the file of the node's token."),
+    typer.Option(
+        "--token-file", envvar="GLASSLOG_TOKEN_FILE", help="The file with the node's token, if --node is an address."
+    ),
 ]
-Wait = Annotated[bool, typer.Option("--wait", help="With --node: wait until a published checkpoint covers them.")]
+Wait = Annotated[
+    bool, typer.Option("--wait", help="With --node: wait until the attestations are in a published checkpoint.")
+]
 AsIs = Annotated[
-    bool, typer.Option("--as-is", help="Publish what the gate refuses: it is meant so, and stays in the log for ever.")
+    bool, typer.Option("--as-is", help="Skip the pre-submission check for secrets and typos. The log is permanent.")
 ]
 Waivers = Annotated[
     list[str] | None,
-    typer.Option("--waive", metavar="ID", help="Let one finding of the pre-submission check pass. Repeatable."),
+    typer.Option("--waive", metavar="ID", help="Ignore one finding of the pre-submission check."),
 ]
 AuthorName = Annotated[
-    str | None, typer.Option("--author", envvar="GLASSLOG_AUTHOR", help="With --show-public: your member name.")
+    str | None, typer.Option("--author", envvar="GLASSLOG_AUTHOR", help="With --dry-run: your member name.")
 ]
 
 
 @dataclass(frozen=True, slots=True)
 class Destination:
-    """Where statements go. With none of ``output``, ``spool`` and ``node`` they are printed and nothing else."""
+    """The destination of attestations. Without ``output``, ``spool`` and ``node`` they are only printed."""
 
     show_public: ShowPublic = False
-    as_json: AsJson = False
+    as_json: JsonFlag = False
     output: Output = None
     spool: SpoolFolder = None
     node: NodeAddress = None
@@ -91,79 +105,52 @@ class Destination:
     as_is: AsIs = False
     waive: Waivers = None
     from_environment: set[str] = field(default_factory=set[str], compare=False)
-    """Not an option: the fields that an environment variable set, until the user has been told."""
+    """Not an option: the fields that environment variables set, until the user has been notified."""
 
     @property
     def is_named(self) -> bool:
-        """Whether something says where statements go, or that they are to be shown."""
-        return self.show_public or any(one is not None for one in (self.output, self.spool, self.node))
+        """Whether a destination or a dry run was requested."""
+        return self.show_public or any(target is not None for target in (self.output, self.spool, self.node))
+
+    def find_sources(self, log: str | None, policy: Path | None) -> Places:
+        """Return the sources in which a command looks up references. Their notes go to standard error."""
+        from glasslog_api.statement_lookup import Places
+
+        return Places(log, policy, self.node, self.token_file, self.spool, print_error)
 
 
 def with_destination(command: Callable[..., None]) -> Callable[..., None]:
-    """Return a command that has the options of a ``Destination`` in the place of its parameter ``to``."""
+    """Replace a command's parameter ``to`` with the options of ``Destination``."""
     return with_options(command, "to", Destination)
-
-
-def with_options(command: Callable[..., None], parameter: str, group: type[Any]) -> Callable[..., None]:
-    """Return a command that has an option for each field of the dataclass ``group``, in the place of a parameter.
-
-    An option that the command has itself, such as an ``output`` of its own, stays the command's.
-    """
-    taken = signature(command).parameters
-    hints = get_type_hints(group, include_extras=True)
-    tracks_sources = hints.pop("from_environment", None) is not None
-    options = {name: hint for name, hint in hints.items() if name not in taken}
-
-    @wraps(command)
-    def run(**given: Any) -> None:  # noqa: ANN401 - the signature below says what
-        made = group(**{name: given.pop(name) for name in options})
-        if tracks_sources:
-            find_source = given.pop("invocation").get_parameter_source
-            made.from_environment.update(name for name in options if find_source(name).name == "ENVIRONMENT")
-        command(**given, **{parameter: made})
-
-    own = [one for name, one in signature(command, eval_str=True).parameters.items() if name != parameter]
-    more = [
-        Parameter(one.name, Parameter.KEYWORD_ONLY, default=one.default, annotation=options[one.name])
-        for one in fields(group)
-        if one.name in options
-    ]
-    if tracks_sources:
-        more.append(Parameter("invocation", Parameter.KEYWORD_ONLY, annotation=typer.Context))
-    parameters = [one.replace(kind=Parameter.KEYWORD_ONLY) for one in own] + more
-    run.__signature__ = Signature(parameters)  # type: ignore[attr-defined]  # read by inspect.signature
-    run.__annotations__ = {one.name: one.annotation for one in parameters}
-    return run
 
 
 def emit(
     statements: Sequence[Statement], to: Destination, *, apart: bool = False, beside: Mapping[str, Any] | None = None
 ) -> None:
-    """Print statements, their ids and how to prove them; write, spool or submit them as the options say.
+    """Check attestations, then print, write, spool or submit them as the options say.
 
-    With ``apart`` each is a submission of its own: some of them stated again later, beside others, enter nothing twice.
-    ``beside`` are further members of the ``--json`` object.
+    With ``apart`` each attestation is its own submission, so repeating some of them later logs nothing twice.
+    ``beside`` adds fields to the ``--json`` object.
 
-    Without ``--json`` standard output has the statement alone where it goes nowhere else, so that it can be piped;
-    ids and next steps are on standard error then. With ``--json`` it has one object: ``statements``, each with its
-    ``id``, its size in ``bytes`` of CBOR and the ``statement``; ``public`` with ``--show-public``; ``submission``,
-    ``state`` and what is known of its place where it was spooled or sent.
+    If attestations go nowhere else, standard output has only them, so that it can be piped; ids and next steps go to
+    standard error. With ``--json`` it has one object: ``statements``, each with its ``id``, its CBOR size in ``bytes``,
+    the ``statement`` and, in a dry run, ``public``; and ``submissions`` if any were spooled or sent.
 
     Raises:
-        OperatingError: EMIT-nn options that do not go together, or nothing to state; STMT-nn, it is no statement;
-            GATE-nn, it is not to be published as it stands, wherever it goes from here; FILE-08, a file or the spool
-            cannot be written; SPOOL-nn, CLIENT-nn or the node's own, where it could not be spooled or sent.
+        OperatingError: EMIT-nn for conflicting options or no attestations; STMT-nn for an invalid statement; GATE-nn if
+            the pre-submission check fails, whatever the destination; FILE-08 if a file or the spool cannot be written;
+            SPOOL-nn, CLIENT-nn or the node's code if spooling or sending fails.
     """
     from glasslog.errors import ProtocolError
     from glasslog_host.showing import describe_item
 
     if not statements:
-        raise OperatingError("EMIT-01", "there is nothing to state")
+        raise OperatingError("EMIT-01", "there is nothing to attest")
     check_destination(to)
     try:
         items = _encode(statements, to)
     except ProtocolError as error:
-        raise OperatingError(error.code, error.fact, "correct what the statement is made from") from error
+        raise OperatingError(error.code, error.fact, "correct the attestation's inputs") from error
     check_items(items, to)
     if to.show_public:
         _show(items, to, beside or {})
@@ -174,19 +161,21 @@ def emit(
     receipts = _send(items, to, apart=apart)
     _report_implicit_destination(receipts, to)
     if to.as_json:
-        described = [describe_item(one) for one in items]
-        typer.echo(json.dumps({"statements": described, **_describe_sending(receipts, to), **(beside or {})}))
+        described = [describe_item(item) for item in items]
+        print_json({"statements": described, **_describe_sending(receipts, to), **(beside or {})})
         return
-    here = to.output is None and not receipts
-    if here:  # one over several lines, several as one a line: either can be submitted as it is
+    is_printed = to.output is None and not receipts
+    if is_printed:  # both forms can be submitted unchanged: indented JSON for one attestation, JSONL for several
         text = _format(".jsonl", statements, items).decode()
-        typer.echo(json.dumps(json.loads(text), indent=2, ensure_ascii=False) if len(items) == 1 else text.rstrip("\n"))
+        if len(items) == 1:
+            text = json.dumps(json.loads(text), indent=2, ensure_ascii=False) + "\n"
+        print_document(text)
     for line in _lines(items, receipts, to):
-        typer.echo(line, err=here)
+        (print_error if is_printed else print_line)(line)
 
 
 def check_items(items: Sequence[bytes], to: Destination) -> None:
-    """Run the pre-submission check on encoded statements, as ``--as-is`` and ``--waive`` say.
+    """Run the pre-submission check on encoded statements, honouring ``--as-is`` and ``--waive``.
 
     Raises:
         OperatingError: GATE-nn.
@@ -206,7 +195,7 @@ def _read_waivers(to: Destination) -> frozenset[str]:
 
 
 def _warn_of_contradictions(statements: Sequence[Statement], to: Destination, *, apart: bool) -> None:
-    """Warn on standard error. The further segments of a run that is followed are not checked: they come too often."""
+    """Print warnings about contradictions. Segments sent by ``attest run --follow`` are too frequent to check."""
     from glasslog_api.warning import list_warnings
 
     if not apart or any(":training-segment:" not in str(statement["predicateType"]) for statement in statements):
@@ -227,10 +216,10 @@ def _report_implicit_destination(receipts: Sequence[Receipt], to: Destination) -
 
 
 def find_rules(to: Destination) -> Rules:
-    """Return the rules of the log that statements are to enter, as its node says; the first ones where none is asked.
+    """Ask the node for the log's protocol rules; without a node, return the first version.
 
     Raises:
-        OperatingError: CLIENT-03, CLIENT-06, no such node; RULES-01, they are newer than what is known here.
+        OperatingError: CLIENT-03 or CLIENT-06 for an unusable node; RULES-01 if the rules are newer than this release.
     """
     from glasslog.errors import ProtocolError
     from glasslog.rules import FIRST
@@ -247,61 +236,62 @@ def find_rules(to: Destination) -> Rules:
 
 
 def _encode(statements: Sequence[Statement], to: Destination) -> list[bytes]:
-    """Return statements as they enter the log; what its rules are is asked only where it makes a difference.
+    """Encode statements for the log. The node is asked for its rules only if the first version rejects them.
 
     Raises:
-        ProtocolError: STMT-nn, one has no form there.
+        ProtocolError: STMT-nn if a statement cannot be encoded.
     """
     from glasslog.errors import ProtocolError
     from glasslog.statement import encode_statement
 
     try:
-        return [encode_statement(one) for one in statements]
+        return [encode_statement(statement) for statement in statements]
     except ProtocolError:
         rules = find_rules(to)
-        return [encode_statement(one, rules) for one in statements]
+        return [encode_statement(statement, rules) for statement in statements]
 
 
 class Tested(Protocol):
-    """What a test came to."""
+    """The printable result of a distillation test."""
 
     def to_value(self) -> dict[str, Any]:
-        """Return it as members of a JSON object."""
+        """Return the result as JSON fields."""
         ...
 
     def lines(self) -> list[str]:
-        """Return it for people."""
+        """Return the result as lines of text."""
         ...
 
 
-def emit_tested(tested: Tested, finding: Statement | None, to: Destination, policy: PolicyUsed) -> None:
-    """Print what a test came to, and state its finding where the options say so; None where nobody says who examined.
+def emit_tested(tested: Tested, finding: Statement | None, to: Destination, policy: PolicyUsed, status: int) -> None:
+    """Print a test's result, and attest its finding if a destination is given.
 
-    Raises:
-        OperatingError: as ``emit``.
+    ``finding`` is None if no examiner is known, and the exit ``status`` colours the verdict. Raises as ``emit``.
     """
     from glasslog.statement import to_json
 
     value = {**tested.to_value(), "trust_policy": policy.to_value()}
     if to.as_json and not to.is_named:
-        said = None if finding is None else json.loads(to_json(finding))
-        print_json({**value, "finding": said})
+        finding_value = None if finding is None else json.loads(to_json(finding))
+        print_json({**value, "finding": finding_value})
         return
-    for line in () if to.as_json else [*tested.lines(), policy.line]:
-        print_line(line)
+    if not to.as_json:
+        print_with_verdict([*tested.lines(), policy.line], status)
     if to.is_named and finding is not None:
         emit([finding], to, beside=value)
         return
     named = "" if finding is not None else "--examiner NAME and "
-    print_line(f"Next: state it, whatever came out, with {named}--node ADDRESS; or keep it with {named}-o finding.json")
+    print_line(
+        f"Next: attest the result, whatever it is, with {named}--node ADDRESS; or save it with {named}-o finding.json"
+    )
 
 
 def check_destination(to: Destination, *beside: Path | None) -> None:
-    """Check where statements are to go, and the files ``beside`` them, before the work of making them.
+    """Check the destination and the further output files ``beside`` it, before any slow work.
 
     Raises:
-        OperatingError: EMIT-02 options that do not go together, FILE-08 no folder to write into; CLIENT-03, CLIENT-06;
-            GATE-06 a malformed waiver.
+        OperatingError: EMIT-02 for conflicting options; FILE-08 for a missing folder; CLIENT-03, CLIENT-06; GATE-06 for
+            a malformed waiver.
     """
     if to.waive:
         _read_waivers(to)
@@ -310,7 +300,7 @@ def check_destination(to: Destination, *beside: Path | None) -> None:
     for path in (None if to.show_public else to.output, *beside):
         if path is not None and not path.absolute().parent.is_dir():
             fact = f"cannot write {path}: there is no folder {path.parent}"
-            raise OperatingError("FILE-08", fact, "make it, or name another file")
+            raise OperatingError("FILE-08", fact, "create it, or choose another file")
     if to.node is not None and not to.show_public:
         find_node(to.node, to.token_file)
 
@@ -320,21 +310,22 @@ def _show(items: Sequence[bytes], to: Destination, beside: Mapping[str, Any]) ->
 
     shown = [show_entry(item, to.author) for item in items]
     if to.as_json:
-        described = [{**describe_item(one), "public": entry} for one, (entry, _) in zip(items, shown, strict=True)]
-        typer.echo(json.dumps({"statements": described, "sent": False, **beside}))
+        described = [{**describe_item(item), "public": entry} for item, (entry, _) in zip(items, shown, strict=True)]
+        print_json({"statements": described, "sent": False, **beside})
         return
-    for item, (entry, says) in zip(items, shown, strict=True):
-        typer.echo(f"{entry}\n  {says}")
-        typer.echo(f"  id {_id(item)}; {len(item)} bytes and its place. Nothing was sent or written", err=True)
+    for item, (entry, explanation) in zip(items, shown, strict=True):
+        print_text(f"{entry}\n")
+        print_line(f"  {explanation}")
+        print_error(f"  id {_id(item)}; {len(item)} bytes plus its position. Nothing was sent or written")
 
 
 def _format(suffix: str, statements: Sequence[Statement], items: Sequence[bytes]) -> bytes:
-    """Return what a file of that kind has."""
+    """Serialise statements in the format that a file suffix selects."""
     from glasslog.statement import to_json
 
     if suffix == ".cbor":
         return b"".join(items)
-    texts = [to_json(one) for one in statements]
+    texts = [to_json(statement) for statement in statements]
     if suffix in (".jsonl", ".ndjson"):
         return "".join(text + "\n" for text in texts).encode()
     return (texts[0] if len(texts) == 1 else "[" + ",\n".join(texts) + "]").encode() + b"\n"
@@ -352,38 +343,33 @@ def _send(items: Sequence[bytes], to: Destination, *, apart: bool) -> list[Recei
 def send_folder(
     folder: Path, address: str, token: str | None, *, wait: bool, json: bool, as_is: bool = False, waive: Waive = None
 ) -> None:
-    """Send a spool to a node and say what became of it. Status: 0 all sent, 1 something is damaged or refused.
+    """Submit a spool to a node and print the outcome. Exit with 1 if an item is damaged or rejected.
 
     Raises:
-        OperatingError: FILE-01, FILE-08; CLIENT-nn, the node does not answer; what was sent until then stays so.
+        OperatingError: FILE-01, FILE-08; CLIENT-nn if the node does not respond. Items already sent stay sent.
     """
     from glasslog_lab.client import Client
 
-    def tell(receipt: Receipt) -> None:
+    def print_receipt(receipt: Receipt) -> None:
         if not json and (receipt.state == "published" or not wait):
-            for line in receipt.lines():
-                typer.echo(line)
+            print_lines(receipt.lines())
 
     with _using_spool(), Client(Address(address, token), spool=folder, patience=_SPOOL_PATIENCE_SECONDS) as client:
-        drained = client.send_spool(wait=wait, on_receipt=tell, as_is=as_is, waive=waive)
+        drained = client.send_spool(wait=wait, on_receipt=print_receipt, as_is=as_is, waive=waive)
     if json:
-        typer.echo(_describe_drained(drained))
+        problems = [{"code": error.code, "fact": error.fact, "next": error.next_step} for error in drained.problems]
+        print_json({"submissions": [receipt.describe() for receipt in drained.receipts], "problems": problems})
     else:
         for problem in drained.problems:
-            sys.stderr.write(f"{problem}\n")
-        typer.echo(f"{len(drained.receipts)} submission(s) sent, {len(drained.problems)} left; see {folder}/done")
+            print_error(str(problem))
+        print_line(f"{len(drained.receipts)} submission(s) sent, {len(drained.problems)} left; see {folder}/done")
     if drained.problems:
         raise typer.Exit(EXIT_LEFT)
 
 
-def _describe_drained(drained: Drained) -> str:
-    problems = [{"code": one.code, "fact": one.fact, "next": one.next_step} for one in drained.problems]
-    return json.dumps({"submissions": [one.describe() for one in drained.receipts], "problems": problems})
-
-
 @contextmanager
 def _using_spool() -> Generator[None]:
-    """Give a spool that cannot be read or written the codes of every command for files; Python keeps its own."""
+    """Report spool I/O errors with the FILE codes that all commands use. The Python API keeps SPOOL-nn."""
     try:
         yield
     except OperatingError as error:
@@ -396,12 +382,12 @@ def _using_spool() -> Generator[None]:
 def _lines(items: Sequence[bytes], receipts: Sequence[Receipt], to: Destination) -> list[str]:
     if receipts:
         return [line for receipt in receipts for line in receipt.lines()]
-    lines = [f"statement {_id(item)}" for item in items]
+    lines = [f"attestation {_id(item)}" for item in items]
     if to.output is None:
-        return [*lines, "Next: send it with --node ADDRESS, or keep it with --spool FOLDER"]
-    meant = ["--as-is"] if to.as_is else [word for waiver in to.waive or () for word in ("--waive", waiver)]
-    spell = spell_command if _has_default_node() else spell_for_node
-    return [*lines, f"Next: {spell('submit', to.output, '--wait', *meant)}"]
+        return [*lines, "Next: submit it with --node ADDRESS, or queue it with --spool FOLDER"]
+    waivers = ["--as-is"] if to.as_is else [word for waiver in to.waive or () for word in ("--waive", waiver)]
+    format_step = spell_command if _has_default_node() else spell_for_node
+    return [*lines, f"Next: {format_step('log', 'submit', to.output, '--wait', *waivers)}"]
 
 
 def _has_default_node() -> bool:
@@ -421,5 +407,5 @@ def _describe_sending(receipts: Sequence[Receipt], to: Destination) -> dict[str,
 
 
 def _id(item: bytes) -> str:
-    """Return a statement's id (specs/statements.md, V6)."""
+    """Return an attestation's id (specs/statements.md, V6)."""
     return sha256(item).hexdigest()

@@ -1,6 +1,6 @@
-"""Facts files, the templates of them, subjects, and the statement that comes of these.
+"""Read facts files and subjects, build a statement from them, and print facts templates.
 
-Every refusal names the member, its rule, an example.
+Each error names the field, its rule and an example.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ _HEX = "0123456789abcdef" * 4
 _TEXTS: Mapping[str, str] = {
     get_args(alias)[1].what: example
     for alias, example in (
-        (values.Text, "as you would say it"), (values.Name, "a-name"), (values.Uri, "https://lab.example/terms"),
+        (values.Text, "free text"), (values.Name, "a-name"), (values.Uri, "https://lab.example/terms"),
         (values.Decimal, "0.913"), (values.Natural, "4711"), (values.Date, "2026-11-24"),
         (values.Time, "2026-11-24T05:00:00Z"), (values.Jurisdiction, "DE"), (values.Lei, "529900T8BM49AURSDO55"),
         (values.Domain, "lab.example"), (values.SpdxExpression, "Apache-2.0"), (values.Purl, "pkg:huggingface/lab/m@1"),
@@ -42,10 +42,10 @@ _TEXTS: Mapping[str, str] = {
 
 
 def read_facts(path: Path) -> dict[str, Any]:
-    """Return the members in a TOML or JSON file; TOML's own dates and times become text.
+    """Return the fields in a TOML or JSON file, with TOML dates and times converted to text.
 
     Raises:
-        OperatingError: ATTEST-01, it is neither; FILE-01, FILE-09.
+        OperatingError: ATTEST-01 if it is neither format; FILE-01, FILE-09.
     """
     try:
         value = parse_table(read_small(path, JSON_BYTES_MAX), is_json=path.suffix.lower() == ".json")
@@ -56,10 +56,10 @@ def read_facts(path: Path) -> dict[str, Any]:
 
 
 def read_subjects(words: Sequence[str]) -> list[Subject]:
-    """Return the things with a digest that a statement is about.
+    """Resolve ``--subject`` arguments to named digests.
 
     Raises:
-        OperatingError: ATTEST-03; as ``say_resource``.
+        OperatingError: ATTEST-03 if an argument has no digest; as ``parse_resource``.
     """
     found = list[Subject]()
     for word in words:
@@ -72,7 +72,7 @@ def read_subjects(words: Sequence[str]) -> list[Subject]:
 
 
 def _read_location(word: str) -> values.Resource | None:
-    """Return a model folder by its content root, or a remote file by its digest. A web address is not fetched."""
+    """Hash a model folder to its content root, or a remote file to its digest. HTTP URLs are not fetched."""
     if not (is_url(word) or (word.strip() and Path(word).is_dir())) or word.lower().startswith(("http:", "https:")):
         return None
     from glasslog_lab.progress import show_reading
@@ -89,42 +89,44 @@ def _read_location(word: str) -> values.Resource | None:
             return values.Resource(name=location.name, digest=file.digest)
         measured = measure(location, digests=["tensors"], on_read=on_read)
     if (root := measured.content_root) is None:
-        step = "for a dataset, run `glasslog attest dataset` and give its statement with --about"
+        step = "for a dataset, run `glasslog attest dataset` and give its attestation with --about"
         raise OperatingError("ATTEST-02", f"{location} is a folder without model weights: {measured.no_root}", step)
     return values.Resource(name=location.name, digest={values.TENSORS: root})
 
 
 def state(predicate: type[Predicate], subjects: Sequence[Subject], facts: dict[str, Any]) -> Statement:
-    """Return the statement that says these facts about the subjects.
+    """Build and validate the statement that attests ``facts`` about ``subjects``.
 
     Raises:
-        OperatingError: ATTEST-03 no subject, ATTEST-04 a member that the predicate has not, PRED-nn and STMT-nn.
+        OperatingError: ATTEST-03 without a subject; ATTEST-04 for an unknown field; PRED-nn, STMT-nn.
     """
     if not subjects:
         raise OperatingError("ATTEST-03", "no subject is given", f"add --subject. {predicate.SUBJECTS}".rstrip("."))
     subject: list[object] = [{"name": "any", "digest": {"sha256": "00"}}]
-    whole = {"_type": STATEMENT_TYPE, "subject": subject, "predicateType": predicate.type_uri(), "predicate": facts}
+    document = {"_type": STATEMENT_TYPE, "subject": subject, "predicateType": predicate.type_uri(), "predicate": facts}
     try:
-        raw = from_json(json.dumps(whole, ensure_ascii=False))
+        raw = from_json(json.dumps(document, ensure_ascii=False))
         if unknown := list_misspelt(raw):
             raise _misspelt(predicate, unknown[0])
         return predicate.read(raw).statement(*subjects)
     except DecodeError as error:
         raise OperatingError(error.code, error.fact, _advise(predicate, error.fact)) from error
     except (TypeError, ValueError) as error:
-        raise OperatingError("ATTEST-01", f"the facts are not JSON's: {error}", "see --template") from error
+        raise OperatingError(
+            "ATTEST-01", f"the facts cannot be represented as JSON: {error}", "see --template"
+        ) from error
 
 
 def _misspelt(predicate: type[Predicate], name: str) -> OperatingError:
     last = name.rpartition(".")[2]
     near = get_close_matches(last, [member.name for member in list_members(predicate)], 1)
-    step = f"write {near[0]}" if near and "." not in name else "see --template for the members there are"
+    step = f"write {near[0]}" if near and "." not in name else "see --template for the valid fields"
     shown = name[:80] if name.isprintable() else ascii(name)[:80]
-    return OperatingError("ATTEST-04", f"{predicate.label()} has no member {shown}", step)
+    return OperatingError("ATTEST-04", f"{predicate.label()} has no field {shown}", step)
 
 
 def _advise(predicate: type[Predicate], fact: str) -> str:
-    """Return what to do about a member that is missing or wrong: its rule and an example."""
+    """Return the next step for a missing or invalid field: its rule and an example."""
     found = _MEMBER.search(fact)
     for member in list_members(predicate):
         if found is not None and member.name == found[1]:
@@ -148,7 +150,7 @@ def _plain(value: object) -> object:
 
 
 def explain_kind(kind: ValueKind) -> tuple[str, Any]:  # noqa: PLR0911 - one for each kind
-    """Return in a few words what a value may be, and one that the kind accepts, as JSON has it."""
+    """Return a short description of a field type, and a valid example as a JSON value."""
     match kind:
         case schema.TextKind():
             return kind.what, _TEXTS.get(kind.what, "example")
@@ -167,24 +169,24 @@ def explain_kind(kind: ValueKind) -> tuple[str, Any]:  # noqa: PLR0911 - one for
             return "a resource: digest, uri or name", {"name": "a-name", "digest": {"sha256": _HEX}}
         case schema.RecordKind():
             members = list_members(kind.record)
-            example = {one.name: explain_kind(one.kind)[1] for one in members if one.required}
-            return "members " + ", ".join(one.name for one in members), example
+            example = {member.name: explain_kind(member.kind)[1] for member in members if member.required}
+            return "fields " + ", ".join(member.name for member in members), example
         case _:
             return "an object", {"key": "value"}
 
 
 def print_template(predicate: type[Predicate]) -> str:
-    """Return a facts file with every member explained; those that may be left out are commented out."""
+    """Return a facts file with a comment on every field. Optional fields are commented out."""
     lines = [f"# {predicate.label()}: {(predicate.__doc__ or '').strip().splitlines()[0]}"]
     for heading, text in (
         ("Shows", predicate.SHOWS), ("Does not show", predicate.DOES_NOT_SHOW), ("--subject", predicate.SUBJECTS),
     ):  # fmt: skip
-        lines += wrap(f"{heading}: {text}", 110, initial_indent="# ", subsequent_indent="#   ")
+        lines += wrap(f"{heading}: {text}", 100, initial_indent="# ", subsequent_indent="#   ")
     for member in list_members(predicate):
-        needed = "" if member.required else "; may be left out"
+        needed = "" if member.required else "; optional"
         words, example = explain_kind(member.kind)
-        said = f"{member.doc} ({words}{needed})"
-        lines += ["", *wrap(said, 110, initial_indent="# ", subsequent_indent="#   ")]
+        comment = f"{member.doc} ({words}{needed})"
+        lines += ["", *wrap(comment, 100, initial_indent="# ", subsequent_indent="#   ")]
         lines.append(("" if member.required else "# ") + f"{member.name} = {_show(example)}")
     return "\n".join(lines) + "\n"
 

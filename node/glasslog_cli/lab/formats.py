@@ -1,4 +1,4 @@
-"""``glasslog export``: statements in the formats of others (specs/formats.md)."""
+"""``glasslog attest export``: write attestations in standard formats (specs/formats.md)."""
 
 from __future__ import annotations
 
@@ -11,7 +11,12 @@ import typer
 
 from glasslog.statement import Statement, to_json
 from glasslog_api.statement_lookup import FILE_BYTES_MAX, parse_statements, read_file
-from glasslog_cli.location_parameters import location_argument
+from glasslog_cli.option_groups import with_headings
+from glasslog_cli.options import location_argument
+from glasslog_cli.output import (
+    print_document,
+    print_error,
+)
 from glasslog_host.errors import OperatingError
 from glasslog_host.files import read_small, write_whole
 from glasslog_host.texts import on_one_line
@@ -25,51 +30,65 @@ if TYPE_CHECKING:
 _FORMATS = "oms, dsse, slsa, croissant, cyclonedx, spdx or card"
 
 
+@with_headings(
+    {
+        "Signatures": "key new_key keyid certificate name shards digest allow_symlinks ignore",
+        "SBOM and provenance": "version supplier created builder",
+    }
+)
 def export(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an argument
     form: Annotated[str, typer.Argument(metavar="FORMAT", help=f"{_FORMATS}.")],
-    inputs: Annotated[list[str], location_argument("Files of statements as attest writes them; or, for oms, a model.")],
-    output: Annotated[Path | None, typer.Option("--output", "-o", help="Where to. [default: standard output]")] = None,
-    key: Annotated[
-        list[Path] | None, typer.Option(help="A private key to sign with, no password on it (oms, dsse).")
+    inputs: Annotated[list[str], location_argument("Attestation files or proof bundles; for oms, a model.")],
+    output: Annotated[
+        Path | None, typer.Option("--output", "-o", help="The output file. Default: standard output.")
     ] = None,
-    new_key: Annotated[Path | None, typer.Option(help="Make a P-256 key here and sign with it (oms, dsse).")] = None,
+    key: Annotated[list[Path] | None, typer.Option(help="An unencrypted private key to sign with (oms, dsse).")] = None,
+    new_key: Annotated[
+        Path | None, typer.Option(help="Create a P-256 key in this file and sign with it (oms, dsse).")
+    ] = None,
     keyid: Annotated[
         list[str] | None,
-        typer.Option(help="What the reader's tool calls the key; for each key one (dsse). [default: empty]"),
+        typer.Option(help="The key ID to put in the envelope, once per key (dsse). Default: empty."),
     ] = None,
     certificate: Annotated[
         list[Path] | None,
-        typer.Option(help="The key's certificate and its issuers, PEM, leaf first; roots are left out (oms)."),
+        typer.Option(help="The key's certificate chain in PEM, leaf first. Roots are omitted (oms)."),
     ] = None,
-    name: Annotated[str | None, typer.Option(help="What the model is called (oms).")] = None,
-    shards: Annotated[int | None, typer.Option(help="Bytes of a shard; whole files where not given (oms).")] = None,
+    name: Annotated[str | None, typer.Option(help="The model's name (oms).")] = None,
+    shards: Annotated[
+        int | None, typer.Option(help="Hash files in shards of this many bytes (oms). Default: whole files.")
+    ] = None,
     digest: Annotated[str, typer.Option(help="sha256, blake2b or blake3 (oms).")] = "sha256",
     allow_symlinks: Annotated[
-        bool, typer.Option("--allow-symlinks", help="Follow links inside the folder (oms).")
+        bool, typer.Option("--allow-symlinks", help="Follow symbolic links inside the folder (oms).")
     ] = False,
-    ignore: Annotated[
-        list[str] | None, typer.Option(help="A path to leave out, exact, may be given again (oms).")
-    ] = None,
+    ignore: Annotated[list[str] | None, typer.Option(help="An exact path to exclude (oms).")] = None,
     version: Annotated[str, typer.Option(help="1.6 or 1.7 (cyclonedx).")] = "1.6",
-    supplier: Annotated[str | None, typer.Option(help="Legal name of who supplies it (spdx).")] = None,
-    created: Annotated[str | None, typer.Option(help="Time of the document, RFC 3339. [default: now] (spdx)")] = None,
-    builder: Annotated[str, typer.Option(help="URI of who ran the training (slsa).")] = "urn:glasslog:entry-author",
+    supplier: Annotated[str | None, typer.Option(help="The supplier's legal name (spdx).")] = None,
+    created: Annotated[
+        str | None, typer.Option(help="The document's creation time in RFC 3339 (spdx). Default: now.")
+    ] = None,
+    builder: Annotated[
+        str, typer.Option(help="The URI of the party that ran the training (slsa).")
+    ] = "urn:glasslog:entry-author",
     log: Annotated[
         str | None,
-        typer.Option("--in", metavar="PATH|URL", help="A log; the inputs are entries of it, as for `prove`."),
+        typer.Option(
+            "--in",
+            metavar="PATH|URL",
+            help="Read the inputs from this log: they are then log indices, ids or AUTHOR/NUMBER.",
+        ),
     ] = None,
-    policy: Annotated[
-        Path | None, typer.Option(help="With --in, or a bundle as input: whose signatures you trust.")
-    ] = None,
+    policy: Annotated[Path | None, typer.Option(help="The trust policy, needed with --log or a proof bundle.")] = None,
 ) -> None:
-    """Write statements, or the signature of a folder, in a format that others read.
+    """Export attestations as an SBOM, SLSA provenance, Croissant, a model card or a signature.
 
-    Statements come from files, from bundles or out of a log. A dsse envelope is signed by the key that you give, which
-    is yours: the author of a logged statement signed a block of the log, and no envelope.
+    Attestations can come from files, proof bundles or a log. A DSSE envelope is signed with the key that you give, not
+    by the attestation's author: authors sign blocks of the log, not envelopes.
     """
     keys = _read_keys(key or [], new_key) if form in ("oms", "dsse") else []
     if keyid and form != "dsse":
-        raise OperatingError("EXPORT-04", f"{form} has no names of keys", "leave --keyid out")
+        raise OperatingError("EXPORT-04", f"the format {form} has no key IDs", "leave --keyid out")
     if form == "oms":
         options = _read_serialization(shards, digest, allow_symlinks, ignore or [])
         data = _sign_model(inputs, output, keys, certificate or [], name, options)
@@ -80,7 +99,7 @@ def export(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an argument
         else:
             data = _write_statements(form, statements, version, supplier, created, builder)
     if output is None:
-        typer.echo(data.decode(), nl=False)
+        print_document(data.decode())
     else:
         write_whole(output, data)
 
@@ -88,7 +107,7 @@ def export(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an argument
 def _gather_inputs(
     inputs: list[Path], log: str | None, policy: Path | None
 ) -> tuple[list[Statement], list[LoggedStatement]]:
-    """Return all statements, and those among them that came out of a log."""
+    """Return all input statements, and separately those that were read from a log or a bundle."""
     from glasslog.bundle.form import BUNDLE_HEADS
     from glasslog_api.proving import make_from_log
     from glasslog_lab.formats.logged import read_logged, read_trusted
@@ -116,12 +135,12 @@ def _sign_statement(
     from glasslog_lab.formats.keys import VerifyingKey
 
     if len(statements) != 1:
-        step = "sign one at a time: FILE/0 is a file's first"
-        raise OperatingError("EXPORT-01", f"{len(statements)} statements were given", step)
+        step = "sign one at a time: FILE/0 is the first attestation in FILE"
+        raise OperatingError("EXPORT-01", f"{len(statements)} attestations were given, and an envelope holds one", step)
     envelope = make_envelope(to_json(statements[0]).encode(), keys, keyids=keyids)
-    for one in logged:
-        said = one.describe_signature([VerifyingKey(key.public_key()).fingerprint for key in keys])
-        typer.echo(on_one_line(said), err=True)
+    for entry in logged:
+        signature = entry.describe_signature([VerifyingKey(key.public_key()).fingerprint for key in keys])
+        print_error(on_one_line(signature))
     return dump_json(envelope)
 
 
@@ -139,22 +158,25 @@ def _write_statements(
     bill = gather(statements)
     if form in ("cyclonedx", "spdx", "card"):
         for line in check_bill(bill):
-            typer.echo(on_one_line(line), err=True)
+            print_error(on_one_line(line))
     if form == "cyclonedx":
         return write_bom(bill, cast("Version", version))
     if form == "spdx":
         now = created or datetime.now(UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
         return write_document(bill, created=now, supplier=supplier)
     if form == "card":
-        metrics = tuple((name_dataset(bill, one.dataset), one.metric, one.value) for _, one in bill.evaluations)
+        metrics = tuple(
+            (name_dataset(bill, evaluation.dataset), evaluation.metric, evaluation.value)
+            for _, evaluation in bill.evaluations
+        )
         return write_card(bill.need_model()[1], metrics)
     if form == "croissant" and len(bill.datasets) == 1:
         return write_croissant(*bill.datasets[0])
     if form == "slsa" and len(bill.runs) == 1:
         outputs = require_outputs(bill, bill.runs[0])
         return (to_json(write_provenance(*bill.runs[0], builder=builder, outputs=outputs)) + "\n").encode()
-    step = f"choose {_FORMATS}, and give one run or data set"
-    raise OperatingError("EXPORT-01", f"these statements do not make one {form}", step)
+    step = f"choose {_FORMATS}, and give one run or dataset"
+    raise OperatingError("EXPORT-01", f"these attestations cannot be exported as one {form} document", step)
 
 
 def _read_keys(paths: list[Path], new_key: Path | None) -> list[PrivateKey]:
@@ -162,10 +184,10 @@ def _read_keys(paths: list[Path], new_key: Path | None) -> list[PrivateKey]:
 
     if new_key is not None:
         if new_key.exists():
-            step = f"sign with it, --key {quote(str(new_key))}, or name another file"
-            raise OperatingError("FILE-10", f"{new_key} is there already", step)
-        made = make_signing_key(new_key)
-        typer.echo(f"made {new_key} and {new_key}.pub, fingerprint {made.fingerprint}", err=True)
+            step = f"sign with it using --key {quote(str(new_key))}, or choose another file"
+            raise OperatingError("FILE-10", f"{new_key} already exists", step)
+        created = make_signing_key(new_key)
+        print_error(f"created {new_key} and {new_key}.pub, fingerprint {created.fingerprint}")
         paths = [*paths, new_key]
     if not paths:
         raise OperatingError("EXPORT-04", "there is no key to sign with", "give --key FILE, or --new-key FILE")
@@ -177,11 +199,11 @@ def _read_serialization(shards: int | None, digest: str, links: bool, ignore: li
 
     hash_type = hash_type_of(digest)
     if hash_type is None or (shards is not None and shards < 1):
-        fact = f"{digest} or a shard of {shards} bytes is not in OMS"
+        fact = f"OMS does not support the digest {digest} with a shard size of {shards}"
         raise OperatingError("EXPORT-03", fact, "use sha256, blake2b or blake3")
     return Serialization(
         method="files" if shards is None else "shards", hash_type=hash_type, shard_size=shards, allow_symlinks=links,
-        ignore_paths=tuple(check_ignored(one, "--ignore") for one in ignore),
+        ignore_paths=tuple(check_ignored(path, "--ignore") for path in ignore),
     )  # fmt: skip
 
 
@@ -200,6 +222,6 @@ def _sign_model(
 
     if len(inputs) != 1 or len(keys) != 1:
         raise OperatingError("EXPORT-01", "OMS signs one folder or file with one key", "give one of each")
-    chain = list_signers([one for place in certificates for one in read_roots(place)])
-    ders = [one.public_bytes(Encoding.DER) for one in chain]
+    chain = list_signers([certificate for place in certificates for certificate in read_roots(place)])
+    ders = [certificate.public_bytes(Encoding.DER) for certificate in chain]
     return sign_folder(inputs[0], keys[0], serialization=options, name=name, output=output, certificates=ders)

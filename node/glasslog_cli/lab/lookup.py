@@ -1,30 +1,43 @@
-"""The options that say where references to attestations are looked up (V5, V6)."""
+"""Option declarations shared by the commands that read a log or an overlap case."""
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from pathlib import Path
 from typing import Annotated
 
 import typer
 
-from glasslog_api import statement_lookup
-from glasslog_api.calling import OnNote
-from glasslog_cli.output import print_error
+POLICY_HELP = "The trust policy: the validators whose signatures you accept."
+LOG_HELP = "The log: a URL, a mirror's folder or a node's data folder."
 
+LogOption = Annotated[str, typer.Option("--log", "--in", metavar="PATH|URL", help=LOG_HELP)]
+PolicyOption = Annotated[Path | None, typer.Option(help=POLICY_HELP)]
 LookedUpIn = Annotated[
     str | None,
     typer.Option(
-        "--in", metavar="PATH|URL", help="A log, in which ids, log indices and AUTHOR/NUMBER that you name are found."
+        "--in", metavar="PATH|URL", help="The log in which ids, log indices and AUTHOR/NUMBER references are looked up."
     ),
 ]
 TrustedIn = Annotated[
-    Path | None, typer.Option("--policy", help="With --in: whose signatures you trust. Without it nothing is verified.")
+    Path | None,
+    typer.Option("--policy", help="With --log: the trust policy. Without it, what is looked up is not verified."),
 ]
 
 
-@dataclass(frozen=True, slots=True)
-class Places(statement_lookup.Places):
-    """Where a command looks up references. Notes go to standard error."""
-
-    on_note: OnNote = print_error
+Publisher = Annotated[
+    str | None,
+    typer.Option(
+        metavar="NAME", help="Whose claim to follow if several authors logged the same weights. Default: the first."
+    ),
+]
+Against = Annotated[
+    list[str] | None,
+    typer.Option(
+        metavar="PATH|URL|FILE",
+        help="Another copy, checkpoint or proof bundle to compare with, to detect a split view.",
+    ),
+]
+EvidenceOut = Annotated[
+    Path | None,
+    typer.Option(metavar="DIR", help="If the log has forked, write the proof of misbehaviour to this new folder."),
+]

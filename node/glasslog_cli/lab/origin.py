@@ -1,8 +1,7 @@
-"""``verify-step``: the proof that a run recorded a step (K14)."""
+"""Verify the proof that a run recorded a training step (K14)."""
 
 from __future__ import annotations
 
-import json as json_text
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from pathlib import Path
@@ -10,7 +9,10 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from glasslog_cli.location_parameters import location_option
+from glasslog_cli.options import JsonFlag, location_option
+from glasslog_cli.output import (
+    print_result,
+)
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.files import read_small
 from glasslog_host.texts import quote
@@ -20,17 +22,15 @@ if TYPE_CHECKING:
 
 
 def verify_step(
-    proof: Annotated[Path, typer.Argument(help="What `attest model --step-proof` wrote.")],
+    proof: Annotated[Path, typer.Argument(help="The proof that `attest model --step-proof` wrote.")],
     steps_root: Annotated[
-        str | None, typer.Option(help="The segment's root over its step records, hexadecimal (glasslogStepsV1).")
+        str | None, typer.Option(help="The segment's Merkle root over its steps, in hexadecimal.")
     ] = None,
-    statement: Annotated[
-        Path | None, typer.Option(help="Statements of the run, as `attest run` writes them, which have that root.")
-    ] = None,
+    statement: Annotated[Path | None, typer.Option(help="The run's attestations, as written by `attest run`.")] = None,
     model: Annotated[str | None, location_option("Weights to compare with the step's recorded state.")] = None,
-    json: Annotated[bool, typer.Option("--json", help="Print one JSON object.")] = False,
+    json: JsonFlag = False,
 ) -> None:
-    """Verify offline that a run recorded this step, and that given weights are its result."""
+    """Verify offline that a run recorded a step, and optionally that given weights are its result."""
     from glasslog.custody import StepProof
     from glasslog.custody import verify_step as verify
     from glasslog.custody.step_proof import PROOF_BYTES_MAX
@@ -41,23 +41,23 @@ def verify_step(
         read = StepProof.decode(read_small(proof, PROOF_BYTES_MAX))
         record = _verify_any(verify, read, roots)
     except ProtocolError as error:
-        step = "ask whoever gave you the proof for one of this step and this segment"
+        step = "ask the sender for a proof of this step in this segment"
         raise OperatingError(error.code, error.fact, step) from error
     event = record.event
     place = f"record {read.index + 1} of {read.size} of its segment"
-    said = f"run {record.run.hex()} recorded step {event.params_step}: {place}"
+    line = f"run {record.run.hex()} recorded step {event.params_step}: {place}"
     if model is not None:
-        said += f"; {_check_model(model, read, event.params)} has the weights after that step"
+        line += f"; {_check_model(model, read, event.params)} has the weights after that step"
     facts = {
         "verified": True, "status": 0, "run": record.run.hex(), "step": event.params_step,
         "modelChecked": model is not None,
         "paramsRoot": None if event.params is None else event.params.hex(),
     }  # fmt: skip
-    typer.echo(json_text.dumps(facts | {"line": said}) if json else said)
+    print_result(facts | {"line": line}, [line], json=json)
 
 
 def _verify_any(verify: Callable[[StepProof, bytes], Record], proof: StepProof, roots: Sequence[bytes]) -> Record:
-    """Return the record that is proved against one of the roots; raises as for the last of them."""
+    """Verify a proof against each root, and return the step's record. If all fail, raise the last error."""
     from glasslog.errors import ProofError
 
     for root in roots[:-1]:
@@ -67,7 +67,7 @@ def _verify_any(verify: Callable[[StepProof, bytes], Record], proof: StepProof, 
 
 
 def read_steps_roots(text: str | None, statement: Path | None) -> list[bytes]:
-    """Return the roots over step records that hexadecimal digits or a run's statements name."""
+    """Return the segment roots, given in hexadecimal or by a run's attestations."""
     from glasslog.errors import ProtocolError
     from glasslog.predicates.training_segment import TrainingSegment
     from glasslog.predicates.values import STEPS
@@ -75,15 +75,21 @@ def read_steps_roots(text: str | None, statement: Path | None) -> list[bytes]:
     from glasslog_lab.weights.sides import parse_root
 
     if (text is None) == (statement is None):
-        refuse("STEP-13", "either a segment's root or the statements that have it are needed")
+        refuse("STEP-13", "give exactly one of the segment's root and the run's attestations")
     if statement is None:
         return [parse_root(text) or refuse("STEP-13", f"{quote(text)} is not 32 bytes in hexadecimal")]
-    stated = [one for one in read_statements(statement) if one["predicateType"] == TrainingSegment.type_uri()]
+    segments = [
+        candidate
+        for candidate in read_statements(statement)
+        if candidate["predicateType"] == TrainingSegment.type_uri()
+    ]
     try:
-        roots = [TrainingSegment.read(one).steps_root.digest.get(STEPS) for one in stated]
+        roots = [TrainingSegment.read(segment).steps_root.digest.get(STEPS) for segment in segments]
     except ProtocolError as error:
         raise OperatingError(error.code, f"{statement}: {error.fact}") from error
-    return [one for one in roots if isinstance(one, bytes)] or refuse("STEP-13", f"{statement} has no segment of a run")
+    return [root for root in roots if isinstance(root, bytes)] or refuse(
+        "STEP-13", f"{statement} has no attestation of a run's segment"
+    )
 
 
 def _check_model(model: str, proof: StepProof, params: bytes | None) -> str:
@@ -94,5 +100,5 @@ def _check_model(model: str, proof: StepProof, params: bytes | None) -> str:
 
     location = resolve(model, weights_only=True)
     if not is_state(measure(location, digests=("tensors",), follow=True), proof.ties, params):
-        refuse("STEP-14", f"{quote(location.text)} is not what the run had after this step")
+        refuse("STEP-14", f"{quote(location.text)} differs from the weights that the run recorded after this step")
     return location.text

@@ -18,13 +18,13 @@ from glasslog_reader.sources import Upstream, open_source
 
 @contextmanager
 def open_own_log(node: str) -> Generator[Upstream]:
-    """Open the log of a node that is named by its address or by its configuration file, as ``--node`` has it.
+    """Open the log of the node that ``--node`` names, by address or configuration file.
 
     Raises:
-        OperatingError: CLIENT-03, a Unix socket, which serves no log to readers; the log cannot be read.
+        OperatingError: CLIENT-03 for a Unix socket, which does not serve the log; SOURCE-nn if it cannot be read.
     """
     if node.startswith(UNIX_PREFIX):
-        refuse("CLIENT-03", f"{node} serves no log to readers", "name the node by its configuration file")
+        refuse("CLIENT-03", f"the socket {node} does not serve the log", "give --node the node's configuration file")
     if not node.startswith(("http://", "https://")):
         from glasslog_node.config import load_config
 
@@ -34,12 +34,12 @@ def open_own_log(node: str) -> Generator[Upstream]:
 
 
 def list_beacons(log: CheckedLog, author: str) -> Iterator[Entered]:
-    """Yield the ``beacon`` statements of an author, newest first.
+    """Yield an author's beacon attestations, newest first.
 
     Raises:
-        ProtocolError: MIRROR-01, what is read is not of the published log.
+        ProtocolError: MIRROR-01 if an entry is not in the published log.
     """
-    for one in list_entries(log, Wanted((author,), (Beacon.type_uri(),)), None):
-        leaf = decode_leaf(one.leaf)
-        if isinstance(leaf, StatementEntry) and one.date is not None:
-            yield Entered.read(decode_statement(leaf.statement), one.index, one.date.time)
+    for entry in list_entries(log, Wanted((author,), (Beacon.type_uri(),)), None):
+        leaf = decode_leaf(entry.leaf)
+        if isinstance(leaf, StatementEntry) and entry.date is not None:
+            yield Entered.read(decode_statement(leaf.statement), entry.index, entry.date.time)

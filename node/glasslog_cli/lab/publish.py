@@ -13,8 +13,14 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from glasslog_cli.location_parameters import location_argument, location_option
-from glasslog_cli.output import print_error, print_json, print_line, wrap
+from glasslog_cli.option_groups import with_headings
+from glasslog_cli.options import JsonFlag, location_argument, location_option
+from glasslog_cli.output import (
+    print_error,
+    print_json,
+    print_lines,
+    wrap,
+)
 from glasslog_host.commands import spell_command
 from glasslog_host.contexts import resolve_policy
 from glasslog_host.errors import OperatingError, refuse
@@ -26,54 +32,89 @@ if TYPE_CHECKING:
 _SOURCES = "public-dataset, licensed-private, other-private, crawled, user-data, synthetic or other"
 
 
+@with_headings(
+    {
+        "Release": "name license description evaluation harness fingerprint main proof",
+        "Lineage": "run no_run base adapter data data_source data_license",
+        "Node and log": "node token_file policy log as_is waive timeout",
+    }
+)
 def command(  # noqa: PLR0913  one parameter for each option
     model: Annotated[str, location_argument("The model's folder.", metavar="MODEL")],
     *,
-    name: Annotated[str | None, typer.Option(metavar="NAME@VERSION", help="What the release is called.")] = None,
-    license: Annotated[str | None, typer.Option(metavar="SPDX", help="The model's licence.")] = None,  # noqa: A002  the option's name
+    name: Annotated[
+        str | None,
+        typer.Option(metavar="NAME@VERSION", help="The release's name and version. Default: from glasslog.toml."),
+    ] = None,
+    license: Annotated[  # noqa: A002  the option's name
+        str | None, typer.Option(metavar="SPDX", help="The model's licence. Default: from glasslog.toml.")
+    ] = None,
     description: Annotated[str | None, typer.Option(help="One paragraph about the model.")] = None,
     evaluation: Annotated[
-        list[str] | None, typer.Option("--eval", metavar="METRIC=VALUE@DATASET", help="A result. Repeatable.")
+        list[str] | None,
+        typer.Option(
+            "--eval",
+            metavar="METRIC=VALUE@DATASET",
+            help="An evaluation result, such as loss=2.5@test.jsonl.",
+        ),
     ] = None,
     harness: Annotated[
-        str | None, typer.Option(help="The program that measured the results: its name or file.")
+        str | None, typer.Option(help="The name or file of the program that produced the --eval results.")
     ] = None,
     run: Annotated[
-        Path | None, typer.Option(help="The run's journal or records folder. Default: search for glasslog-records.")
+        Path | None,
+        typer.Option(help="The training run's journal or records folder. Default: search for glasslog-records."),
     ] = None,
-    no_run: Annotated[bool, typer.Option("--no-run", help="Publish no training run.")] = False,
-    base: Annotated[str | None, location_option("The base model. Default: the run's or the adapter's.")] = None,
+    no_run: Annotated[bool, typer.Option("--no-run", help="Publish without a training run.")] = False,
+    base: Annotated[
+        str | None, location_option("The base model. Default: the one that the run or the adapter names.")
+    ] = None,
     adapter: Annotated[
-        list[str] | None, location_option("The adapter or checkpoint that it was made from. Default: the run's.")
+        list[str] | None,
+        location_option("The adapter or checkpoint that the model was made from. Default: found from the run."),
     ] = None,
     data: Annotated[
-        list[str] | None, location_option("A training dataset that `record` was not given. Repeatable.", dataset=True)
+        list[str] | None,
+        location_option("A training dataset that was not given to `glasslog record`.", dataset=True),
     ] = None,
     data_source: Annotated[str | None, typer.Option(help=f"Where the datasets come from: {_SOURCES}.")] = None,
     data_license: Annotated[str | None, typer.Option(metavar="SPDX", help="The datasets' licence, or unknown.")] = None,
-    fingerprint: Annotated[bool, typer.Option(help="Publish the weight fingerprint.")] = True,
-    main: Annotated[str | None, typer.Option(help="The file that holds the model, in a folder with several.")] = None,
+    fingerprint: Annotated[
+        bool, typer.Option(help="Publish a weight fingerprint (SimHash), by which modified copies are recognised.")
+    ] = True,
+    main: Annotated[str | None, typer.Option(help="The weights file to use, if the folder has several models.")] = None,
     proof: Annotated[Path | None, typer.Option(help="Where to write the proof. Default: MODEL/glasslog.proof.")] = None,
     node: Annotated[
-        str | None, typer.Option(help="Your node's config.toml or address. Default: the context's.")
+        str | None, typer.Option(help="Your node: its configuration file or address. Default: from the context.")
     ] = None,
-    token_file: Annotated[Path | None, typer.Option(help="The node's token, if --node is an address.")] = None,
+    token_file: Annotated[
+        Path | None, typer.Option(help="The file with the node's token, if --node is an address.")
+    ] = None,
     policy: Annotated[Path | None, typer.Option(help="A trust policy that the proof must satisfy.")] = None,
     log: Annotated[
-        str | None, typer.Option(metavar="PATH|URL", help="Where to read the log. Default: from the node.")
+        str | None, typer.Option(metavar="PATH|URL", help="Where to read the log. Default: your node.")
     ] = None,
-    dry_run: Annotated[bool, typer.Option("--dry-run", help="Show everything that would become public.")] = False,
-    as_is: Annotated[bool, typer.Option("--as-is", help="Send what looks like a secret or a typo.")] = False,
-    waive: Annotated[list[str] | None, typer.Option(metavar="ID", help="Let one finding pass. Repeatable.")] = None,
-    timeout: Annotated[float, typer.Option(min=1, help="Seconds to wait for the validators.")] = 600.0,
-    json: Annotated[bool, typer.Option("--json", help="Print one JSON object.")] = False,
+    dry_run: Annotated[
+        bool, typer.Option("--dry-run", help="Print everything that would become public, and send nothing.")
+    ] = False,
+    as_is: Annotated[
+        bool, typer.Option("--as-is", help="Skip the pre-submission check for secrets and typos.")
+    ] = False,
+    waive: Annotated[
+        list[str] | None, typer.Option(metavar="ID", help="Ignore one finding of the pre-submission check.")
+    ] = None,
+    timeout: Annotated[
+        float, typer.Option(min=1, help="Seconds to wait until the validators have published the attestations.")
+    ] = 600.0,
+    json: JsonFlag = False,
 ) -> None:
-    """Publish a model: attest its datasets, run, weights, fingerprint, evaluations and release.
+    """Publish a model with its lineage to the transparency log.
 
-    Example: glasslog publish out/merged --name smol-sums@1 --license Apache-2.0 --eval loss=2.5@test.jsonl
+    This attests the model's datasets, training run, weights, fingerprint, evaluations and release. It then writes
+    glasslog.proof into the model's folder, so that anyone can check a download with `glasslog verify`.
 
-    What enters the log is permanent. Nothing is sent if it would contradict itself or the log, and running the command
-    again enters nothing twice. It writes glasslog.proof into the folder, for `glasslog verify`.
+    The log is permanent: preview with --dry-run. Nothing is sent if the attestations contradict each other or the log,
+    and running the command again logs nothing twice.
     """
     from glasslog_api.publishing import publish
 
@@ -91,10 +132,8 @@ def command(  # noqa: PLR0913  one parameter for each option
     if json:
         print_json(publication.to_dict())
         return
-    for line in _describe_public(publication) if dry_run else ():
-        print_line(line)
-    for line in _describe(publication, model, policy, names_proof=proof is not None or model.startswith("hf://")):
-        print_line(line)
+    print_lines(_describe_public(publication) if dry_run else ())
+    print_lines(_describe(publication, model, policy, names_proof=proof is not None or model.startswith("hf://")))
 
 
 @contextmanager
@@ -109,7 +148,7 @@ def _reporting(*, json: bool) -> Generator[None]:
 
 
 class _Terminal:
-    """Shares standard error between progress, notes and questions. A bar is removed first, or it would hide them."""
+    """Standard error, shared by progress bars, notes and prompts. The bar is removed first, so it hides nothing."""
 
     def __init__(self) -> None:
         self._bar, self._lock = ExitStack(), Lock()
@@ -156,24 +195,29 @@ def _describe_public(publication: Publication) -> Iterator[str]:
 def _describe(publication: Publication, model: str, policy: Path | None, *, names_proof: bool) -> Iterator[str]:
     from glasslog_lab.locations import mask_credentials
 
-    title, new = f"{publication.name}@{publication.version}", sum(each.is_new for each in publication.attestations)
+    title, new = (
+        f"{publication.name}@{publication.version}",
+        sum(attestation.is_new for attestation in publication.attestations),
+    )
     by = "" if publication.publisher is None else f" as {publication.publisher}"
     if publication.dry_run:
         yield f"Dry run: {title} would be published{by}. Nothing was sent."
     else:
         yield f"Published {title}{by}." if new else f"{title} is already published{by}. Nothing was sent."
-    for is_segment, group in groupby(publication.attestations, lambda each: each.kind == "segment"):
+    for is_segment, group in groupby(publication.attestations, lambda attestation: attestation.kind == "segment"):
         attestations = list(group)
         rows = [(attestations, "segments", f"{len(attestations):,} of the run")] if is_segment else []
-        for members, kind, text in rows or [([each], each.kind, each.title) for each in attestations]:
+        for members, kind, text in rows or [
+            ([attestation], attestation.kind, attestation.title) for attestation in attestations
+        ]:
             index = members[-1].log_index
-            state = "new" if any(each.is_new for each in members) else "logged"
+            state = "new" if any(attestation.is_new for attestation in members) else "logged"
             yield from wrap(text, f"  {state:<7}{'' if index is None else index:>7}  {kind:<12}")
     if publication.gaps:
-        yield "Not contradictory, but `assess` will report these as undetermined or as notes:"
+        yield "No contradictions, but `glasslog model assess` will report these gaps or notes:"
         yield from (line for gap in publication.gaps for line in wrap(gap, "  ", "    "))
     if publication.publisher is None:
-        yield "No node is named, so the attestations were not compared with the log."
+        yield "No node is given, so the attestations were not compared with the log."
     if not publication.dry_run:
         shown = mask_credentials(model) if "://" in model else Path(model)
         options = {"publisher": publication.publisher, "proof": publication.proof if names_proof else None}

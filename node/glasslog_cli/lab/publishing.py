@@ -10,13 +10,11 @@ PUBLISHABLE = ("hyperparameters", "environment", "seed")
 
 
 def list_publishable(*more: str) -> str:
-    """Return in words what can be listed, with what there is ``more``."""
+    """Return the valid values of ``--publish`` as text, with ``more`` appended."""
     *before, last = (*PUBLISHABLE, *more)
     return f"{', '.join(before)} or {last}"
 
 
 def publish_option(*more: str) -> Any:  # noqa: ANN401 - Typer's own type for options
-    """Return the option."""
-    return typer.Option(
-        "--publish", help=f"What to publish besides digests: {list_publishable(*more)}; again for more."
-    )
+    """Declare ``--publish``, which selects the details of a run that become public."""
+    return typer.Option("--publish", help=f"Also publish these in plain text: {list_publishable(*more)}.")

@@ -1,8 +1,7 @@
-"""``prove-record`` and ``verify-record``: one record shown to be in a data set, or not to be (specs/datasets.md)."""
+"""``glasslog dataset prove``: make and verify proofs that a record is or is not in a dataset (specs/datasets.md)."""
 
 from __future__ import annotations
 
-import json as json_text
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
@@ -28,8 +27,12 @@ from glasslog.records import (
 from glasslog.statement import JSON_BYTES_MAX, from_json
 from glasslog_cli.lab.data_options import Secret
 from glasslog_cli.lab.questions import answer_question, refuse_answer
-from glasslog_cli.location_parameters import location_argument
-from glasslog_cli.output import EXIT_UNCONFIRMED
+from glasslog_cli.options import JsonFlag, location_argument
+from glasslog_cli.output import (
+    EXIT_UNCONFIRMED,
+    print_json,
+    print_line,
+)
 from glasslog_host.commands import spell_command
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.files import read_small, write_whole
@@ -54,21 +57,20 @@ _ROUNDED = (
 )
 
 Files = Annotated[
-    list[str] | None, location_argument("The record: a file; several are the parts of one sample.", dataset=True)
+    list[str] | None, location_argument("The record's file. Several files are the parts of one sample.", dataset=True)
 ]
-Kind = Annotated[str, typer.Option("--as", help=f"What the record is: {', '.join(KINDS_BY_HAND)}.")]
-Value = Annotated[str | None, typer.Option(help="The record itself instead of a file.")]
-Digest = Annotated[str | None, typer.Option(help="The record's digest instead of a file: 64 hexadecimal digits.")]
+Kind = Annotated[str, typer.Option("--as", help=f"How to read the record: {', '.join(KINDS_BY_HAND)}.")]
+Value = Annotated[str | None, typer.Option(help="The record's text, instead of a file.")]
+Digest = Annotated[str | None, typer.Option(help="The record's digest (64 hexadecimal digits), instead of a file.")]
 Normal = Annotated[
     bool,
-    typer.Option("--normal", help="By its normal form, which stays when a file is saved again by another program."),
+    typer.Option("--normal", help="Match the record's normal form, which survives reformatting by other programs."),
 ]
-Json = Annotated[bool, typer.Option("--json", help="Print one JSON object.")]
 
 
 @dataclass(frozen=True, slots=True)
-class _Asked:
-    """A record or its digest, the files that it was read from, and how the dataset makes normal forms."""
+class _RecordQuery:
+    """The record or digest to look up, with its source files and the dataset's normalisation settings."""
 
     record: Record | bytes
     files: Sequence[str]
@@ -78,18 +80,18 @@ class _Asked:
 
     @property
     def digest(self) -> bytes:
-        """Its digest at the level that is asked for."""
+        """The record's exact digest, or that of its normal form."""
         return self.record if isinstance(self.record, bytes) else self._digest(self.record)
 
     def list_digests(self) -> Iterator[bytes]:
-        """Yield its digest, then those that it has if the dataset stores its numbers in 32 or 16 bits."""
+        """Yield the record's digest, then its digests with numbers rounded to 32- and 16-bit floats."""
         yield (own := self.digest)
         if isinstance(self.record, Record):
             rounded = map(self._digest, list_roundings(self.record, in_strings=self.normal))
             yield from (digest for digest in rounded if digest != own)
 
     def explain_exclusion(self, reach: Reach, *, may_round: bool) -> str | None:
-        """Return why an exclusion would not show that its content is missing (D1, D29)."""
+        """Return why an exclusion proof would not show that the content is absent, or None (D1, D29)."""
         if isinstance(self.record, bytes):
             return None
         if may_round and next(islice(self.list_digests(), 1, None), None) is not None:
@@ -100,12 +102,14 @@ class _Asked:
         is_file = isinstance(value, bytes) and len(self.files) == 1
         kinds = classify_record_file(self.files[0]) if is_file else classify_values([value])
         if reach.unit == "line" and not is_file:
-            kinds = classify_lines("", [value] * 2)  # what a file of such lines would be
+            kinds = classify_lines("", [value] * 2)  # classify it as a file of such lines
         if self.record.kind != "bytes" and reach.unit != "field" and not (self.normal and isinstance(value, str)):
-            return f"Each record there is a {reach.unit} taken as bytes, and this one was read as {self.record.kind}."
+            return f"The dataset treats each {reach.unit} as raw bytes, but this record was read as {self.record.kind}."
         if kinds <= {"text", "media"}:
             return reach.explain(is_text="media" not in kinds) if kinds else None
-        is_alike = reach.is_inferred or not kinds.isdisjoint(reach.contents)  # a shard among shards, say
+        is_alike = reach.is_inferred or not kinds.isdisjoint(
+            reach.contents
+        )  # for example, a shard looked up among shards
         return None if is_alike else reach.explain(is_text=not is_file)
 
     def _digest(self, record: Record) -> bytes:
@@ -117,85 +121,93 @@ class _Asked:
 
 def prove_record(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an argument
     context: typer.Context,
-    index: Annotated[Path, typer.Argument(help="The data set's index.")],
+    index: Annotated[Path, typer.Argument(help="The dataset's index, written by `glasslog attest dataset`.")],
     record: Files = None,
     kind: Kind = "bytes",
     value: Value = None,
     digest: Digest = None,
-    place: Annotated[int | None, typer.Option(help="Prove that it is this record in order, from 0.")] = None,
+    place: Annotated[
+        int | None,
+        typer.Option("--position", "--place", help="Prove that the record is at this position, counted from 0."),
+    ] = None,
     normal: Normal = False,
     any_form: Annotated[
-        bool, typer.Option("--any-form", help="Also where no record of the data set has such a form.")
+        bool, typer.Option("--any-form", help="Prove exclusion even if the dataset has no records of this form.")
     ] = False,
     question: Annotated[
-        Path | None, typer.Option(metavar="FILE", help="Instead of a record: answer somebody's question about a text.")
+        Path | None, typer.Option(metavar="FILE", help="Instead of a record: answer this question about a text.")
     ] = None,
     secret: Secret = None,
     output: Annotated[
-        Path, typer.Option("--output", "-o", help="Where to write the proof. Without it, an answer gets its own name.")
+        Path,
+        typer.Option(
+            "--output",
+            "-o",
+            help="Where to write the proof. An answer to --question is named by its digest by default.",
+        ),
     ] = Path("record.proof"),
-    json: Json = False,
+    json: JsonFlag = False,
 ) -> None:
-    """Prove that one record is in a data set, or that it is not."""
+    """Write a proof that a record is, or is not, in a dataset."""
     if question is not None:
         if record or normal or any_form or (kind, value, digest, place) != ("bytes", None, None, None):
-            step = "leave out the record, --as, --value, --digest, --place, --normal and --any-form"
-            refuse("DATA-31", "a question says by itself what is asked", step)
+            step = "leave out the record, --as, --value, --digest, --position, --normal and --any-form"
+            refuse("DATA-31", "--question is given together with a record or its options", step)
         source = context.get_parameter_source("output")
         answer_question(index, question, secret, output if source and source.name != "DEFAULT" else None, json=json)
         return
     if normal and place is not None:
-        fact = "a place is that of an exact record, and --normal asks for another form of it"
-        refuse("DATA-31", fact, "leave --place or --normal out")
-    asked = _Asked(_read_record(record, kind, value, digest), record or [], normal)
+        fact = "--position applies to exact records, not to normal forms"
+        refuse("DATA-31", fact, "leave out --position or --normal")
+    query = _RecordQuery(_read_record(record, kind, value, digest), record or [], normal)
     with RecordsIndex(index) as opened:
         keys = opened.normal if normal else opened.exact
         if keys is None:
-            refuse("DATA-26", f"{index} has no normal forms", "measure the data set again without --no-normal")
+            refuse("DATA-26", f"{index} has no normal forms", "attest the dataset again without --no-normal")
         if opened.about is not None:
-            asked = replace(asked, fields=opened.about.normal_fields, reading=opened.about.reading)
+            query = replace(query, fields=opened.about.normal_fields, reading=opened.about.reading)
         key = secret or Path(f"{index}.secret")
         blinding = open_blinding(key) if keys.roots.keys_root is not None or secret is not None else None
-        present = (found for found in asked.list_digests() if isinstance(keys.prove(found, blinding), Inclusion))
-        found = next(present, asked.digest) if _may_round(opened.about) else asked.digest
+        present = (found for found in query.list_digests() if isinstance(keys.prove(found, blinding), Inclusion))
+        found = next(present, query.digest) if _may_round(opened.about) else query.digest
         proof: RecordProof = keys.prove(found, blinding) if place is None else keys.prove_place(place, found, blinding)
-        if isinstance(proof, Exclusion) and isinstance(asked.record, Record) and not any_form:
-            if normal and isinstance(opened.exact.prove(asked.record.digest, blinding), Inclusion):
-                refuse("DATA-33", f"{index} has exactly this record, whose normal form its reader made otherwise")
+        if isinstance(proof, Exclusion) and isinstance(query.record, Record) and not any_form:
+            if normal and isinstance(opened.exact.prove(query.record.digest, blinding), Inclusion):
+                refuse("DATA-33", f"{index} has exactly this record, but its reader computed a different normal form")
             if opened.about is not None:
-                _check_form(index, asked.record, opened.about, normal=normal)
-                _check_contents(index, asked, opened, opened.about)
+                _check_form(index, query.record, opened.about, normal=normal)
+                _check_contents(index, query, opened, opened.about)
         root = keys.roots.records if place is None else keys.roots.order
     write_whole(output, encode_proof(proof))
-    _say(proof, found, root or b"", asked, json=json)
+    _print_result(proof, found, root or b"", query, json=json)
     if not json:
-        said = {
+        options = {
             "as": None if kind == "bytes" else kind, "value": value, "digest": digest, "normal": normal,
-            "normal_field": asked.fields if normal else (), "root": (root or b"").hex(),
+            "normal_field": query.fields if normal else (), "root": (root or b"").hex(),
         }  # fmt: skip
         files = [mask_credentials(word) if is_url(word) else Path(word) for word in map(str, record or [])]
-        typer.echo(f"Next: {spell_command('verify-record', output, *files, **said)}")
+        print_line(f"Next: {spell_command('verify', output, *files, **options)}")
 
 
-def _check_form(index: Path, asked: Record, about: MeasuredAs, *, normal: bool) -> None:
-    """Refuse to deny a record that could never have been in the data set (D1)."""
-    if normal and about.normal_fields and (isinstance(asked.meaning, dict) or len(about.normal_fields) == 1):
-        return  # a row that has the fields, or already what the one field says
-    if (why := about.shapes.why_never(asked, normal=normal)) is not None:
+def _check_form(index: Path, query: Record, about: MeasuredAs, *, normal: bool) -> None:
+    """Refuse an exclusion proof for a record whose form could never be in the dataset (D1)."""
+    if normal and about.normal_fields and (isinstance(query.meaning, dict) or len(about.normal_fields) == 1):
+        return  # a row with those fields, or the value of the single field
+    if (why := about.shapes.why_never(query, normal=normal)) is not None:
         refuse("DATA-33", f"{index} cannot have this record: {why}")
 
 
-def _check_contents(index: Path, asked: _Asked, opened: RecordsIndex, about: MeasuredAs) -> None:
-    """Refuse to deny what could be in the dataset in another form than that of a record (D29)."""
+def _check_contents(index: Path, query: _RecordQuery, opened: RecordsIndex, about: MeasuredAs) -> None:
+    """Refuse an exclusion proof for content that could be inside the dataset's records in another form (D29)."""
     files = [] if about.contents else opened.files()
-    reach = find_indexed_reach(about, files, opened.exact.roots.total, normal=asked.normal)
-    if (why := asked.explain_exclusion(reach, may_round=_may_round(about))) is not None:
-        step = "add --any-form for a proof about these bytes alone, which `verify-record` reports as undecided"
+    reach = find_indexed_reach(about, files, opened.exact.roots.total, normal=query.normal)
+    if (why := query.explain_exclusion(reach, may_round=_may_round(about))) is not None:
+        step = "add --any-form for a proof about exactly these bytes, which `glasslog verify` reports as undecided"
         refuse("DATA-33", f"{index} cannot show that this is missing. {why.rstrip('.')}", step)
 
 
 def _may_round(about: MeasuredAs | Dataset | None) -> bool:
-    """Whether a dataset has columns of 32- or 16-bit floats, or is of a format that can and does not say."""
+    """Return whether a dataset has 32- or 16-bit float columns, or may have them without declaring it."""
     if about is None:
         return False
     contents = about.contents if isinstance(about, MeasuredAs) else about.record_contents
@@ -203,62 +215,65 @@ def _may_round(about: MeasuredAs | Dataset | None) -> bool:
 
 
 def verify_record(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an argument
-    proof: Annotated[Path, typer.Argument(help="What `prove-record` wrote.")],
+    proof: Annotated[Path, typer.Argument(help="The proof that `glasslog dataset prove` wrote.")],
     record: Files = None,
-    statement: Annotated[Path | None, typer.Option(help="The data set's statement, JSON.")] = None,
-    root: Annotated[str | None, typer.Option(help="Instead of it: the records root, or the order root.")] = None,
+    statement: Annotated[Path | None, typer.Option(help="The dataset's attestation (JSON).")] = None,
+    root: Annotated[
+        str | None, typer.Option(help="Instead of an attestation: the records root or the order root.")
+    ] = None,
     kind: Kind = "bytes",
     value: Value = None,
     digest: Digest = None,
     normal: Normal = False,
     normal_field: Annotated[
-        list[str] | None, typer.Option(help="With --root and --normal: the fields that normal forms were made from.")
+        list[str] | None,
+        typer.Option(help="With --root and --normal: a field that the normal forms were built from."),
     ] = None,
-    json: Json = False,
+    json: JsonFlag = False,
 ) -> None:
-    """Verify offline that a record is, or is not, in the data set that a statement is about.
+    """Verify offline that a record is, or is not, in an attested dataset.
 
-    Exit status 3: the proof holds, but the dataset's records could hide what was asked for.
+    Exit status 3: the proof is valid, but the content could still be inside another record.
     """
     refuse_answer(proof, statement)
     if (statement is None) == (root is None):
-        refuse("DATA-32", "one of --statement and --root says which data set is meant")
-    asked = _Asked(_read_record(record, kind, value, digest), record or [], normal, tuple(normal_field or ()))
+        refuse("DATA-32", "give exactly one of --statement and --root")
+    query = _RecordQuery(_read_record(record, kind, value, digest), record or [], normal, tuple(normal_field or ()))
     dataset = None
     try:
         read = decode_proof(read_small(proof, PROOF_BYTES_MAX))
         if normal and isinstance(read, Placement):
-            refuse("DATA-31", "the proof is of a place, which an exact record has", "leave --normal out")
+            refuse("DATA-31", "this is a proof of position, which applies only to exact records", "leave --normal out")
         if statement is not None:
             dataset = Dataset.read(from_json(in_utf8(read_small(statement, JSON_BYTES_MAX))))
             trusted, fields = _read_root(statement, dataset, read, normal=normal)
-            asked = replace(asked, fields=fields, reading=dataset.reading or 1)
+            query = replace(query, fields=fields, reading=dataset.reading or 1)
         else:
             trusted = parse_digest(root or "")
-        found = _verify(read, asked, trusted)
+        found = _verify(read, query, trusted)
     except ProtocolError as error:
         raise OperatingError(error.code, error.fact, error.next_step) from error
     why = None
     if dataset is not None and isinstance(read, Exclusion):
-        reach = find_stated_reach(dataset, asked.fields if normal else None)
-        why = asked.explain_exclusion(reach, may_round=_may_round(dataset))
-    _say(read, found, trusted, asked, why=why, json=json)
+        reach = find_stated_reach(dataset, query.fields if normal else None)
+        why = query.explain_exclusion(reach, may_round=_may_round(dataset))
+    _print_result(read, found, trusted, query, why=why, json=json)
     if why is not None:
         raise typer.Exit(EXIT_UNCONFIRMED)
 
 
-def _verify(proof: RecordProof, asked: _Asked, root: bytes) -> bytes:
-    """Return the digest that a proof is about: the record's, or for its presence that with rounded numbers."""
-    for digest in () if isinstance(proof, Exclusion) else asked.list_digests():
+def _verify(proof: RecordProof, query: _RecordQuery, root: bytes) -> bytes:
+    """Verify a proof, and return the digest that it matched: the record's own, or one with rounded numbers."""
+    for digest in () if isinstance(proof, Exclusion) else query.list_digests():
         with suppress(ProtocolError):
             verify_proof(proof, digest, root)
             return digest
-    verify_proof(proof, asked.digest, root)
-    return asked.digest
+    verify_proof(proof, query.digest, root)
+    return query.digest
 
 
 def _read_root(path: Path, dataset: Dataset, proof: RecordProof, *, normal: bool) -> tuple[bytes, tuple[str, ...]]:
-    """Return the root that a statement gives for a proof of this kind, and the fields of its normal forms."""
+    """Return the attested root for this kind of proof, and the fields that normal forms are built from."""
     commitment, name, fields = dataset.records_root, RECORDS, tuple[str, ...]()
     if isinstance(proof, Placement):
         commitment, name = dataset.order_root, ORDER
@@ -268,33 +283,35 @@ def _read_root(path: Path, dataset: Dataset, proof: RecordProof, *, normal: bool
     digest = None if commitment is None else commitment.digest.get(name)
     if not isinstance(digest, bytes):
         what = f"{name} of normal forms" if normal else name
-        raise OperatingError("DATA-32", f"{path} gives no {what}, which the proof leads to")
+        raise OperatingError("DATA-32", f"{path} has no {what} root, which this proof needs")
     if dataset.records is not None and dataset.records != proof.total:
-        refuse("DATA-32", f"{path} is of {dataset.records} records, the proof of {proof.total}")
+        refuse("DATA-32", f"{path} attests {dataset.records} records, but the proof is for {proof.total}")
     return digest, fields
 
 
 def _read_record(record: list[str] | None, kind: str, value: str | None, digest: str | None) -> Record | bytes:
-    """Return the record that is meant, or the digest by which it is."""
+    """Return the record given by a file or ``--value``, or the digest given by ``--digest``."""
     if sum((bool(record), value is not None, digest is not None)) != 1:
-        refuse("DATA-31", "one of a file, --value and --digest says which record is meant")
+        refuse("DATA-31", "give exactly one of a file, --value and --digest")
     if kind not in KINDS_BY_HAND:
-        refuse("DATA-31", f"a record is one of {', '.join(KINDS_BY_HAND)}, not {kind}")
+        refuse("DATA-31", f"unknown record kind {kind}; choose from {', '.join(KINDS_BY_HAND)}")
     if digest is not None:
         return parse_digest(digest)
     return read_text(value, kind) if value is not None else read_files(record or [], kind)
 
 
-def _say(proof: RecordProof, digest: bytes, root: bytes, asked: _Asked, *, why: str | None = None, json: bool) -> None:
-    """Tell what was proved, and an exclusion at which level: the same text may be there in another form (D1).
+def _print_result(
+    proof: RecordProof, digest: bytes, root: bytes, query: _RecordQuery, *, why: str | None = None, json: bool
+) -> None:
+    """Print a proof's result. An exclusion names its level, because another form may be present (D1).
 
-    ``why``: the reason for which an exclusion decides nothing.
+    ``why`` is the reason, if any, that an exclusion is inconclusive.
     """
-    normal, is_rounded = asked.normal, digest != asked.digest
+    normal, is_rounded = query.normal, digest != query.digest
     what = "by its normal form" if normal else "as exactly this record"
     match proof:
         case Inclusion():
-            word, line = "in", f"in the data set, {proof.count} time(s), among {proof.total} records"
+            word, line = "in", f"in the dataset, {proof.count} time(s), among {proof.total} records"
         case Placement():
             word, line = "at", f"record {proof.place} of {proof.total} in order"
         case _ if why is not None:
@@ -303,7 +320,7 @@ def _say(proof: RecordProof, digest: bytes, root: bytes, asked: _Asked, *, why: 
                 f"UNDECIDED: it is none of the {proof.total} records, but may be inside one. {why}",
             )
         case _:
-            word, line = "not-in", f"not in the data set of {proof.total} records, {what}"
+            word, line = "not-in", f"not in the dataset of {proof.total} records, {what}"
     if json:
         facts: dict[str, Any] = {
             "verified": True,
@@ -318,6 +335,6 @@ def _say(proof: RecordProof, digest: bytes, root: bytes, asked: _Asked, *, why: 
             facts["count"] = proof.count
         if isinstance(proof, Placement):
             facts["place"] = proof.place
-        typer.echo(json_text.dumps(facts | ({"rounded": True} if is_rounded else {}) | ({"says": why} if why else {})))
+        print_json(facts | ({"rounded": True} if is_rounded else {}) | ({"says": why} if why else {}))
     else:
-        typer.echo(f"record {digest.hex()[:16]}… is {line}" + (_AS_STORED if is_rounded else ""))
+        print_line(f"record {digest.hex()[:16]}… is {line}" + (_AS_STORED if is_rounded else ""))

@@ -1,8 +1,7 @@
-"""``attest model``, ``diff``, ``prove-tensor``, ``verify-tensor``: weights by their tensors (specs/weights.md)."""
+"""``glasslog attest model``, ``model diff``, ``model prove`` and the verifier of tensor proofs (specs/weights.md)."""
 
 from __future__ import annotations
 
-import json as json_text
 import sys
 from dataclasses import asdict
 from importlib.util import find_spec
@@ -11,10 +10,20 @@ from typing import TYPE_CHECKING, Annotated, Any, cast
 
 import typer
 
-from glasslog_cli.lab.emit import AsJson, Destination, check_destination, emit, with_destination
-from glasslog_cli.lab.lookup import LookedUpIn, TrustedIn
-from glasslog_cli.location_parameters import location_argument, location_option
-from glasslog_cli.output import print_error
+from glasslog_cli.lab.emit import Destination, check_destination, emit, with_destination
+from glasslog_cli.lab.lookup import (
+    LookedUpIn,
+    TrustedIn,
+)
+from glasslog_cli.option_groups import with_headings
+from glasslog_cli.options import JsonFlag, location_argument, location_option
+from glasslog_cli.output import (
+    print_error,
+    print_json,
+    print_line,
+    print_lines,
+    print_result,
+)
 from glasslog_host.commands import spell_command
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.files import read_small, write_whole
@@ -31,28 +40,34 @@ if TYPE_CHECKING:
 EXIT_DIFFERENT = 1
 EXIT_NO_ORIGIN = 1
 
-Main = Annotated[str | None, typer.Option(help="The file that holds the model, where several do.")]
+Main = Annotated[str | None, typer.Option(help="The weights file to use, if the folder has several models.")]
 FollowLinks = Annotated[
-    bool, typer.Option("--follow-links", help="Read files that links lead to outside the folder (Hugging Face cache).")
+    bool, typer.Option("--follow-links", help="Follow symbolic links out of the folder, as in the Hugging Face cache.")
 ]
 UseCache = Annotated[
-    bool, typer.Option("--cache/--no-cache", help="Take the digests of files that have not changed from earlier runs.")
+    bool, typer.Option("--cache/--no-cache", help="Reuse the digests of unchanged files from earlier runs.")
 ]
 
 BaseModel = Annotated[
     list[str] | None,
-    location_option("What it was made from (repeatable): an attestation, a content root, a name, or its location."),
+    location_option("A base model: its attestation, content root, name or location."),
 ]
-BaseModelRelation = Annotated[str | None, typer.Option(help="How: finetune, adapter, merge, quantized or distilled.")]
+BaseModelRelation = Annotated[
+    str | None, typer.Option(help="The relation to the base model: finetune, adapter, merge, quantized or distilled.")
+]
 FromRun = Annotated[
     Path | None,
-    typer.Option(metavar="JOURNAL", help="The run that gave it: a journal of `record`, or a folder of them."),
+    typer.Option(
+        metavar="JOURNAL",
+        help="The run that produced the model: a journal from `glasslog record`, or a folder of them.",
+    ),
 ]
 MadeFrom = Annotated[
-    list[str] | None, location_option("Weights that it was derived from (repeatable); the derivation is redone.")
+    list[str] | None,
+    location_option("Weights that the model was derived from. The derivation is recomputed."),
 ]
 OperationName = Annotated[
-    str | None, typer.Option(help="What was done: cast, merged-adapter, average or moving-average.")
+    str | None, typer.Option(help="The derivation: cast, merged-adapter, average or moving-average.")
 ]
 StepProofFile = Annotated[
     Path | None, typer.Option(help="With --run: where to write the proof that the run recorded this step.")
@@ -60,25 +75,37 @@ StepProofFile = Annotated[
 RecipeFile = Annotated[
     Path | None, typer.Option(help="With --run or --made-from: where to write the recipe of the derivation.")
 ]
-Digests = Annotated[
-    list[str] | None, typer.Option(help="Compute this alone: sha256, blake3 or tensors; again for more.")
+Digests = Annotated[list[str] | None, typer.Option(help="Compute only this digest: sha256, blake3 or tensors.")]
+KeptUnder = Annotated[str | None, typer.Option(help="The checkpoint key that holds the model, such as ema.")]
+Reading = Annotated[
+    int, typer.Option(min=1, max=2, help="The reading version: 1 gives the roots of releases 0.1.0 and 0.2.0.")
 ]
-KeptUnder = Annotated[str | None, typer.Option(help="The key under which a checkpoint keeps the model, such as ema.")]
-Reading = Annotated[int, typer.Option(min=1, max=2, help="Reading version: 1 gives the roots of 0.1.0 and 0.2.0.")]
-Manifest = Annotated[Path | None, typer.Option(help="Where to write the list of files, if a statement cannot hold it.")]
+Manifest = Annotated[
+    Path | None, typer.Option(help="Where to write the list of files, if it is too long for the attestation.")
+]
 TensorList = Annotated[
-    Path | None, typer.Option(help="Where to write the list of tensors, .cbor: proofs and diffs work from it.")
+    Path | None,
+    typer.Option(help="Where to write the list of tensors (.cbor), from which proofs and diffs can be made."),
 ]
 
 
+@with_headings(
+    {
+        "Metadata": "name version license architecture tokenizer description",
+        "Lineage": "base_model base_model_relation run made_from operation step_proof recipe",
+        "Reading the weights": "digest main weights reading follow_links as_files manifest tensors cache",
+    }
+)
 @with_destination
 def attest_model(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an argument
-    path: Annotated[str, location_argument("A model: a file, a folder, or the index of its shards.")],
-    name: Annotated[str | None, typer.Option(help="What its publisher calls it. [default: the path's name]")] = None,
-    version: Annotated[str | None, typer.Option(help="Its version, as its publisher counts.")] = None,
-    license: Annotated[str | None, typer.Option(help="Its licence, an SPDX expression.")] = None,  # noqa: A002  the option's name
-    architecture: Annotated[str | None, typer.Option(help="As its configuration names it.")] = None,
-    tokenizer: Annotated[str | None, location_option("Its tokenizer's file, cited by digest.")] = None,
+    path: Annotated[str, location_argument("A model: a file, a folder or a shard index.")],
+    name: Annotated[str | None, typer.Option(help="The model's name. Default: the name of the file or folder.")] = None,
+    version: Annotated[str | None, typer.Option(help="The model's version.")] = None,
+    license: Annotated[str | None, typer.Option(help="The model's licence, as an SPDX expression.")] = None,  # noqa: A002  the option's name
+    architecture: Annotated[
+        str | None, typer.Option(help="The architecture, as named in the model's configuration.")
+    ] = None,
+    tokenizer: Annotated[str | None, location_option("The tokenizer's file, which is cited by digest.")] = None,
     base_model: BaseModel = None,
     base_model_relation: BaseModelRelation = None,
     run: FromRun = None,
@@ -86,13 +113,13 @@ def attest_model(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an arg
     operation: OperationName = None,
     step_proof: StepProofFile = None,
     recipe: RecipeFile = None,
-    description: Annotated[str | None, typer.Option(help="One paragraph.")] = None,
+    description: Annotated[str | None, typer.Option(help="One paragraph about the model.")] = None,
     digest: Digests = None,
     main: Main = None,
     weights: KeptUnder = None,
     reading: Reading = 2,
     follow_links: FollowLinks = False,
-    as_files: Annotated[bool, typer.Option("--as-files", help="Digest files and look into none.")] = False,
+    as_files: Annotated[bool, typer.Option("--as-files", help="Hash the files without reading their tensors.")] = False,
     manifest: Manifest = None,
     tensors: TensorList = None,
     cache: UseCache = True,
@@ -101,9 +128,10 @@ def attest_model(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an arg
     *,
     to: Destination,
 ) -> None:
-    """State what a model consists of: its tensors by one root, whatever files they are in, and the files' digests.
+    """Attest a model: a Merkle root over its tensors, and the digests of its files.
 
-    With --run it says which recorded step the model is, or was made from. Status 1: none, and nothing is stated.
+    The root does not depend on the file format or sharding. With --run, the attestation names the recorded step that
+    the model comes from; if there is none, nothing is attested and the exit status is 1.
     """
     from glasslog_api import attesting_models
     from glasslog_api.origin import NoOriginError
@@ -123,7 +151,10 @@ def attest_model(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an arg
             )  # fmt: skip
     except NoOriginError as error:
         line = str(error)
-        typer.echo(json_text.dumps({"origin": None, "line": line}) if to.as_json else line, err=not to.as_json)
+        if to.as_json:
+            print_json({"origin": None, "line": line})
+        else:
+            print_error(line)
         raise typer.Exit(EXIT_NO_ORIGIN) from error
     for line in () if to.as_json else attested.origin_lines:
         print_error(line)
@@ -131,26 +162,33 @@ def attest_model(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an arg
 
 
 def diff(
-    first: Annotated[str, location_argument("Weights, a list of tensors (.cbor), or a statement (.json).")],
-    second: Annotated[str, location_argument("Another of these.")],
+    first: Annotated[str, location_argument("Weights, a list of tensors (.cbor), or an attestation (.json).")],
+    second: Annotated[str, location_argument("The model to compare with, in any of these forms.")],
     main: Main = None,
     follow_links: FollowLinks = False,
     cache: UseCache = True,
     near: Annotated[
         bool,
-        typer.Option("--near/--no-near", help="Say how near differing tensors are, which reads all their numbers."),
+        typer.Option(
+            "--distances/--no-distances",
+            "--near/--no-near",
+            help="Measure the distance between differing tensors, which reads all their values.",
+        ),
     ] = True,
-    json: AsJson = False,
+    json: JsonFlag = False,
 ) -> None:
-    """Compare two models tensor by tensor. Status: 0 the same tensors, 1 other ones."""
+    """Compare two models tensor by tensor.
+
+    Exit status: 0 identical tensors, 1 different.
+    """
     from glasslog_lab.weights.comparing import compare_tensors
 
     measured: list[Closeness] | None = None
     left, right = (as_location(where, weights_only=main is None) for where in (first, second))
-    one, other = (_read_side(side, main=main, follow=follow_links, cache=cache) for side in (left, right))
-    facts: dict[str, Any] = {"same": one.root == other.root, "roots": [one.root.hex(), other.root.hex()]}
-    if one.tensors is not None and other.tensors is not None:
-        found = compare_tensors(one.tensors, other.tensors)
+    old, new = (_read_side(side, main=main, follow=follow_links, cache=cache) for side in (left, right))
+    facts: dict[str, Any] = {"same": old.root == new.root, "roots": [old.root.hex(), new.root.hex()]}
+    if old.tensors is not None and new.tensors is not None:
+        found = compare_tensors(old.tensors, new.tensors)
         line = found.line
         facts |= {
             "matching": found.matching,
@@ -164,16 +202,18 @@ def diff(
         if near:
             differ = not facts["same"]
             measured = _measure_closeness(left, right, found, main=main, follow=follow_links) if differ else []
-        facts["near"] = None if measured is None else [asdict(one) for one in measured]
+        facts["near"] = None if measured is None else [asdict(distance) for distance in measured]
     elif facts["same"]:
-        line = f"all {one.count} tensors match"
+        line = f"all {old.count} tensors match"
     else:
-        line = str(OperatingError("WEIGHTS-05", "the content roots differ; a statement does not say which tensors do"))
-    typer.echo(json_text.dumps(facts | {"line": line}) if json else line)
+        line = str(
+            OperatingError("WEIGHTS-05", "the content roots differ, and an attestation does not list the tensors")
+        )
+    print_result(facts | {"line": line}, line.split("\n"), json=json)
     if measured and not json:
         from glasslog_lab.weights.closeness import describe_closeness
 
-        typer.echo("\n".join(f"  {one}" for one in describe_closeness(measured)))
+        print_lines(f"  {line}" for line in describe_closeness(measured))
     if not facts["same"]:
         raise typer.Exit(EXIT_DIFFERENT)
 
@@ -181,7 +221,7 @@ def diff(
 def _measure_closeness(
     first: Location, second: Location, found: Difference, *, main: str | None, follow: bool
 ) -> list[Closeness] | None:
-    """Return how near the tensors are that differ; None where there are no numbers, or no NumPy, which is said."""
+    """Return the distances between differing tensors; None if their values or NumPy are unavailable."""
     from glasslog_lab.weights.contents import find_tensors
     from glasslog_lab.weights.sides import is_document
 
@@ -190,14 +230,14 @@ def _measure_closeness(
     if find_spec("numpy") is None:
         from glasslog_host.installation import advise_extra
 
-        typer.echo(f"How near they are is not measured: that needs NumPy. Next: {advise_extra('detect')}", err=True)
+        print_error(f"Distances were not measured, because NumPy is not installed. Next: {advise_extra('detect')}")
         return None
     from glasslog_lab.weights.closeness import measure_closeness, pair_names
 
     names = [(name, name) for name in (*found.values, *found.shapes)]
     names += pair_names(found.only_first, found.only_second)
-    one, other = (find_tensors(path, main=main, follow=follow) for path in (first, second))
-    measured = [measure_closeness(one[a], other[b]) for a, b in names if a in one and b in other]
+    old, new = (find_tensors(path, main=main, follow=follow) for path in (first, second))
+    measured = [measure_closeness(old[a], new[b]) for a, b in names if a in old and b in new]
     return [near for near in measured if near is not None]
 
 
@@ -208,35 +248,37 @@ def prove_tensor(
     main: Main = None,
     follow_links: FollowLinks = False,
     cache: UseCache = True,
-    json: AsJson = False,
+    json: JsonFlag = False,
 ) -> None:
-    """Prove that one tensor is of a model, without showing the others."""
+    """Write a proof that a tensor is part of a model, without disclosing the other tensors."""
     from glasslog.tensors import prove_tensor as make_proof
 
     location = as_location(path, weights_only=main is None)
     side = _read_side(location, main=main, follow=follow_links, cache=cache)
     if side.tensors is None:
-        refuse("WEIGHTS-07", f"{quote(str(location))} is a statement, which names no tensor")
+        refuse("WEIGHTS-07", f"{quote(str(location))} is an attestation, which does not list tensors")
     try:
         proof = make_proof(side.tensors, tensor)
     except KeyError as error:
         raise OperatingError("WEIGHTS-06", f"{quote(str(location))} has no tensor {quote(tensor)}") from error
     write_whole(output, proof.encode())
     if json:
-        typer.echo(json_text.dumps({"root": side.root.hex(), "proof": str(output), **_describe_tensor(proof.tensor)}))
+        print_json({"root": side.root.hex(), "proof": str(output), **_describe_tensor(proof.tensor)})
         return
-    typer.echo(f"{output}: {tensor} is tensor {proof.index} of {proof.size}")
-    typer.echo(f"Next: {spell_command('verify-tensor', output, root=side.root.hex())}")
+    print_line(f"{output}: {tensor} is tensor {proof.index} of {proof.size}")
+    print_line(f"Next: {spell_command('verify', output, root=side.root.hex())}")
 
 
 def verify_tensor(
-    proof: Annotated[Path, typer.Argument(help="What `prove-tensor` wrote.")],
-    root: Annotated[str | None, typer.Option(help="The model's content root, hexadecimal.")] = None,
-    statement: Annotated[Path | None, typer.Option(help="The statement that has the root (.json or .cbor).")] = None,
-    content: Annotated[str | None, location_option("A file of the tensor's bytes, or weights that hold it.")] = None,
-    json: AsJson = False,
+    proof: Annotated[Path, typer.Argument(help="The proof that `glasslog model prove` wrote.")],
+    root: Annotated[str | None, typer.Option(help="The model's content root, in hexadecimal.")] = None,
+    statement: Annotated[Path | None, typer.Option(help="The model's attestation (.json or .cbor).")] = None,
+    content: Annotated[
+        str | None, location_option("A file with the tensor's bytes, or weights that contain it.")
+    ] = None,
+    json: JsonFlag = False,
 ) -> None:
-    """Verify offline that a tensor is of the model with this root, and that bytes at hand are its own."""
+    """Verify offline that a tensor is part of a model, and optionally that given bytes are that tensor."""
     from glasslog.errors import ProtocolError
     from glasslog.tensors import PROOF_BYTES_MAX, TensorProof
     from glasslog.tensors import verify_tensor as verify
@@ -250,17 +292,17 @@ def verify_tensor(
         if content is not None:
             verify(read, trusted, _hash_content(as_location(content, weights_only=True), read.tensor.name))
     except ProtocolError as error:
-        step = "ask whoever gave you the proof for one of this tensor and this root"
+        step = "ask the sender for a proof of this tensor under this root"
         raise OperatingError(error.code, error.fact, step) from error
-    one = read.tensor
+    tensor = read.tensor
     if json:
         facts = {"verified": True, "status": 0, "root": trusted.hex(), "contentChecked": content is not None}
-        typer.echo(json_text.dumps(facts | _describe_tensor(one)))
+        print_json(facts | _describe_tensor(tensor))
         return
-    shape = " x ".join(str(side) for side in one.shape) or "scalar"
-    checked = "; the bytes at hand are its own" if content is not None else ""
-    typer.echo(f"{one.name} ({one.dtype}, {shape}) is tensor {read.index} of {read.size} of this model{checked}")
-    typer.echo(f"BLAKE3 {one.content.hex()}")
+    shape = " x ".join(str(side) for side in tensor.shape) or "scalar"
+    checked = "; the given bytes match" if content is not None else ""
+    print_line(f"{tensor.name} ({tensor.dtype}, {shape}) is tensor {read.index} of {read.size} of this model{checked}")
+    print_line(f"BLAKE3 {tensor.content.hex()}")
 
 
 def _read_side(path: Location, *, main: str | None, follow: bool, cache: bool) -> KnownModel:
@@ -273,21 +315,21 @@ def _read_side(path: Location, *, main: str | None, follow: bool, cache: bool) -
     return side
 
 
-def _open_cache(wanted: bool) -> Cache | None:
+def _open_cache(enabled: bool) -> Cache | None:
     from glasslog_lab.cache import Cache, find_cache_folder
 
-    return Cache(find_cache_folder()) if wanted else None
+    return Cache(find_cache_folder()) if enabled else None
 
 
 def _hash_content(path: Location, name: str) -> bytes:
-    """Return the BLAKE3 of the tensor's bytes: of the file itself, or of the tensor of this name in weights."""
+    """Return the BLAKE3 of the named tensor in a model, or of the whole file if it has no tensors."""
     from glasslog_lab.weights.measuring import measure
     from glasslog_lab.weights.sides import require_tensors
 
     with show_reading(path) as on_read:
         measured = measure(path, digests=("tensors",), on_read=on_read)
         if measured.tensors:
-            found = next((one.content for one in measured.tensors if one.name == name), None)
+            found = next((tensor.content for tensor in measured.tensors if tensor.name == name), None)
             return found if found is not None else refuse("WEIGHTS-06", f"{quote(str(path))} has no {quote(name)}")
         if len(measured.files) > 1:
             require_tensors(path, measured)

@@ -1,25 +1,30 @@
-"""``--publisher``, and several authors' claims on the same weights in columns."""
+"""Print coloured verdicts, and several authors' claims on the same weights side by side."""
 
 from __future__ import annotations
 
 import textwrap
+from collections.abc import Iterable
 from itertools import zip_longest
-from typing import TYPE_CHECKING, Annotated
+from typing import TYPE_CHECKING
 
-import typer
-
-from glasslog_cli.output import printable
+from glasslog_cli.output import (
+    print_line,
+    print_lines,
+    printable,
+)
 
 if TYPE_CHECKING:
     from glasslog.report.document import ShownClaims
 
-_ABREAST, _LABEL, _CELL = 2, 15, 39  # claims in a row, and column widths: lines fit 100 columns
+_PER_ROW, _LABEL, _CELL = 2, 15, 39  # claims per row and column widths, chosen to fit 100 columns
 CHOOSE = "Select another with --publisher NAME."
 
-Publisher = Annotated[
-    str | None,
-    typer.Option(metavar="NAME", help="Whose claim to follow, if several authors entered the weights. Default: first."),
-]
+
+def print_with_verdict(lines: Iterable[str], status: int) -> None:
+    """Print lines, colouring the first by an exit status: green for 0, red for 1, otherwise yellow."""
+    headline, *rest = lines
+    print_line(headline, verdict="pass" if status == 0 else "fail" if status == 1 else "warn")
+    print_lines(rest)
 
 
 def describe_claims(claims: ShownClaims | None, closing: str | None = None) -> list[str]:
@@ -30,9 +35,9 @@ def describe_claims(claims: ShownClaims | None, closing: str | None = None) -> l
 
     heads, *rows = tabulate_claims(claims)
     lines = [claims.heading, *claims.notes]
-    for start in range(0, len(rows), _ABREAST):
+    for start in range(0, len(rows), _PER_ROW):
         lines += [""] if start else []
-        for head, *cells in zip(heads, *rows[start : start + _ABREAST], strict=True):
+        for head, *cells in zip(heads, *rows[start : start + _PER_ROW], strict=True):
             columns = [textwrap.wrap(printable(cell), _CELL, break_on_hyphens=False) for cell in cells]
             for label, *parts in zip_longest([head], *columns, fillvalue=""):
                 lines.append(f"  {label:<{_LABEL}}| {'| '.join(part.ljust(_CELL + 1) for part in parts)}".rstrip())

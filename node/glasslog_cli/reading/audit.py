@@ -1,6 +1,6 @@
-"""``glasslog audit``: a replica derived again from its leaves and signatures.
+"""``glasslog audit``: verify a complete copy of the log, and format the report.
 
-Many commands borrow from this module, and few need all of it: what audits, and the claims, are imported where used.
+Other commands import parts of this module, so the auditor and the custody rules are imported lazily.
 """
 
 from __future__ import annotations
@@ -15,64 +15,71 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from glasslog.sentences import say, show_places
-from glasslog_cli.output import EXIT_UNABLE, print_error, print_json, print_line
+from glasslog_cli.lab.lookup import Against, EvidenceOut, PolicyOption
+from glasslog_cli.options import JsonFlag
+from glasslog_cli.output import (
+    EXIT_UNABLE,
+    print_error,
+    print_json,
+)
+from glasslog_cli.reading.attribution import print_with_verdict
 from glasslog_host.errors import OperatingError, refuse
 
 if TYPE_CHECKING:
     from glasslog.audit import Listener, Report
     from glasslog.audit.listening import Since
     from glasslog.claims import Answer
-    from glasslog.claims.rule import Result
+    from glasslog.claims.rule_engine import Result
     from glasslog.claims.verdicts import Judgement
     from glasslog.dating import Date
     from glasslog_api.calling import OnProgress
     from glasslog_reader.auditing.auditor import Auditor
 
-Against = Annotated[
-    list[str] | None,
-    typer.Option(metavar="PATH|URL|FILE", help="Another replica, mirror, checkpoint, bundle or proof to compare with."),
-]
-EvidenceOut = Annotated[
-    Path | None, typer.Option(metavar="DIR", help="Where to write what convicts, if two histories were signed.")
-]
-_DATED = 2  # leaves of one place; JSON dates all
-_SHOWN = 3  # instances of one rule that a terminal shows; JSON and reports have up to a hundred
-_PLAIN_SECONDS = 5.0  # between two lines of progress where there is no terminal
+_DATED = 2  # the most log indices of a finding that are printed with dates; JSON dates all
+_SHOWN = 3  # findings printed per rule; JSON and reports have up to 100
+_PLAIN_SECONDS = 5.0  # the interval between progress lines without a terminal
 _HEADLINES = {
     0: "INTACT",
     1: "BROKEN",
-    2: "UNABLE to read this log whole",
-    3: "UNABLE to say whose log this is: it agrees with itself, and nothing confirms its origin",
+    2: "UNDETERMINED: the log could not be read completely",
+    3: "UNCONFIRMED: the log is self-consistent, but no trust policy confirms it",
 }
 
 
 def command(  # noqa: PLR0913, PLR0917 - a command's options
-    target: Annotated[str, typer.Argument(metavar="PATH|URL", help="A replica's folder, a folder of tiles, a URL.")],
-    policy: Annotated[Path | None, typer.Option(help="The policy: whose signatures you trust.")] = None,
+    target: Annotated[
+        str, typer.Argument(metavar="PATH|URL", help="The log: a URL, a mirror's folder or a node's data folder.")
+    ],
+    policy: PolicyOption = None,
     against: Against = None,
     since: Annotated[
         str | None,
-        typer.Option(metavar="OLD", help="An earlier note, bundle or copy, which this log has to go on from."),
+        typer.Option(metavar="OLD", help="An earlier checkpoint, proof bundle or copy that this log must extend."),
     ] = None,
     evidence_out: EvidenceOut = None,
     claims: Annotated[
-        bool, typer.Option("--claims/--ledger-only", help="Judge too whether the statements fit one another.")
+        bool,
+        typer.Option(
+            "--claims/--log-only", " /--ledger-only", help="Also check the attestations against the custody rules."
+        ),
     ] = True,
     state: Annotated[
         Path | None,
-        typer.Option(
-            metavar="FILE", help="Keep here how far it has come; go on from there after a crash or next time."
-        ),
+        typer.Option(metavar="FILE", help="Save progress in this file, and resume from it next time."),
     ] = None,
-    processes: Annotated[int | None, typer.Option(min=1, help="How many to use; left out: one a processor.")] = None,
+    processes: Annotated[
+        int | None, typer.Option(min=1, help="The number of worker processes. Default: one per processor.")
+    ] = None,
     scheduler: Annotated[
-        str | None, typer.Option(metavar="tcp://HOST:PORT", help="A Dask cluster whose workers read the log too.")
+        str | None, typer.Option(metavar="tcp://HOST:PORT", help="A Dask cluster whose workers can read the log.")
     ] = None,
-    json: Annotated[bool, typer.Option("--json", help="Print one JSON object.")] = False,
+    json: JsonFlag = False,
 ) -> None:
-    """Re-derive a replica, and compare it with others. Status: 0 intact, 1 broken, 2 not read whole, 3 unconfirmed.
+    """Verify a complete copy of the log: every entry, signature and checkpoint.
 
-    The status is that of the ledger alone: whether its statements fit one another is a verdict of its own.
+    Contradictions between attestations are reported separately, and do not affect the exit status.
+
+    Exit status: 0 intact, 1 broken, 2 not read completely, 3 not confirmed by the trust policy.
     """
     from glasslog_api.auditing import audit
 
@@ -96,10 +103,10 @@ def command(  # noqa: PLR0913, PLR0917 - a command's options
     else:
         found = result.details
         lines = describe(found.report, found.seconds)
-        lines += [] if found.since is None else [_describe_news(found.since, found.report)]
+        lines += [] if found.since is None else [_describe_growth(found.since, found.report)]
         lines += [] if found.judgement is None else describe_judgement(found.judgement, found.dates)
-        for line in [*lines, *(f"  evidence     {path}" for path in result.evidence_files), found.policy.line]:
-            print_line(line)
+        lines += [f"  evidence     {path}" for path in result.evidence_files]
+        print_with_verdict([*lines, found.policy.line], result.status)
     raise typer.Exit(result.status)
 
 
@@ -122,7 +129,7 @@ def run_audit(
 def show_audit_progress() -> Generator[OnProgress]:
     """Yield a callback that shows the progress of reading a model and of auditing a log.
 
-    A bar appears only with the first report of its stage: it runs a thread, after which workers cannot be forked.
+    A bar appears only at its stage's first report, because it starts a thread, after which workers cannot be forked.
     """
     with ExitStack() as stack:
         show_audit: Callable[[int, int], None] | None = None
@@ -147,18 +154,18 @@ def show_audit_progress() -> Generator[OnProgress]:
         yield report
 
 
-def _describe_news(news: Since, report: Report) -> str:
-    if news.size > report.size:
-        return f"  since        size {news.size}: this log ends before it, at size {report.size}"
-    new = ", ".join(f"{count} of {author}" for author, count in sorted(news.entries.items()))
-    return f"  since        size {news.size}: {news.heights} heights, {new or 'no entry'}"
+def _describe_growth(since: Since, report: Report) -> str:
+    if since.size > report.size:
+        return f"  since        size {since.size}: this log ends before it, at size {report.size}"
+    new = ", ".join(f"{count} of {author}" for author, count in sorted(since.entries.items()))
+    return f"  since        size {since.size}: {since.heights} heights, {new or 'no entry'}"
 
 
 @contextmanager
 def show_progress(doing: str, done: str) -> Generator[Callable[[int, int], None]]:
-    """Give what is told how many leaves are done, and of how many: a bar on a terminal, a line now and then elsewhere.
+    """Yield a callback for the entries done and their total: a bar on a terminal, otherwise an occasional line.
 
-    ``doing`` and ``done`` are what is done to them, as in "auditing" and "audited".
+    ``doing`` and ``done`` name the activity, such as "auditing" and "audited".
     """
     if not sys.stderr.isatty():
         yield _make_plain_progress(done)
@@ -185,32 +192,32 @@ def _make_plain_progress(done: str) -> Callable[[int, int], None]:
 
 
 def describe(report: Report, seconds: float) -> list[str]:
-    """Return the report for people: the verdict, then figures, findings, and what was not checked."""
+    """Format an audit report as text: the verdict, figures, findings, and what was not checked."""
     from glasslog.audit import Shows, Verdict
     from glasslog_cli.reading.compare import describe_comparisons
 
     headline = _HEADLINES[report.status]
     if report.shows is Shows.UNCONFIRMED:
-        headline = "UNABLE to say whose log this is: it is whole, and the policy does not confirm it"
+        headline = "UNCONFIRMED: the log is complete, but your trust policy does not confirm it"
     elif report.verdict is Verdict.UNABLE and report.policy_confirms:
-        headline = "UNABLE to say whether this is the only history: a comparison came to nothing"
+        headline = "UNDETERMINED: a comparison could not rule out a split view"
     lines = [f"{headline}  {report.label}", report.sentence]
     lines += [] if report.next_step is None else [f"Next: {report.next_step}"]
     lines += [f"  {finding.line}" for finding in report.findings.kept]
     more = report.findings.count - len(report.findings.kept)
     if more:
-        lines.append(f"  and {more} findings more")
+        lines.append(f"  and {more} more findings")
     genesis = "unknown" if report.genesis_hash is None else report.genesis_hash.hex()
     rate = int(report.entries / seconds) if seconds else 0
-    held = f"{report.entries} entries in {report.blocks} blocks, {report.height} heights, {report.members} members"
+    counts = f"{report.entries} entries in {report.blocks} blocks, {report.height} heights, {report.members} members"
     lines += [
         f"  log          {report.origin or 'unknown'}, network {report.network or 'unknown'}, genesis {genesis}",
-        f"  leaves       {report.size}: {held}",
+        f"  leaves       {report.size}: {counts}",
         f"  root         {report.root.hex()}",
         f"  newest       {_newest(report)}",
         f"  published    {_published(report)}",
         f"  certificates {_certified(report)}",
-        *[f"  epoch {one.epoch:<6} from leaf {one.begins} on: {one.sentence}" for one in report.epochs],
+        *[f"  epoch {epoch.epoch:<6} from leaf {epoch.begins} on: {epoch.sentence}" for epoch in report.epochs],
         f"  took         {seconds:.1f} s, {rate} entries/s",
     ]
     lines += describe_comparisons(report.comparisons)
@@ -228,28 +235,33 @@ def _published(report: Report) -> str:
     from glasslog.dating import show_time
 
     if report.published_root is None:
-        return "nothing that holds"
-    signed = [f"{each.name} ({each.jurisdiction}) {show_time(1000 * each.time)}" for each in report.finalized_by]
-    by = ", ".join(signed) or "nobody whom the policy knows"
+        return "no valid checkpoint"
+    signed = [
+        f"{signer.name} ({signer.jurisdiction}) {show_time(1000 * signer.time)}" for signer in report.finalized_by
+    ]
+    by = ", ".join(signed) or "no validator of the trust policy"
     return f"size {report.published}, height {report.published_height}, cosigned by {by}"
 
 
 def _certified(report: Report) -> str:
     if not report.certificates:
         return "none here"
-    return f"{report.certificates} hold; final by certificate up to size {report.certified}"
+    return f"{report.certificates} valid; they finalize the log up to size {report.certified}"
 
 
 def describe_answers(answers: Sequence[Answer]) -> list[str]:
-    """Return what a log answers about a model, a question a line and what it rests on below."""
+    """Format the summary questions about a model, each with its answer and supporting details."""
     lines: list[str] = []
-    for one in answers:
-        lines += [f"{one.question} {one.says}{show_places(one.indices)}", *(f"  {more}" for more in one.more)]
+    for answer in answers:
+        lines += [
+            f"{answer.question} {answer.says}{show_places(answer.indices)}",
+            *(f"  {more}" for more in answer.more),
+        ]
     return lines
 
 
 def describe_judgement(judgement: Judgement, dates: Mapping[int, Date]) -> list[str]:
-    """Return the four verdicts, one a line, and every rule that failed or could not be decided."""
+    """Format the four verdicts, and every custody rule that failed or could not be decided."""
     from glasslog.claims import Outcome
 
     lines = [
@@ -278,16 +290,16 @@ def _describe_result(result: Result, dates: Mapping[int, Date]) -> list[str]:
     from glasslog.claims import Outcome
 
     rule, outcome = result.rule, result.outcome
-    of_it = [judged for judged in result.kept if judged.outcome is outcome]
-    weight = f" ({rule.severity.value})" if outcome is Outcome.FAIL else ""  # what cannot be said weighs nothing
-    lines = [f"  {outcome.value:<6} {rule.name}{weight}: {rule.holds}"]
-    lines += [f"         {judged.line}{_show_dated(dates, judged.indices)}" for judged in of_it[:_SHOWN]]
-    more = result.counts[outcome] - min(len(of_it), _SHOWN)
+    findings = [finding for finding in result.kept if finding.outcome is outcome]
+    severity = f" ({rule.severity.value})" if outcome is Outcome.FAIL else ""  # an undecided rule has no severity
+    lines = [f"  {outcome.value:<6} {rule.name}{severity}: {rule.holds}"]
+    lines += [f"         {finding.line}{_show_dated(dates, finding.indices)}" for finding in findings[:_SHOWN]]
+    more = result.counts[outcome] - min(len(findings), _SHOWN)
     return [*lines, f"         and {more} more"] if more else lines
 
 
 def _show_dated(dates: Mapping[int, Date], indices: Sequence[int]) -> str:
-    """Return a few log indices with their dates, more of them without."""
+    """Format log indices, with their dates if there are only a few."""
     if len(indices) > _DATED:
         return show_places(indices)
     return "".join(f" (log index {index}: {dates[index]})" for index in indices)

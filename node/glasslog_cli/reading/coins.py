@@ -252,9 +252,10 @@ def judge_table(  # noqa: PLR0913 - a command's options
         given = replace(given, named=_check_list(suspects, case))
     judged = judge(given, case, None if log is None else _count_attempts(log, policy, at, case, *known))
     tested = _TestResult(given, case, judged, None if judged.lean is None else throw(given.table, judged.lean.z))
-    _report(tested, examiner, to, policy)
     found = {"evidence": 0, "lead": EXIT_LEAD, "nothing": EXIT_NOTHING}[judged.grade]
-    raise typer.Exit(EXIT_UNTESTED if judged.outcome == "unable" else found)
+    status = EXIT_UNTESTED if judged.outcome == "unable" else found
+    _report(tested, examiner, to, policy, status)
+    raise typer.Exit(status)
 
 
 def _read_since(option: str, text: str | None) -> str | None:
@@ -362,7 +363,7 @@ def _label_check(rule: TestedRule) -> str:
     return "not met" if (rule.rule, rule.state) == ("COINS-08", "broken") else _CHECK_LABELS[rule.state]
 
 
-def _report(tested: _TestResult, examiner: str | None, to: Destination, policy: Path) -> None:
+def _report(tested: _TestResult, examiner: str | None, to: Destination, policy: Path, status: int) -> None:
     """Print the result, and attest the finding if a destination is given."""
     logged = None if tested.judged.logged is None else tested.judged.logged.said
     by = Organisation(name=examiner) if examiner else logged.examiner if isinstance(logged, GradedFinding) else None
@@ -370,4 +371,4 @@ def _report(tested: _TestResult, examiner: str | None, to: Destination, policy: 
         refuse("COINS-18", "no examiner is given", "add --examiner with your organisation's name")
     with as_operating():
         finding = None if by is None else make_finding(tested.given, tested.case, tested.judged, by)
-    emit_tested(tested, finding, to, describe_policy(policy))
+    emit_tested(tested, finding, to, describe_policy(policy), status)

@@ -1,4 +1,4 @@
-"""``glasslog lineage``: what a model comes from, as text, as a drawing, or for other tools."""
+"""``glasslog model lineage``: print a model's provenance graph as text, SVG, JSON or PROV-JSON."""
 
 from __future__ import annotations
 
@@ -16,12 +16,17 @@ from glasslog.report.attribution import show_claims
 from glasslog.report.lineage import PARTS_MAX, cut_lineage
 from glasslog_api.assessing import read_claims
 from glasslog_api.identifying import read_roots
-from glasslog_cli.location_parameters import location_argument
-from glasslog_cli.output import print_document, print_error, print_text, printable
+from glasslog_cli.lab.lookup import LogOption, PolicyOption, Publisher
+from glasslog_cli.options import location_argument
+from glasslog_cli.output import (
+    print_document,
+    print_error,
+    print_text,
+    printable,
+)
 from glasslog_cli.reading.assess import describe_lineage
-from glasslog_cli.reading.attribution import Publisher, describe_claims
+from glasslog_cli.reading.attribution import describe_claims
 from glasslog_cli.reading.audit import show_audit_progress
-from glasslog_cli.reading.find import LOG_HELP, POLICY_HELP
 from glasslog_host.contexts import PolicyUsed, describe_policy
 from glasslog_host.files import write_whole
 from glasslog_reader.auditing.auditor import open_auditor
@@ -29,7 +34,7 @@ from glasslog_reader.lineage.publisher import select_publisher
 
 
 class Format(Enum):
-    """What a lineage is written as."""
+    """An output format of a lineage."""
 
     TEXT = "text"
     SVG = "svg"
@@ -39,15 +44,22 @@ class Format(Enum):
 
 def command(
     model: Annotated[str, location_argument("A model, or its content root in hexadecimal.")],
-    log: Annotated[str, typer.Option("--in", "--log", metavar="PATH|URL", help=LOG_HELP)],
-    policy: Annotated[Path | None, typer.Option(help=POLICY_HELP)] = None,
-    at: Annotated[int | None, typer.Option(metavar="SIZE", help="As of this size of the log; left out: now.")] = None,
-    form: Annotated[Format, typer.Option("--format", help="How it is written.")] = Format.TEXT,
-    output: Annotated[Path | None, typer.Option("--output", "-o", help="A file; left out: standard output.")] = None,
+    log: LogOption,
+    policy: PolicyOption = None,
+    at: Annotated[
+        int | None, typer.Option(metavar="SIZE", help="Use the log as of this size. Default: the whole log.")
+    ] = None,
+    form: Annotated[Format, typer.Option("--format", help="The output format.")] = Format.TEXT,
+    output: Annotated[
+        Path | None, typer.Option("--output", "-o", help="The output file. Default: standard output.")
+    ] = None,
     as_json: Annotated[bool, typer.Option("--json", help="Print one JSON object, as --format json does.")] = False,
     publisher: Publisher = None,
 ) -> None:
-    """Show what a model comes from, as far as the log says. Status: the audit's; 4 where nothing is about it."""
+    """Show the base models, datasets and runs that a model comes from, according to the log.
+
+    Exit status: as for `glasslog audit`, or 4 if the log has nothing about the model.
+    """
     if as_json and form not in (Format.TEXT, Format.JSON):
         raise typer.BadParameter(f"--json and --format {form.value} exclude one another")
     form, used = Format.JSON if as_json else form, describe_policy(policy)
@@ -61,32 +73,34 @@ def command(
         write_whole(output, text.encode())
     else:
         (print_text if form is Format.TEXT else print_document)(text)
-    if form not in (Format.TEXT, Format.JSON):  # these documents have no place for it
+    if form not in (Format.TEXT, Format.JSON):  # SVG and PROV-JSON have no field for the trust policy
         print_error(used.line)
     if report.verdict is not Verdict.INTACT:
-        said = "broken" if report.verdict is Verdict.BROKEN else "not confirmed"
-        print_error(f"the ledger is {said}: {report.sentence} Next: {report.next_step}")
+        state = "broken" if report.verdict is Verdict.BROKEN else "not confirmed"
+        print_error(f"the log is {state}: {report.sentence} Next: {report.next_step}")
     raise typer.Exit(4 if not lineage.indices and report.status == 0 else report.status)
 
 
 def _render(form: Format, lineage: Lineage, report: Report, claims: Claims, policy: PolicyUsed) -> str:
     terms, tested = list_terms(claims, lineage), list_links(lineage, list_examinations(claims, lineage))
-    rivals = show_claims(lineage, report)
+    competing = show_claims(lineage, report)
     match form:
         case Format.JSON:
-            said = {digest.hex(): one.to_value() for digest, one in terms.items()}
+            terms_by_digest = {digest.hex(): term.to_value() for digest, term in terms.items()}
             facts = {"origin": report.origin, "size": claims.size, "ledger": report.verdict.value}
-            links = [one.to_value() for one in tested]
-            more = {"tested": links, "terms": said, "trust_policy": policy.to_value()}
+            links = [link.to_value() for link in tested]
+            more = {"tested": links, "terms": terms_by_digest, "trust_policy": policy.to_value()}
             return json.dumps({**facts, **lineage.to_value(report.date), **more}) + "\n"
         case Format.SVG:
             from glasslog_reader.lineage.svg import draw_svg
 
-            return draw_svg(cut_lineage(lineage, report.date, tested), parts_max=PARTS_MAX, terms=terms, claims=rivals)
+            return draw_svg(
+                cut_lineage(lineage, report.date, tested), parts_max=PARTS_MAX, terms=terms, claims=competing
+            )
         case Format.PROV_JSON:
             from glasslog_reader.lineage.prov_json import write_prov_json
 
             return write_prov_json(lineage, terms, report.date, tested, origin=report.origin or "", size=claims.size)
         case Format.TEXT:
-            lines = [*describe_claims(rivals), *describe_lineage(lineage, terms, tested, report.date)]
+            lines = [*describe_claims(competing), *describe_lineage(lineage, terms, tested, report.date)]
             return "".join(f"{printable(line)}\n" for line in [*lines, policy.line])

@@ -1,4 +1,4 @@
-"""``glasslog mirror check``: whether a copy's explorer and search index are what its leaves make."""
+"""``glasslog log mirror check``: verify a mirror's explorer and search index against its entries."""
 
 from __future__ import annotations
 
@@ -12,7 +12,15 @@ import typer
 from glasslog.codes import find_next_step
 from glasslog.searching.lists import Stated
 from glasslog.searching.shards import SMALL
-from glasslog_cli.output import EXIT_BROKEN, EXIT_UNABLE, EXIT_UNCONFIRMED, print_json, print_line
+from glasslog_cli.lab.lookup import PolicyOption
+from glasslog_cli.options import JsonFlag
+from glasslog_cli.output import (
+    EXIT_BROKEN,
+    EXIT_UNABLE,
+    EXIT_UNCONFIRMED,
+    print_json,
+)
+from glasslog_cli.reading.attribution import print_with_verdict
 from glasslog_cli.reading.audit import show_progress
 from glasslog_explorer.page import Copy, read_copies
 from glasslog_explorer.site import PAGE, POLICY
@@ -25,18 +33,20 @@ from glasslog_reader.mirror.site import Site
 _STATUSES = {"sound": 0, "broken": EXIT_BROKEN, "incomplete": EXIT_UNABLE, "unconfirmed": EXIT_UNCONFIRMED}
 _FAULTS_SHOWN = 20
 _NO_INDEX = f"none is needed below {SMALL:,} leaves"
-_COPIES_HELP = "The list of copies that the page has to name; by default, those that it names."
+_EXPECTED_COPIES_HELP = "The list of copies that the explorer must name. Default: those that it names."
 
 
 def check(
-    copy: Annotated[str, typer.Argument(metavar="COPY", help="A node, a mirror's address or folder.")],
-    policy: Annotated[Path | None, typer.Option(help="Whose signatures you trust.")] = None,
-    copies: Annotated[Path | None, typer.Option(metavar="FILE", help=_COPIES_HELP)] = None,
-    json: Annotated[bool, typer.Option("--json", help="Print one JSON object.")] = False,
+    copy: Annotated[
+        str, typer.Argument(metavar="COPY", help="The log: a node's or mirror's URL, or a mirror's folder.")
+    ],
+    policy: PolicyOption = None,
+    copies: Annotated[Path | None, typer.Option(metavar="FILE", help=_EXPECTED_COPIES_HELP)] = None,
+    json: JsonFlag = False,
 ) -> None:
-    """Check a copy's page, policy, search index, dates and epoch proofs against its verified leaves.
+    """Verify a mirror's explorer, policy, search index, dates and epoch proofs against its entries.
 
-    Status: 0 sound, 1 a file or a validator's statement is false, 2 something is missing, 3 nobody vouches for it.
+    Exit status: 0 sound, 1 a file or a validator's attestation is wrong, 2 something is missing, 3 not confirmed.
     """
     trusted = None if policy is None else load_policy(policy)
     listed = None if copies is None else read_copies(copies)
@@ -46,8 +56,7 @@ def check(
     if json:
         print_json({**checked.to_value(), "trust_policy": used.to_value()})
     else:
-        for line in _describe_checked(checked, copy, used):
-            print_line(line)
+        print_with_verdict(_describe_checked(checked, copy, used), _STATUSES[checked.verdict])
     sys.exit(_STATUSES[checked.verdict])
 
 
@@ -60,50 +69,54 @@ def _describe_checked(checked: CheckedSite, copy: str, policy: PolicyUsed) -> It
     if checked.page is not None:
         yield f"  page         SHA-256 {checked.page.hex()}"
         if checked.is_this_release:
-            yield "               this release makes the same"
+            yield "               identical to this release's explorer"
         if checked.page_stated_by:
-            yield f"               stated by {', '.join(checked.page_stated_by)}"
+            yield f"               attested by {', '.join(checked.page_stated_by)}"
         yield f"  copies       {_name_copies(checked.copies)}"
     if checked.size < SMALL:
         yield f"  index        {_NO_INDEX}"
     elif checked.index.size:
         yield f"  index        of the first {checked.index.size} leaves: {checked.index.files} files compared"
-        yield from _say_stated(checked.index.true_statements)
+        yield from _describe_attesters(checked.index.true_statements)
     else:
         yield "  index        none was compared"
     if not checked.is_confirmed:
-        yield "  not checked  whose log it is: no policy was given"
+        yield "  not checked  who signed the log: no trust policy was given"
     yield policy.line
     if checked.faults:
         yield f"Next: {find_next_step(checked.faults[0].code)}"
 
 
 def describe_site(site: Site, folder: Path, policy: Path | None) -> Iterator[str]:
-    """Yield the lines about a site that was just written, with the next step."""
+    """Yield the lines that describe a newly written explorer, with the next step."""
     yield f"  page         {PAGE}, SHA-256 {site.page.hex()}"
     yield f"  copies       {_name_copies(site.copies)}"
     if site.has_own_policy:
-        yield f"  policy       {folder / POLICY} is your own, and stays as it is"
+        yield f"  policy       {folder / POLICY} is your own file, and was not changed"
     yield f"  index        {f'of the first {site.indexed} leaves' if site.indexed else _NO_INDEX}"
     if site.indexed:
-        yield from _say_stated(site.true_statements)
-    for one in site.false_statements:
-        yield f"  SITE-05      {one.author} stated another index of size {one.size}, in entry {one.index}"
+        yield from _describe_attesters(site.true_statements)
+    for wrong in site.false_statements:
+        yield f"  SITE-05      {wrong.author} attested a different index for size {wrong.size}, in entry {wrong.index}"
     if site.false_statements:
-        yield f"               find out which is false: {spell_command('mirror', 'check', folder, policy=policy)}"
+        step = spell_command("log", "mirror", "check", log=folder, policy=policy)
+        yield f"               to find out which is wrong: {step}"
     command, address = spell_serving(folder)
     yield f"Next: serve the folder as it is. To see it at {address}: {command}"
 
 
 def _name_copies(copies: Sequence[Copy]) -> str:
-    return ", ".join(f"{name} at {address}" for name, address in copies) or "none: the page compares with no other"
+    return (
+        ", ".join(f"{name} at {address}" for name, address in copies)
+        or "none: the explorer compares with no other copy"
+    )
 
 
-def _say_stated(statements: Sequence[Stated]) -> Iterator[str]:
-    """Yield who vouches for the index, by the size that each stated last."""
-    last = {one.author: one.size for one in statements}
+def _describe_attesters(statements: Sequence[Stated]) -> Iterator[str]:
+    """Yield the validators that attested the search index, grouped by their latest size."""
+    last = {attestation.author: attestation.size for attestation in statements}
     for size in sorted(set(last.values()), reverse=True):
-        names = ", ".join(sorted(name for name, stated in last.items() if stated == size))
-        yield f"  stated       up to {size} by {names}"
+        names = ", ".join(sorted(name for name, latest in last.items() if latest == size))
+        yield f"  attested     up to {size} by {names}"
     if not last:
-        yield "  stated       by no validator yet"
+        yield "  attested     by no validator yet"

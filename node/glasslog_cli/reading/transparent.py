@@ -1,4 +1,4 @@
-"""Transparent Statements offline: whose receipts are in one, by keys held beforehand. Needs the base package only."""
+"""Verify the receipts in a SCITT Transparent Statement offline. Needs only the base package."""
 
 from __future__ import annotations
 
@@ -22,27 +22,27 @@ KEYS_FILE = "receipt-keys"
 
 @dataclass(frozen=True, slots=True)
 class Trust:
-    """A policy says who the validators are and how many suffice; a keys file, which receipt keys are theirs."""
+    """The validators and quorum of a trust policy, with the validators' receipt keys."""
 
     bft: Bft
     keys: Mapping[str, Sequence[ReceiptKey]]
 
     @classmethod
     def load(cls, policy: Path, keys: Path | None) -> Trust:
-        """Read both files; keys of others than the policy's validators count for nothing.
+        """Load a trust policy and a keys file, ignoring keys that belong to none of its validators.
 
         Raises:
-            OperatingError: FILE-nn, a file cannot be read; POLICY-nn, RECEIPT-nn or CBOR-nn, it is none.
+            OperatingError: FILE-nn if a file cannot be read; POLICY-nn, RECEIPT-nn or CBOR-nn if it is malformed.
         """
         path = policy.with_name(KEYS_FILE) if keys is None else keys
         with about_file(policy):
             bft = Policy.parse(read_policy_file(policy)).bft()
-        command = spell_command("trust", "receipt-keys", "LOG", "-o", path, policy=policy)
-        step = f"make one: {command}, where LOG is an address or a copy of the log"
+        command = spell_command("log", "policy", "receipt-keys", "-o", path, log="LOG", policy=policy)
+        step = f"create one: {command}, where LOG is the log's address or a copy"
         with about_file(path, step):
-            held = parse_keyring(read_small(path, KEYRING_BYTES_MAX, step))
+            keyring = parse_keyring(read_small(path, KEYRING_BYTES_MAX, step))
         names = {member.name for member in bft.members}
-        return cls(bft, {name: own for name, own in held.items() if name in names})
+        return cls(bft, {name: own for name, own in keyring.items() if name in names})
 
     def count(self, receipts: Sequence[bytes], leaf: bytes) -> Signers:
         """Count the validators whose receipts agree on this leaf (R5). Raises ``ProofError``: RECEIPT-06."""
@@ -50,22 +50,23 @@ class Trust:
 
 
 def verify_transparent(data: bytes, trust: Trust) -> tuple[dict[str, object], list[str]]:
-    """Return what a Transparent Statement shows: a JSON object, and lines for people.
+    """Verify a Transparent Statement, and return the result as a JSON object and as lines of text.
 
     Raises:
-        ProtocolError: COSE-nn or CBOR-nn, it is none; RECEIPT-06, too few validators' receipts are in it.
+        ProtocolError: COSE-nn or CBOR-nn if it is malformed; RECEIPT-06 if it has too few validators' receipts.
     """
     statement = TransparentStatement.parse(data)
     return describe(statement.leaf, trust.count(statement.receipts, statement.leaf), trust.bft)
 
 
 def describe(leaf: bytes, signers: Signers, bft: Bft) -> tuple[dict[str, object], list[str]]:
-    """Return what counted receipts show of a leaf: a JSON object, and lines for people."""
+    """Format verified receipts as a JSON object and as lines of text."""
     issuer, subject = _read_claims(leaf)
     checkpoint, names = signers.checkpoint, signers.validators
     sentence = (
-        f"Each of them says: this is at log index {signers.index} of {checkpoint.origin} at size {checkpoint.size}. "
-        "That shows neither that it is true nor who signed it: check its signature with its issuer's key."
+        f"Each receipt confirms this entry at log index {signers.index} of {checkpoint.origin} at size "
+        f"{checkpoint.size}. That shows neither that it is true nor who signed it: check its signature with its "
+        "issuer's key."
     )
     value: dict[str, object] = {
         "verified": True,
@@ -86,7 +87,7 @@ def describe(leaf: bytes, signers: Signers, bft: Bft) -> tuple[dict[str, object]
     lines = [
         "VERIFIED",
         f"  entry         {value['id']}",
-        *([f"  says          {issuer}, about {subject}"] if issuer is not None else []),
+        *([f"  issuer        {issuer}, about {subject}"] if issuer is not None else []),
         f"  log           {checkpoint.origin}, log index {signers.index} at size {checkpoint.size}",
         f"  receipts of   {', '.join(names)}: {len(names)} of {len(bft.members)} validators, {bft.quorum} needed",
         sentence,

@@ -1,4 +1,4 @@
-"""``glasslog trust show`` and ``trust policy``: a policy in words, and as other programs want it."""
+"""``glasslog log policy``: show, export and update a trust policy."""
 
 from __future__ import annotations
 
@@ -9,22 +9,27 @@ from typing import Annotated
 import typer
 
 from glasslog.policy import BFT_GROUP, Policy, keep_log_line, select_validators, write_addresses
-from glasslog_cli.output import print_json, print_line
+from glasslog_cli.options import JsonFlag
+from glasslog_cli.output import (
+    print_document,
+    print_json,
+    print_line,
+)
 from glasslog_host.commands import spell_command
 from glasslog_host.errors import refuse
 from glasslog_reader.files import read_policy_file
 
-_ADDRESS = re.compile(r"https?://[!\"$-~]+")  # a policy takes # for a comment
+_ADDRESS = re.compile(r"https?://[!\"$-~]+")  # excludes #, which starts a comment in a policy
 
 
 def show(
-    policy: Annotated[Path, typer.Argument(help="A policy file.")],
-    json: Annotated[bool, typer.Option("--json", help="Print one JSON object.")] = False,
+    policy: Annotated[Path, typer.Argument(help="The trust policy's file.")],
+    json: JsonFlag = False,
 ) -> None:
-    """Show a policy's validators, jurisdictions, key fingerprints, witnesses and quorum, in words."""
-    whole = Policy.parse(read_policy_file(policy))
-    bft = select_validators(whole).bft()
-    witnesses, demanded = _list_witnesses(whole), _describe_demand(whole)
+    """Show a trust policy's validators, jurisdictions, key fingerprints, witnesses and quorum."""
+    trusted = Policy.parse(read_policy_file(policy))
+    bft = select_validators(trusted).bft()
+    witnesses, demanded = _list_witnesses(trusted), _describe_demand(trusted)
     validators = [
         {
             "name": member.name,
@@ -35,7 +40,7 @@ def show(
             "vkey": cosigner.log.format(),
             **({"address": address} if address else {}),
         }
-        for member, cosigner, (_, address) in zip(bft.members, bft.cosigners, whole.logs, strict=True)
+        for member, cosigner, (_, address) in zip(bft.members, bft.cosigners, trusted.logs, strict=True)
     ]
     if json:
         value: dict[str, object] = {"origin": bft.origin, "network": bft.network, "quorum": bft.quorum}
@@ -46,51 +51,54 @@ def show(
         return
     count, faulty = len(validators), len(validators) - bft.quorum
     print_line(f"Network {bft.network}, log {bft.origin}")
-    print_line(f"A checkpoint is believed when {bft.quorum} of these {count} validators cosigned it,")
-    print_line(f"so that up to {faulty} of them may be faulty, lying or silent.")
-    for each in validators:
+    print_line(f"A checkpoint is accepted when {bft.quorum} of these {count} validators have cosigned it,")
+    print_line(f"so up to {faulty} of them may be Byzantine or offline.")
+    for validator in validators:
         print_line()
-        print_line(f"  {each['name']} ({each['jurisdiction']})")
-        if "address" in each:
-            print_line(f"    address        {each['address']}")
-        print_line(f"    log signature  {each['log']}")
-        print_line(f"    Ed25519        {each['ed25519']}")
-        print_line(f"    ML-DSA-44      {each['mldsa44']}")
-        print_line(f"    for tools      {each['vkey']}")
+        print_line(f"  {validator['name']} ({validator['jurisdiction']})")
+        if "address" in validator:
+            print_line(f"    address        {validator['address']}")
+        print_line(f"    log signature  {validator['log']}")
+        print_line(f"    Ed25519        {validator['ed25519']}")
+        print_line(f"    ML-DSA-44      {validator['mldsa44']}")
+        print_line(f"    for tools      {validator['vkey']}")
     if witnesses:
         print_line()
-        print_line(f"It names witnesses too, who are no members. Satisfied by: {demanded}")
+        print_line(f"The policy also names external witnesses. It requires: {demanded}")
         for name, fingerprint in witnesses.items():
             print_line(f"    {name:<14} {fingerprint}")
-        print_line("Only a witnessed checkpoint can satisfy it. To see whether LOG, an address or a copy, has one:")
-        print_line(f"    {spell_command('witness', 'check', 'LOG', policy=policy)}")
+        print_line("Only a witnessed checkpoint satisfies it. To check LOG, an address or a copy of the log:")
+        print_line(f"    {spell_command('log', 'witness', 'check', log='LOG', policy=policy)}")
     print_line()
-    print_line("Compare these fingerprints with what each institute publishes itself before you trust the file.")
-    print_line("A tool that takes one key for a log gets the one for tools of the validator whose address it reads.")
+    print_line("Before you trust this file, compare these fingerprints with those that each institute publishes.")
+    print_line('If a tool takes a single log key, give it the "for tools" key of the validator that it reads from.')
 
 
 def policy(
-    given: Annotated[Path, typer.Argument(metavar="POLICY", help="A policy file.")],
+    given: Annotated[Path, typer.Argument(metavar="POLICY", help="The trust policy's file.")],
     log: Annotated[
-        str | None, typer.Option(metavar="MEMBER", help="Keep the log line of this validator only, as torchwood wants.")
+        str | None,
+        typer.Option(
+            "--validator", "--log", metavar="MEMBER", help="Keep only this validator's log line, as torchwood requires."
+        ),
     ] = None,
     address: Annotated[
-        list[str] | None, typer.Option(metavar="MEMBER=URL", help="Where a validator serves the log; may be repeated.")
+        list[str] | None,
+        typer.Option(metavar="MEMBER=URL", help="The URL at which a validator serves the log."),
     ] = None,
 ) -> None:
-    """Print a policy for other programs: with one log line, and with validators' addresses on their lines.
+    """Print a trust policy for other transparency-log tools.
 
-    With --log it is for them alone: glasslog itself reads the whole one.
+    The output of --validator is only for those tools: glasslog needs the complete policy.
     """
-    whole = Policy.parse(read_policy_file(given))
-    names = [member.name for member in select_validators(whole).bft().members]
-    addresses = dict([_read_address(one) for one in address or []])
+    trusted = Policy.parse(read_policy_file(given))
+    names = [member.name for member in select_validators(trusted).bft().members]
+    addresses = dict([_read_address(text) for text in address or []])
     for name in (*addresses, *([log] if log is not None else [])):
         if name not in names:
             refuse("TRUST-02", f"{given} has no validator {name!r}", f"name one of {', '.join(names)}")
-    written = write_addresses(whole, addresses)
-    for line in (written if log is None else keep_log_line(written, log)).format().decode().splitlines():
-        print_line(line)
+    written = write_addresses(trusted, addresses)
+    print_document((written if log is None else keep_log_line(written, log)).format().decode())
 
 
 def _read_address(text: str) -> tuple[str, str]:
@@ -101,13 +109,13 @@ def _read_address(text: str) -> tuple[str, str]:
 
 
 def _list_witnesses(policy: Policy) -> dict[str, str]:
-    """Return the keys that are no validator's: their names in the file, and their fingerprints."""
+    """Return the fingerprints of a policy's external witnesses, by name."""
     validators = select_validators(policy).witnesses
-    return {one.name: one.key.fingerprint for one in policy.witnesses if one not in validators}
+    return {witness.name: witness.key.fingerprint for witness in policy.witnesses if witness not in validators}
 
 
 def _describe_demand(policy: Policy) -> str:
-    """Return what satisfies the quorum, in words, down to names; the validators' part is told apart."""
+    """Describe a policy's quorum rule as text, with the validators as a single term."""
     groups = {group.name: group for group in policy.groups}
 
     def describe(name: str) -> str:
@@ -117,7 +125,7 @@ def _describe_demand(policy: Policy) -> str:
         if group is None:
             return name
         if group.threshold == 1 and all(member.startswith(f"{name}/") for member in group.members):
-            return name  # one witness, by any of its keys
+            return name  # a single witness with several keys
         members = [describe(member) for member in group.members]
         if group.threshold == len(members):
             return " and ".join(members)

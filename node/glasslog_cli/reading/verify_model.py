@@ -1,7 +1,8 @@
-"""``glasslog verify MODEL``: prints the verdict of ``glasslog.verify``."""
+"""``glasslog verify MODEL``: print the verdict of ``glasslog.verify``."""
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Iterator
 from typing import Any, NoReturn
 
@@ -9,7 +10,14 @@ import typer
 
 from glasslog_api.verdict import REFUSED, ReleaseFacts, VerificationError, VerifiedModel
 from glasslog_api.verifying import verify
-from glasslog_cli.output import print_error, print_json, print_line, wrap
+from glasslog_cli.output import (
+    colour,
+    print_error,
+    print_json,
+    printable,
+    wrap,
+)
+from glasslog_cli.reading.attribution import print_with_verdict
 from glasslog_host.contexts import PolicyUsed
 from glasslog_host.texts import quote
 from glasslog_lab.progress import show_stages
@@ -25,13 +33,18 @@ def verify_model(model: str, *, json: bool, **options: Any) -> NoReturn:  # noqa
     except VerificationError as error:
         if json:
             print_json(error.to_dict())
-        for line in () if json else _describe_failure(error):
-            print_error(line)
+        else:
+            headline, *lines = _describe_failure(error)
+            word, colon, rest = printable(headline).partition(": ")
+            word = colour(word, "fail" if error.status == REFUSED else "warn", sys.stderr)
+            sys.stderr.write(f"{word}{colon}{rest}\n")
+            for line in lines:
+                print_error(line)
         raise typer.Exit(error.status) from None
     if json:
         print_json(verified.to_dict())
-    for line in () if json else _describe(verified):
-        print_line(line)
+    else:
+        print_with_verdict(_describe(verified), 0)
     raise typer.Exit(0)
 
 
@@ -47,8 +60,8 @@ def _describe(model: VerifiedModel) -> Iterator[str]:
     release = model.release
     yield f"VERIFIED: {_name(release)}"
     if model.claims:
-        text = f"{len(model.claims)} authors entered these weights{', with conflicting claims' * model.contested}."
-        yield from _row("claims", f"{text} The log shows who entered them first, not who made them")
+        text = f"{len(model.claims)} authors logged these weights{', with conflicting claims' * model.contested}."
+        yield from _row("claims", f"{text} The log shows who logged them first, not who made them")
     for claim in model.claims:
         withdrawn = "" if claim.withdrawn is None else f", withdrawn ({claim.withdrawn})"
         text = f"{claim.author} as {quote(claim.name)}, {' and '.join(claim.licenses) or 'no licence given'}"

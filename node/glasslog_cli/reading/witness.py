@@ -1,4 +1,4 @@
-"""``glasslog witness``: cosignatures of people who are no members, for a log's checkpoints."""
+"""``glasslog log witness``: collect and check cosignatures of external witnesses on a log's checkpoints."""
 
 from __future__ import annotations
 
@@ -15,7 +15,13 @@ from glasslog.errors import UnconfirmedError
 from glasslog.note import NOTE_BYTES_MAX
 from glasslog.policy import Evaluation, Policy, select_validators
 from glasslog.witnessing import demand_witnesses
-from glasslog_cli.output import EXIT_UNCONFIRMED, print_json, print_line
+from glasslog_cli.options import JsonFlag
+from glasslog_cli.output import (
+    EXIT_UNCONFIRMED,
+    print_document,
+    print_json,
+    print_line,
+)
 from glasslog_host.commands import spell_command
 from glasslog_host.contexts import describe_policy
 from glasslog_host.errors import ForkedError, refuse
@@ -28,23 +34,28 @@ from glasslog_reader.sources.reader import SourceReader, read_published
 if TYPE_CHECKING:
     from glasslog_store.witness_config import Witnessing
 
-_CONFIG_HELP = "A file with a [witnessing] table: the node's configuration, or one of its own."
-_JSON_HELP = "Print one JSON object."
+_CONFIG_HELP = "A file with a [witnessing] table: the node's configuration, or a separate file."
 
 
 def feed(
     config: Annotated[Path, typer.Option(help=_CONFIG_HELP)],
     source: Annotated[
-        str | None, typer.Option("--from", metavar="URL|PATH", help="A log that is not this node's: a mirror, a node.")
+        str | None,
+        typer.Option(
+            "--from", metavar="URL|PATH", help="Read checkpoints from this mirror or node instead of your own node."
+        ),
     ] = None,
     output: Annotated[
-        Path | None, typer.Option("--output", "-o", metavar="DIR", help="With --from: where to keep what is cosigned.")
+        Path | None,
+        typer.Option("--output", "-o", metavar="DIR", help="With --log: where to keep the cosigned checkpoints."),
     ] = None,
-    once: Annotated[bool, typer.Option("--once", help="Offer what is published now, and end.")] = False,
+    once: Annotated[bool, typer.Option("--once", help="Submit the current checkpoint and exit.")] = False,
 ) -> None:
-    """Offer each new checkpoint to public witnesses, and keep what they cosign, until Ctrl-C or SIGTERM.
+    """Submit each new checkpoint to public witnesses and keep their cosignatures.
 
-    Runs beside a node, or beside any copy of the log. With --once, status 0 says that a quorum of them cosigned.
+    This runs beside a node or any copy of the log, until Ctrl-C or SIGTERM.
+
+    Exit status: with --once, 0 if a quorum of witnesses cosigned, otherwise 3.
     """
     import trio
 
@@ -57,7 +68,7 @@ def feed(
     from glasslog_store.store import Store
 
     if (source is None) != (output is None):
-        refuse("WITNESS-10", "--from and --output go together")
+        refuse("WITNESS-10", "--log and --output must be given together")
     with ExitStack() as stack:
         if source is None or output is None:
             settings = load_config(config)
@@ -96,14 +107,14 @@ def _require_witnesses(witnessing: Witnessing, config: Path) -> None:
 
 
 def policy(
-    validators: Annotated[Path, typer.Option("--policy", help="The log's policy.")],
+    validators: Annotated[Path, typer.Option("--policy", help="The log's trust policy.")],
     config: Annotated[Path | None, typer.Option(help=_CONFIG_HELP)] = None,
 ) -> None:
-    """Print the policy that asks for a quorum of the configured witnesses besides the log's validators.
+    """Print a trust policy that also requires a quorum of the configured witnesses.
 
-    Without --config: the part of a policy that is about validators alone.
+    Without --config, print only the validators' part of the policy.
     """
-    asked = select_validators(Policy.parse(read_policy_file(validators)))
+    trusted = select_validators(Policy.parse(read_policy_file(validators)))
     if config is not None:
         from glasslog_node.config import load_witnessing
 
@@ -111,27 +122,28 @@ def policy(
         _require_witnesses(witnessing, config)
         keys = {name: witness.verifier_keys for name, witness in witnessing.witnesses.items()}
         addresses = {name: witness.url for name, witness in witnessing.witnesses.items()}
-        asked = demand_witnesses(asked, keys, witnessing.needed, addresses)
-    for line in asked.format().decode().splitlines():
-        print_line(line)
+        trusted = demand_witnesses(trusted, keys, witnessing.needed, addresses)
+    print_document(trusted.format().decode())
 
 
 def check(
-    target: Annotated[str, typer.Argument(metavar="URL|PATH|NOTE", help="A log or mirror, or a checkpoint in a file.")],
-    trusted: Annotated[Path, typer.Option("--policy", help="A policy that names witnesses.")],
-    json: Annotated[bool, typer.Option("--json", help=_JSON_HELP)] = False,
+    target: Annotated[
+        str, typer.Argument(metavar="URL|PATH|NOTE", help="The log, or a file with a signed checkpoint.")
+    ],
+    trusted: Annotated[Path, typer.Option("--policy", help="A trust policy that names witnesses.")],
+    json: JsonFlag = False,
 ) -> None:
-    """Say whether a policy's witnesses cosigned a log's checkpoint, and whether it is of the log that is served."""
+    """Check that a policy's witnesses cosigned a checkpoint, and that the served log extends it."""
     rules = Policy.parse(read_policy_file(trusted))
     if select_validators(rules) == rules:
-        step = spell_command("witness", "policy", policy=trusted, config="CONFIG")
+        step = spell_command("log", "witness", "policy", policy=trusted, config="CONFIG")
         fact = f"{trusted} names no witness besides the log's validators"
-        refuse("WITNESS-10", fact, f"make one that does: {step}, where CONFIG is a file with a [witnessing] table")
+        refuse("WITNESS-10", fact, f"create one that does: {step}, where CONFIG is a file with a [witnessing] table")
     with ExitStack() as stack:
         log = None if Path(target).is_file() else stack.enter_context(open_source(target))
         data = read_small(Path(target), NOTE_BYTES_MAX) if log is None else read_witnessed(log)
         if data is None:
-            step = "ask who serves it to run `glasslog witness feed`, or name a note that witnesses cosigned"
+            step = "ask its operator to run `glasslog log witness feed`, or give a checkpoint that witnesses cosigned"
             refuse("WITNESS-07", f"{target} has no witnessed checkpoint", step)
         checkpoint, names = check_note(data, target, rules)
         if log is not None:
@@ -141,20 +153,18 @@ def check(
         value = {"origin": checkpoint.origin, "size": checkpoint.size, "root": checkpoint.root.hex(), "cosigned": names}
         print_json({**value, "trust_policy": used.to_value()})
         return
-    print_line(f"WITNESSED  {checkpoint.origin} at size {checkpoint.size}")
+    print_line(f"WITNESSED  {checkpoint.origin} at size {checkpoint.size}", verdict="pass")
     print_line(f"  satisfied    {', '.join(names)}")
-    print_line(
-        "  compared     " + ("with the log that is served there: it goes on from this" if log else "with no log")
-    )
+    print_line("  compared     " + ("with the served log, which extends this checkpoint" if log else "with no log"))
     print_line(used.line)
 
 
 def check_note(data: bytes, where: str, rules: Policy) -> tuple[Checkpoint, list[str]]:
-    """Return the checkpoint of a note that satisfies a policy, and which of the policy's groups cosigned it.
+    """Verify a signed checkpoint against a policy; return it and the policy's groups that cosigned it.
 
     Raises:
-        MissingError: NOTE-nn or CHECKPOINT-nn, it is no checkpoint.
-        UnconfirmedError: POLICY-nn, the policy is not satisfied.
+        MissingError: NOTE-nn or CHECKPOINT-nn if it is malformed.
+        UnconfirmedError: POLICY-nn if the policy is not satisfied.
     """
     note, checkpoint = read_checkpoint(data, where)
     evaluation = rules.evaluate(note)
@@ -166,21 +176,21 @@ def check_note(data: bytes, where: str, rules: Policy) -> tuple[Checkpoint, list
 
 
 def _list_missing(policy: Policy, evaluation: Evaluation) -> str:
-    """Return which of the quorum's own parts are not satisfied, and by how much; empty where none is known to be."""
-    held, groups = set(evaluation.cosigned), {group.name: group for group in policy.groups}
+    """Describe the groups of the quorum that lack cosignatures; return an empty string if there are none."""
+    cosigned, groups = set(evaluation.cosigned), {group.name: group for group in policy.groups}
     if evaluation.satisfied or policy.quorum not in groups:
         return ""
-    parts = [groups[name] for name in groups[policy.quorum].members if name in groups and name not in held]
-    return ", ".join(f"{part.name} has {len(held & set(part.members))} of {part.threshold}" for part in parts)
+    parts = [groups[name] for name in groups[policy.quorum].members if name in groups and name not in cosigned]
+    return ", ".join(f"{part.name} has {len(cosigned & set(part.members))} of {part.threshold}" for part in parts)
 
 
 def _require_same_log(log: Upstream, witnessed: Checkpoint) -> None:
-    """Raise unless the log that is served goes on from the witnessed checkpoint."""
+    """Raise an error unless the served log extends the witnessed checkpoint."""
     published = None if log.checkpoint() is None else read_published(log)[2]
     if published is None or published.size < witnessed.size:
-        fact = f"the log served there ends before size {witnessed.size}, which its witnesses cosigned"
+        fact = f"the served log ends before size {witnessed.size}, which its witnesses cosigned"
         raise UnconfirmedError("WITNESS-05", fact)
     tiles = TrustedTiles(published.size, published.root, SourceReader(log).tile)
     if tiles.prefix(witnessed.size).root() != witnessed.root or published.origin != witnessed.origin:
-        fact = f"the log served there is not the one that was cosigned at size {witnessed.size}"
+        fact = f"the served log differs from the one that was cosigned at size {witnessed.size}"
         raise ForkedError("WITNESS-05", fact, (log.label, locate_witnessed(log)), proven=True)

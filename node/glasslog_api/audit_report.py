@@ -1,0 +1,133 @@
+"""Create an audit report from a copy of the log, or reproduce one from its bundle."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Sequence
+from contextlib import ExitStack
+from dataclasses import dataclass, replace
+from hashlib import sha256
+from pathlib import Path
+
+from glasslog.bundle.verifying import read_policy
+from glasslog.dating import show_time
+from glasslog.note import NOTE_BYTES_MAX
+from glasslog.report import Order, ReportDocument
+from glasslog.report.document import Software
+from glasslog_api.assessing import read_claims
+from glasslog_api.comparing import require_distinct
+from glasslog_api.identifying import read_roots
+from glasslog_host.contexts import PolicyUsed
+from glasslog_host.errors import OperatingError, refuse
+from glasslog_host.files import cannot_write, read_small
+from glasslog_reader.auditing.auditor import measure_software, open_auditor
+from glasslog_reader.files import about_file, read_policy_file
+from glasslog_reader.reporting.bundle import (
+    COPIES_MAX,
+    REPLY_BYTES_MAX,
+    TEXT_MAX,
+    PublishedLog,
+    add_report,
+    examine,
+    name_copies,
+    open_bundle,
+    write_bundle,
+)
+from glasslog_reader.reporting.signature import ExaminerKeys
+from glasslog_reader.sources import open_side, open_source
+
+_EXAMINERS_MAX = 16
+
+
+def make_order(
+    policy: Path,
+    policy_source: str,
+    question: str,
+    scope: str,
+    examiners: Sequence[str],
+    reply: Path | None,
+    keys: ExaminerKeys | None,
+) -> Order:
+    """Validate the examiner's inputs, and return them as the request for a report."""
+    texts = (policy_source, question, scope, *examiners)
+    if max(map(len, texts)) > TEXT_MAX:
+        refuse("REPORT-01", f"a text argument has more than {TEXT_MAX} characters")
+    if len(examiners) > _EXAMINERS_MAX:
+        refuse("REPORT-01", f"more than {_EXAMINERS_MAX} examiners", "name their organisation")
+    reply_bytes = None if reply is None else read_small(reply, REPLY_BYTES_MAX)
+    try:
+        "".join(texts).encode()
+        (reply_bytes or b"").decode()
+    except UnicodeError as error:
+        what = "an argument" if isinstance(error, UnicodeEncodeError) else reply
+        step = "save it as plain text in UTF-8, and send other documents alongside the report"
+        raise OperatingError("REPORT-01", f"{what} is not a UTF-8 text", step) from error
+    data = read_policy_file(policy)
+    with about_file(policy):
+        read_policy(data)
+    return Order(
+        question=question,
+        scope=scope or "the whole log at this size; nothing outside it",
+        policy=data,
+        policy_source=policy_source,
+        model=None,
+        examiners=tuple(examiners),
+        keys=() if keys is None else keys.public,
+        finished=show_time(int(1000 * time.time())),
+        software=measure_software(),
+        reply=reply_bytes,
+    )
+
+
+def find_logged_root(model: str | None, target: str, policy: Path) -> bytes | None:
+    """Return the model's content root. If two reading versions give different roots, return the logged one."""
+    roots = [] if model is None else read_roots(model)
+    if len(roots) < 2:
+        return next(iter(roots), None)
+    with open_auditor(log=target) as auditor:
+        return read_claims(auditor, target, policy, roots, None, None)[2]
+
+
+def create_report(target: str, order: Order, bundle: Path | None, against: Sequence[str]) -> ReportDocument:
+    """Audit the log at ``target`` and return the report, also writing a report bundle if a path is given."""
+    require_distinct([target, *against])
+    if len(against) > COPIES_MAX:
+        refuse("REPORT-01", f"more than {COPIES_MAX} copies to compare with", "leave some out")
+    with ExitStack() as stack:
+        source = stack.enter_context(open_source(target))
+        sides = [stack.enter_context(open_side(other)) for other in against]
+        for other, side in zip(against, sides, strict=True):
+            if side.note is not None and len(side.note) > NOTE_BYTES_MAX:
+                fact = f"{other} is not a signed checkpoint: it has more than {NOTE_BYTES_MAX} bytes"
+                refuse("REPORT-01", fact, "give a copy of the log, a checkpoint or a proof bundle")
+        others = name_copies([(side.note, side.source) for side in sides])
+        if bundle is None:
+            return examine(PublishedLog(source), order, others)
+        try:
+            with bundle.open("w+b") as file:
+                write_bundle(file, order, source, others)
+        except OSError as error:
+            raise cannot_write(bundle, error) from error
+    # Read from the bundle, not the log, so that recipients get exactly the data that was examined.
+    with open_bundle(bundle) as opened:
+        document = examine(opened.log, opened.order, opened.others)
+    with bundle.open("r+b") as file:
+        add_report(file, document.to_json())
+    return document
+
+
+@dataclass(frozen=True, slots=True)
+class OriginalReport:
+    """The software that made a bundle's report, and the fields that differ on replay (None without a report)."""
+
+    maker: Software
+    differing: tuple[str, ...] | None
+
+
+def reproduce_report(path: Path) -> tuple[ReportDocument, OriginalReport, PolicyUsed]:
+    """Recreate the report in a bundle; return it, its differences from the original, and the trust policy."""
+    with open_bundle(path) as opened:
+        document = examine(opened.log, replace(opened.order, software=measure_software()), opened.others)
+        differing = None if opened.report is None else document.differing(opened.report)
+        used = PolicyUsed(str(path), "the report bundle", sha256(opened.order.policy).hexdigest())
+        return document, OriginalReport(opened.order.software, differing), used
