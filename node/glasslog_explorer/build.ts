@@ -1,4 +1,4 @@
-/** Makes `built/` from the sources: the page as one file, and the verifier as one module. With `--check` it compares. */
+/** Build `built/` from the sources: the page as one file and the verifier as one module. `--check` only compares. */
 
 import { createHash } from "node:crypto";
 import { globSync, readFileSync, writeFileSync } from "node:fs";
@@ -17,7 +17,7 @@ function read(path: string): string {
 
 interface Bundled {
   code: string;
-  /** The files that went into it. */
+  /** The source files that were bundled. */
   inputs: string[];
 }
 
@@ -29,8 +29,8 @@ async function bundle(entry: string, options: BuildOptions): Promise<Bundled> {
   return { code: outputFiles.map((file) => file.text).join(""), inputs: Object.keys(metafile.inputs) };
 }
 
-/** Return the licence of each library that went into these. */
-function tellLicences(...bundles: Bundled[]): string {
+/** Return the licence of each library that was bundled. */
+function describeLicences(...bundles: Bundled[]): string {
   const folders = bundles.flatMap(({ inputs }) =>
     inputs.flatMap((path) => path.match(/^node_modules\/(@[^/]+\/)?[^/]+/)?.[0] ?? []),
   );
@@ -54,7 +54,7 @@ function readCatalogue(tag: string): Catalogue {
   return JSON.parse(read(`${SENTENCES}/${tag}.json`));
 }
 
-/** As they are written, six languages would be larger than all the code, and a plain server compresses nothing. */
+/** Compress the catalogues: six languages are larger than all the code, and a plain server does not compress. */
 function packSentences(): Packed {
   const pack = (value: unknown) =>
     Buffer.from(deflateSync(strToU8(JSON.stringify(value)), { level: 9 })).toString("base64");
@@ -83,7 +83,7 @@ async function makePage(): Promise<string> {
   const script = await bundle("pages/main.ts", { format: "iife", minify: true, define });
   const style = await bundle("pages/page.css", { minify: true });
   const parts: Record<string, string> = {
-    LICENCES: tellLicences(script, worker),
+    LICENCES: describeLicences(script, worker),
     SCRIPT: script.code,
     SCRIPT_HASH: hashForPolicy(script.code),
     STYLE: style.code,
@@ -95,7 +95,7 @@ async function makePage(): Promise<string> {
 
 async function makeVerifier(): Promise<string> {
   const library = await bundle("verifier/index.ts", { format: "esm", minify: true, keepNames: true });
-  return `/*\n${tellLicences(library)}\n*/\n${library.code}`;
+  return `/*\n${describeLicences(library)}\n*/\n${library.code}`;
 }
 
 const made = { "built/explorer.html": await makePage(), "built/verifier.mjs": await makeVerifier() };

@@ -379,7 +379,8 @@ class _Comparer:
         correct = {claim for claim in statements if claim.is_possible and digests[claim.size] == claim.digest}
         return Checked(
             ranges[-1].end if ranges else 0, self._files, tuple(self._missing), tuple(self._differing),
-            tuple(one for one in statements if one in correct), tuple(one for one in statements if one not in correct),
+            tuple(claim for claim in statements if claim in correct),
+            tuple(claim for claim in statements if claim not in correct),
         )  # fmt: skip
 
     def _make_list(self, size: int) -> bytes:
@@ -395,7 +396,7 @@ class _Comparer:
     def _compare(self, path: str, expected: bytes) -> None:
         self._record(path, self._read(path, len(expected)), expected)
 
-    def _record(self, path: str, served: bytes | None, made: bytes) -> None:
+    def _record(self, path: str, served: bytes | None, expected: bytes) -> None:
         self._files += 1
-        if served != made:
+        if served != expected:
             (self._missing if served is None else self._differing).append(path)

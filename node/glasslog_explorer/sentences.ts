@@ -1,4 +1,4 @@
-/** Sentences by name, from the catalogue that reports and commands use too (specs/report.md, G11). */
+/** Render sentences from the message catalogue that reports and commands also use (specs/report.md, G11). */
 
 /** What fills a place in a sentence. A string is somebody's text, and stays as it is in every language. */
 export type Filling =
@@ -15,7 +15,7 @@ export type Filling =
   /** A jurisdiction's code. */
   | { place: string };
 
-/** A sentence that is not yet in any language. */
+/** A sentence name with its values, not yet rendered in any language. */
 export interface Said {
   name: string;
   values: Readonly<Record<string, Filling>>;
@@ -27,7 +27,7 @@ export function say(name: string, values: Said["values"] = {}): Said {
 
 export type Catalogue = Readonly<Record<string, string | Readonly<Record<string, string>>>>;
 
-/** A piece of a sentence. `isForeign`: somebody else wrote it, so that a page keeps it apart from what surrounds it. */
+/** A piece of a sentence. `isForeign` marks untrusted text, which a page isolates from its surroundings. */
 export interface Piece {
   text: string;
   isForeign: boolean;
@@ -35,7 +35,7 @@ export interface Piece {
 
 const COMMAS: Readonly<Record<string, string>> = { ar: "، ", ja: "、" };
 
-/** Puts sentences into one language. What its catalogue lacks is said in English. */
+/** Renders sentences in one language, falling back to English. */
 export class Language {
   readonly tag: string;
   readonly #catalogue: Catalogue;

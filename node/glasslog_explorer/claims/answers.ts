@@ -1,22 +1,22 @@
-/** What the log answers about one model, in the sentences of `glasslog assess` (specs/claims.md, Q6 and Q12). */
+/** Answer the standard questions about one model, as `glasslog model assess` does (specs/claims.md, Q6 and Q12). */
 
 import { type Said, say } from "../sentences.ts";
 import { toHex } from "../verifier/bytes.ts";
+import { authorOf, keyOfPart, type Part, toThing } from "./artifact.ts";
 import { type Claim, digestOf, distinct, firstThose, gather, only, STATEMENT } from "./claim.ts";
+import type { Claims } from "./claim-lookup.ts";
 import { byWorth, type Examination } from "./findings.ts";
-import type { Claims } from "./ledger.ts";
+import { call, callPin, cut, describeOrigin, keyOf, sinceAndWhy } from "./formatting.ts";
+import { describeGrant, describeLicences, describeSource, listRights } from "./licences.ts";
 import { type Edge, type Lineage, listNodes, type Reference } from "./lineage.ts";
-import { authorOf, keyOfPart, type Part, toThing } from "./part.ts";
-import { listRights, tellGrant, tellLicences, tellSource } from "./terms.ts";
 import type { Answer, Told } from "./types.ts";
-import { call, callPin, cut, keyOf, sinceAndWhy, tellOrigin } from "./words.ts";
 
 export type Check = Claim<"evaluation:v1" | "finding:v1" | "audit-report:v1" | "replay:v1">;
 
-/** Things of one kind that an answer lists. The others are counted. */
+/** The most items of one kind that an answer lists. The rest are counted. */
 const LISTED = 4;
 
-/** All that was read of one model. `first` is the publisher's attestation; `stated` is anybody's about it, in log order. */
+/** Everything read about one model. `first` is the publisher's attestation; `stated` is all authors', in log order. */
 export interface Case {
   lineage: Lineage;
   first: Claim;
@@ -25,21 +25,21 @@ export interface Case {
   releases: Claim<"release:v1">[];
   /** The other authors who claim the weights. */
   others: string[];
-  /** Of the publisher's model and release attestations. */
+  /** The withdrawals of the publisher's model and release attestations. */
   withdrawals: Claim<"withdrawal:v1">[];
   /** The first withdrawal of each attestation that the lineage cites. */
   citedWithdrawn: { part: Part; withdrawal: Claim<"withdrawal:v1"> }[];
   replays: Claim<"replay:v1">[];
-  /** What the evaluations in `stated` answer, by their log index. */
+  /** The thresholds that the evaluations in `stated` refer to, by the evaluation's log index. */
   bars: ReadonlyMap<number, Claim<"evaluation-bar:v1">>;
-  /** What took results and checks back, by their log index. */
+  /** The withdrawals of results and checks, by their log index. */
   retracted: ReadonlyMap<number, Claim<"withdrawal:v1">>;
   examinations: Examination[];
   rights: Told[];
   isCut: boolean;
 }
 
-/** Return the answer that some sentences make, each once. Of what was not read whole, it does not say "nothing". */
+/** Build an answer from deduplicated sentences. If the log was not read completely, it does not claim "nothing". */
 export function collect(question: Said, told: readonly Told[], isCut: boolean, most = LISTED): Answer {
   const all = distinct(told, (one) => keyOf(one.said));
   const [says, ...more] = all.slice(0, most).map((one) => one.said);
@@ -76,11 +76,11 @@ export function answerSame({ lineage, first, others, withdrawals, citedWithdrawn
   return { question: say("model.same"), says, more, indices, isAnswered: true };
 }
 
-/** Return the four answers, and a fifth where somebody looked for the model in others. */
+/** Return the four standard answers, and a fifth if other models were tested for this model. */
 export function answerAll(known: Case): Answer[] {
   const { lineage, examinations, rights, isCut } = known;
   const lookedFor = examinations.filter((one) => keyOfPart(one.reference) === keyOfPart(lineage.root));
-  const used = tellTests(lookedFor);
+  const used = describeTests(lookedFor);
   return [
     answerData(known),
     collect(say("model.right"), rights, isCut),
@@ -90,7 +90,7 @@ export function answerAll(known: Case): Answer[] {
   ];
 }
 
-/** Tell licences, sources and grants of a model and of what went into it: by their own authors first. */
+/** Describe the licences, sources and grants of a model and its inputs, their own authors' first. */
 export async function listTerms(claims: Claims, lineage: Lineage): Promise<Told[]> {
   const terms = await gather(listNodes(lineage), async (part) => {
     if (part.pin && !part.stated?.length) {
@@ -99,13 +99,13 @@ export async function listTerms(claims: Claims, lineage: Lineage): Promise<Told[
     }
     if (part.kind === "run" || !part.stated?.length) return [];
     const others = lineage.parts.filter((other) => other !== part && keyOfPart(other) === keyOfPart(part));
-    const [licences, rights] = await Promise.all([tellLicences(claims, part, others), listRights(claims, part)]);
-    return [...licences, ...tellSource(part), ...rights.map((one) => tellGrant(part, one))];
+    const [licences, rights] = await Promise.all([describeLicences(claims, part, others), listRights(claims, part)]);
+    return [...licences, ...describeSource(part), ...rights.map((one) => describeGrant(part, one))];
   });
   return firstThose(terms, (one) => one.isOwn);
 }
 
-function tellResult({ author, index, said }: Claim<"evaluation:v1">, bar?: Claim<"evaluation-bar:v1">): Said {
+function describeResult({ author, index, said }: Claim<"evaluation:v1">, bar?: Claim<"evaluation-bar:v1">): Said {
   const { value, threshold, passed, dataset } = said;
   const values = { author, metric: cut(said.metric), value, data: callNamed(dataset) };
   if (passed === undefined || threshold === undefined) return say("model.quality.measured", values);
@@ -113,12 +113,12 @@ function tellResult({ author, index, said }: Claim<"evaluation:v1">, bar?: Claim
   return say(`model.quality.${passed ? "met" : "missed"}${fixed}`, { ...values, threshold });
 }
 
-export function tellReplay({ author, said }: Claim<"replay:v1">): Said {
+export function describeReplay({ author, said }: Claim<"replay:v1">): Said {
   return say(`model.replay.${said.outcome}`, { author, count: said.sampled.length, segments: said.segments });
 }
 
-/** Tell a finding that has no grade. */
-function tellUngraded({ author, said }: Claim<"finding:v1">): Said {
+/** Describe a finding that has no grade. */
+function describeUngraded({ author, said }: Claim<"finding:v1">): Said {
   return say(`model.finding.${said.outcome}`, { author, reference: callNamed(said.reference) });
 }
 
@@ -138,7 +138,7 @@ function answerData({ lineage, isCut }: Case): Answer {
     references
       .filter((reference) => isRoot(findModel(lineage, reference)) === areOfRoot)
       .flatMap((reference) =>
-        "source" in reference ? tellEdge(lineage, reference as Edge) : tellNamed(lineage, reference),
+        "source" in reference ? describeEdge(lineage, reference as Edge) : describeNamed(lineage, reference),
       );
   const told = [...tell(true), ...operations, ...tell(false)];
   const answer = collect(say("model.data"), told, isCut);
@@ -150,8 +150,8 @@ function answerData({ lineage, isCut }: Case): Answer {
   return answer.isAnswered ? { ...answer, more: [...answer.more, first, ...more] } : { ...answer, says: first, more };
 }
 
-/** Tell an edge in its author's own words, and how the reference was resolved unless it cites an attestation. */
-function tellEdge(lineage: Lineage, edge: Edge): Told[] {
+/** Describe an edge in its author's own words, and how the reference was resolved unless it cites an attestation. */
+function describeEdge(lineage: Lineage, edge: Edge): Told[] {
   const { source, target, by, basis, authors } = edge;
   if (source.kind === "run") return [];
   const model = findModel(lineage, edge);
@@ -163,8 +163,8 @@ function tellEdge(lineage: Lineage, edge: Edge): Told[] {
   const origin =
     count !== undefined
       ? say("model.origin.counted", { name, count })
-      : tellOrigin(source.kind === "dataset" && !work ? "undescribed" : edge.relation, name);
-  const told = tellReference(lineage, edge, origin);
+      : describeOrigin(source.kind === "dataset" && !work ? "undescribed" : edge.relation, name);
+  const told = describeReference(lineage, edge, origin);
   let said = told;
   if (pin) said = say("model.data.pin", { told });
   else if (basis === "ambiguous")
@@ -174,13 +174,13 @@ function tellEdge(lineage: Lineage, edge: Edge): Told[] {
   return [{ said, indices: [by.index] }];
 }
 
-function tellNamed(lineage: Lineage, reference: Reference): Told[] {
+function describeNamed(lineage: Lineage, reference: Reference): Told[] {
   const { relation, called, by } = reference;
-  const origin = tellOrigin(relation, called ? cut(called) : say("lineage.unnamed"), true);
-  return [{ said: tellReference(lineage, reference, origin), indices: [by.index] }];
+  const origin = describeOrigin(relation, called ? cut(called) : say("lineage.unnamed"), true);
+  return [{ said: describeReference(lineage, reference, origin), indices: [by.index] }];
 }
 
-function tellReference(lineage: Lineage, reference: Reference, origin: Said): Said {
+function describeReference(lineage: Lineage, reference: Reference, origin: Said): Said {
   const name = cut(findModel(lineage, reference).stated?.[0]?.said.name ?? "");
   return say("model.data.stated", { author: reference.by.author, name, origin });
 }
@@ -191,7 +191,7 @@ function findModel({ edges }: Lineage, { target, by }: Reference): Part {
   return gave.find((edge) => edge.target.stated?.[0]?.author === by.author)?.target ?? target;
 }
 
-/** Tell what was measured: first what its author released it on, then its other results. */
+/** Describe evaluation results: first those that the release cites, then the author's others. */
 function listResults(known: Case): Told[] {
   const { first, stated, releases, retracted } = known;
   const ids = releases.flatMap((one) => one.said.evaluations.flatMap((each) => digestOf(each, STATEMENT) ?? []));
@@ -199,12 +199,12 @@ function listResults(known: Case): Told[] {
   const results = firstThose(only(stated, "evaluation:v1"), (one) => one.author === first.author);
   const ranked = firstThose(results, (one) => released.has(toHex(one.id)));
   return firstThose(ranked, (one) => !retracted.has(one.index)).map((one) => ({
-    said: tellCheck(one, known),
+    said: describeCheck(one, known),
     indices: [one.index],
   }));
 }
 
-/** Tell what others did to check the model, evidence first. Checks by those who entered it are marked as theirs. */
+/** Describe others' checks of the model, evidence first. Checks by its own authors are marked as such. */
 function answerChecked(known: Case): Answer {
   const { lineage, first, stated, replays, examinations, isCut } = known;
   const owners = new Set([
@@ -217,19 +217,20 @@ function answerChecked(known: Case): Answer {
     ({ claim, suspect }) => owners.has(claim.author) && keyOfPart(suspect) === keyOfPart(lineage.root),
   );
   const told = [
-    ...tellTests(examinations.filter((one) => parts.has(keyOfPart(one.suspect)) && !owners.has(one.claim.author))),
+    ...describeTests(examinations.filter((one) => parts.has(keyOfPart(one.suspect)) && !owners.has(one.claim.author))),
     ...[...replays, ...checks]
       .filter((one) => !owners.has(one.author))
-      .map((one) => ({ said: tellCheck(one, known), indices: [one.index] })),
-    ...tellTests(ofOwners.filter(({ claim }) => claim.author !== first.author)),
+      .map((one) => ({ said: describeCheck(one, known), indices: [one.index] })),
+    ...describeTests(ofOwners.filter(({ claim }) => claim.author !== first.author)),
   ];
   const answer = collect(say("model.checked"), told, isCut);
   if (answer.isAnswered) return answer;
   const own = [
-    ...replays
-      .slice(0, 1)
-      .map((one) => ({ said: say("model.checked.own", { sentence: tellCheck(one, known) }), indices: [one.index] })),
-    ...tellTests(ofOwners).slice(0, 1),
+    ...replays.slice(0, 1).map((one) => ({
+      said: say("model.checked.own", { sentence: describeCheck(one, known) }),
+      indices: [one.index],
+    })),
+    ...describeTests(ofOwners).slice(0, 1),
   ];
   return {
     ...answer,
@@ -239,19 +240,21 @@ function answerChecked(known: Case): Answer {
   };
 }
 
-/** Tell a result or a check, and where its author took it back. */
-export function tellCheck(claim: Check, { bars, retracted }: Case): Said {
-  const [told, gone] = [tellOutcome(claim, bars), retracted.get(claim.index)];
+/** Describe a result or a check, and its withdrawal if there is one. */
+export function describeCheck(claim: Check, { bars, retracted }: Case): Said {
+  const [told, gone] = [describeOutcome(claim, bars), retracted.get(claim.index)];
   return gone ? say("model.withdrawn", { author: claim.author, told, ...sinceAndWhy(gone.said) }) : told;
 }
 
-function tellOutcome(claim: Check, bars: Case["bars"]): Said {
-  if (claim.kind === "evaluation:v1") return tellResult(claim, bars.get(claim.index));
-  if (claim.kind === "replay:v1") return tellReplay(claim);
-  return claim.kind === "finding:v1" ? tellUngraded(claim) : say("model.checked.reported", { author: claim.author });
+function describeOutcome(claim: Check, bars: Case["bars"]): Said {
+  if (claim.kind === "evaluation:v1") return describeResult(claim, bars.get(claim.index));
+  if (claim.kind === "replay:v1") return describeReplay(claim);
+  return claim.kind === "finding:v1"
+    ? describeUngraded(claim)
+    : say("model.checked.reported", { author: claim.author });
 }
 
-function tellTests(examinations: readonly Examination[]): Told[] {
+function describeTests(examinations: readonly Examination[]): Told[] {
   const tests = byWorth(examinations.filter((one) => !one.isTestedLater));
   return tests.map((one) => ({ said: one.brief, indices: [one.claim.index] }));
 }

@@ -1,8 +1,9 @@
 /**
- * Whose claim a model or dataset is, and which attestation a reference points to (specs/claims.md, Q5 and Q6).
- * It mirrors `glasslog.claims.attribution`; tests/explorer/attribution_vectors.json holds the two together.
+ * Attribute models and datasets to their authors, and resolve references to attestations (specs/claims.md, Q5 and Q6).
+ * This mirrors the Python implementation; tests/explorer/attribution_vectors.json keeps the two in step.
  */
 
+import { type Part, partOf, readWork, type Work } from "./artifact.ts";
 import {
   ALGORITHMS,
   type Claim,
@@ -17,9 +18,8 @@ import {
   subjectOf,
   TENSORS,
 } from "./claim.ts";
+import type { Claims } from "./claim-lookup.ts";
 import type { Resource } from "./declarations.ts";
-import type { Claims } from "./ledger.ts";
-import { type Part, partOf, readWork, type Work } from "./part.ts";
 import type { Pin } from "./types.ts";
 
 type WorkKind = "model" | "dataset";
@@ -68,7 +68,7 @@ export async function listClaimants(claims: Claims, kind: WorkKind, digest: Uint
   });
 }
 
-/** Tell whether an attestation only links a run of its author to the run's parent, and publishes no model (Q15). */
+/** Return whether an attestation only links a run of its author to the run's parent, and publishes no model (Q15). */
 async function isFirstState(claims: Claims, claim: Attestation, root: Uint8Array): Promise<boolean> {
   if (claim.kind !== "model:v1" || !claim.said.derivation || claim.said.recorded.some(({ step }) => step)) return false;
   return (await claims.mentioning("training-run:v1", root, claim.author)).some(
@@ -97,7 +97,7 @@ export async function findPart(claims: Claims, kind: WorkKind, digest: Uint8Arra
   };
 }
 
-/** As `findPart`, for what a reader asks by: that may also be the id of an attestation, which selects its author. */
+/** Like `findPart`, for a reader's query, which may also be an attestation ID that selects its author. */
 export async function findAsked(claims: Claims, kind: WorkKind, digest: Uint8Array, publisher?: string) {
   const part = await findPart(claims, kind, digest, publisher);
   if (part.entry) return part;

@@ -1,9 +1,9 @@
-/** One statement of ours as it stands in the log: where, by whom, and what it says (specs/claims.md, Q4). */
+/** A claim: one parsed glasslog attestation with its log index and author (specs/claims.md, Q4). */
 
 import { equal, toHex } from "../verifier/bytes.ts";
 import type { Entry, Subject } from "../verifier/types.ts";
 import type { Digests, Predicates, Resource } from "./declarations.ts";
-import { type Kind, kindOf, readPredicate } from "./reading.ts";
+import { type Kind, kindOf, readPredicate } from "./predicate-parser.ts";
 import type { Pin, Thing } from "./types.ts";
 
 export const TENSORS = "glasslogTensorsV1";
@@ -26,13 +26,13 @@ export type Claim<K extends Kind = Kind> = {
   };
 }[K];
 
-/** Whatever names or fixes something by digests: a subject, a resource, a commitment, a file. */
+/** Anything that identifies content by digests: a subject, a resource, a commitment or a file. */
 export type Digested = { digest?: Digests } | undefined;
 
 const PINNED = /^pkg:huggingface\/((?:[\w.-]{1,96}\/)?[\w.-]{1,96})@([0-9a-f]{40})$/;
 const READ = new WeakMap<Entry, Claim | null>();
 
-/** Return what an entry claims, null where it is no readable statement of ours. */
+/** Return an entry's claim, or null if it is not a readable glasslog attestation. */
 export function readClaim(entry: Entry): Claim | null {
   if (!READ.has(entry)) {
     const { statement, index } = entry;
@@ -66,7 +66,7 @@ export function subjectOf(claim: { subjects: Subject[] }, algorithm: string): Ui
   return claim.subjects.map((one) => digestOf(one, algorithm)).find((one) => one !== null) ?? null;
 }
 
-/** Tell whether something has this digest under this algorithm, or under any where that is null. */
+/** Return whether something has this digest under this algorithm, or under any where that is null. */
 export function has(what: Digested, algorithm: string | null, digest: Uint8Array): boolean {
   const digests = algorithm === null ? Object.values(what?.digest ?? {}) : [what?.digest?.[algorithm]];
   return digests.some((one) => one instanceof Uint8Array && equal(one, digest));
@@ -83,12 +83,12 @@ export function inOrder<T extends { index: number }>(items: readonly T[]): T[] {
   return distinct(items, (one) => one.index).sort((one, other) => one.index - other.index);
 }
 
-/** Return those first of which this holds; else the order stays. */
+/** Stable-sort the items so that those that satisfy the predicate come first. */
 export function firstThose<T>(items: readonly T[], isFirst: (item: T) => boolean): T[] {
   return [...items.filter(isFirst), ...items.filter((item) => !isFirst(item))];
 }
 
-/** Ask about all at once, and return the answers one after another. */
+/** Query all items concurrently, and return the concatenated results. */
 export async function gather<T, R>(items: readonly T[], ask: (item: T) => Promise<readonly R[]>): Promise<R[]> {
   return (await Promise.all(items.map(ask))).flat();
 }

@@ -1,8 +1,9 @@
-/** The claims of several authors on one digest, each in its author's own words (specs/claims.md, Q6). */
+/** Collect the competing claims of several authors on one digest (specs/claims.md, Q6). */
 
 import type { Finder } from "../search/types.ts";
 import { say } from "../sentences.ts";
 import type { Entry } from "../verifier/types.ts";
+import { type Part, toThing } from "./artifact.ts";
 import { type Claimant, listClaimants, meant, resolve } from "./attribution.ts";
 import {
   ALGORITHMS,
@@ -17,19 +18,18 @@ import {
   subjectOf,
   TENSORS,
 } from "./claim.ts";
-import { listNamed, tellEntry } from "./entry.ts";
-import { Claims } from "./ledger.ts";
-import { type Part, toThing } from "./part.ts";
+import { Claims } from "./claim-lookup.ts";
+import { describeEntry, listNamed } from "./entry.ts";
+import { callResource, cut, describeOrigin, sinceAndWhy } from "./formatting.ts";
 import { findMakers } from "./runs.ts";
 import type { AuthorClaim, Competing, Thing, Told } from "./types.ts";
-import { callResource, cut, sinceAndWhy, tellOrigin } from "./words.ts";
 
 /** Claims that are shown side by side, and the attestations and bases of one claim that are read. */
 const CLAIMS_MAX = 12;
 const LISTED = 8;
 
 /** Return the claims on a part in log order, and why they are contested. `author`'s is never left out. */
-export async function tellClaims(
+export async function describeClaims(
   claims: Claims,
   part: Pick<Part, "kind" | "digest" | "isRootless">,
   author?: string,
@@ -37,14 +37,18 @@ export async function tellClaims(
   const { kind, digest } = part;
   const all = kind === "run" || part.isRootless ? [] : await listClaimants(claims, kind, digest, author);
   const shown = claims.bound(all, CLAIMS_MAX, (claimant) => claimant.author === author);
-  const told = await Promise.all(shown.map((claimant) => tellClaim(claims, { kind, digest }, claimant)));
+  const told = await Promise.all(shown.map((claimant) => describeClaim(claims, { kind, digest }, claimant)));
   const licences = told.flatMap((claim) => (claim.licences.length ? [JSON.stringify(claim.licences.toSorted())] : []));
   const counts = { licence: new Set(licences).size, run: told.filter((claim) => claim.hasRun).length };
   const reasons = kind === "model" ? (["licence", "run"] as const).filter((reason) => counts[reason] > 1) : [];
   return { kind, claims: told, contested: reasons.map((reason) => say(`model.claims.contested.${reason}`)) };
 }
 
-async function tellClaim(claims: Claims, of: Pick<Part, "kind" | "digest">, claimant: Claimant): Promise<AuthorClaim> {
+async function describeClaim(
+  claims: Claims,
+  of: Pick<Part, "kind" | "digest">,
+  claimant: Claimant,
+): Promise<AuthorClaim> {
   const { author, attested } = claimant;
   const part: Part = { ...of, stated: only(attested, "model:v1", "dataset:v1"), entry: attested[0] };
   const [makers, withdrawals] = await Promise.all([
@@ -55,7 +59,7 @@ async function tellClaim(claims: Claims, of: Pick<Part, "kind" | "digest">, clai
   const bases = only(attested, "model:v1").flatMap(({ index, said }) =>
     said.baseModel.map((base) => {
       const isByName = !digestOf(base, TENSORS) && !digestOf(base, STATEMENT);
-      return { said: tellOrigin(said.baseModelRelation ?? "base", callResource(base), isByName), indices: [index] };
+      return { said: describeOrigin(said.baseModelRelation ?? "base", callResource(base), isByName), indices: [index] };
     }),
   );
   return {
@@ -74,7 +78,7 @@ async function tellClaim(claims: Claims, of: Pick<Part, "kind" | "digest">, clai
 }
 
 /** Return the claims on what an entry enters or releases; null if no other author has entered it. */
-export async function tellCompeting(finder: Finder, entry: Entry): Promise<Competing | null> {
+export async function describeCompeting(finder: Finder, entry: Entry): Promise<Competing | null> {
   const claim = readClaim(entry);
   const [entered] = only(claim ? [claim] : [], "model:v1", "release:v1", "dataset:v1");
   const kind = entered?.kind === "dataset:v1" ? "dataset" : "model";
@@ -88,7 +92,7 @@ export async function tellCompeting(finder: Finder, entry: Entry): Promise<Compe
     (type): Promise<Claim[]> => claims.read(type, { by: "digest", digest, as: ["subject"] }),
   );
   if (found.every(({ author }) => author === entered.author)) return null;
-  const told = await tellClaims(claims, { kind, digest }, entered.author);
+  const told = await describeClaims(claims, { kind, digest }, entered.author);
   return told.claims.some(({ thing }) => thing.author !== entered.author) ? told : null;
 }
 
@@ -96,7 +100,7 @@ export async function tellCompeting(finder: Finder, entry: Entry): Promise<Compe
 export async function listAbout(finder: Finder, entry: Entry): Promise<Thing[]> {
   const [claims, claim] = [new Claims(finder), readClaim(entry)];
   const references = claim ? [...listNamed(claim), ...claim.subjects] : [];
-  const things = tellEntry(entry).things.map(async (thing) => {
+  const things = describeEntry(entry).things.map(async (thing) => {
     if (!claim || thing.kind === "run" || thing.author !== null) return thing;
     const what = references.find((one) => has(one, ALGORITHMS[thing.kind], thing.digest));
     const resolved = what && (await resolve(claims, claim, thing.kind, what));

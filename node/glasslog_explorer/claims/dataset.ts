@@ -1,31 +1,31 @@
-/** All that a data set's page tells: where it is from, on which terms, and who used it (specs/claims.md, Q5, Q6). */
+/** Assemble the content of a dataset's page: its source, its terms and its users (specs/claims.md, Q5, Q6). */
 
 import type { Finder } from "../search/types.ts";
 import { type Said, say } from "../sentences.ts";
 import type { Log } from "../verifier/log.ts";
 import { collect } from "./answers.ts";
+import { asLogged, asShown, authorOf, type Part, toThing } from "./artifact.ts";
 import { findAsked } from "./attribution.ts";
 import { type Claim, only } from "./claim.ts";
-import { listTold, tellClaims } from "./competing.ts";
+import { Claims } from "./claim-lookup.ts";
+import { describeClaims, listTold } from "./competing.ts";
 import { growDown, growUp, listIndices } from "./family.ts";
 import { listExaminations } from "./findings.ts";
-import { Claims } from "./ledger.ts";
+import { callResource, inRow, when } from "./formatting.ts";
+import { describeGrant, describeLicences, describeSource, listRights } from "./licences.ts";
 import { trace } from "./lineage.ts";
 import { warnOfLinks } from "./model.ts";
-import { asLogged, asShown, authorOf, type Part, toThing } from "./part.ts";
-import { listNames, sayClaim } from "./saying.ts";
-import { listRights, tellGrant, tellLicences, tellSource } from "./terms.ts";
+import { listNames, sayClaim } from "./summaries.ts";
 import type { Answer, DatasetStory, Told, Unclaimed } from "./types.ts";
 import { warnOfKeys, warnWithdrawn } from "./warnings.ts";
-import { callResource, inRow, when } from "./words.ts";
 
 type Stated = Claim<"dataset:v1">;
 
-/** Sentences of one answer. The others are counted. */
+/** The most sentences in one answer. The rest are counted. */
 const LISTED = 12;
 
-/** As `tellModel`, for a dataset. */
-export async function tellDataset(
+/** As `describeModel`, for a dataset. */
+export async function describeDataset(
   finder: Finder,
   digest: Uint8Array,
   log: Log,
@@ -34,9 +34,11 @@ export async function tellDataset(
   const claims = new Claims(finder);
   const [found] = await Promise.all([findAsked(claims, "dataset", digest, publisher), claims.cover()]);
   const part = asShown(found);
-  const competing = await tellClaims(claims, part, authorOf(part) ?? undefined);
+  const competing = await describeClaims(claims, part, authorOf(part) ?? undefined);
   if (publisher !== undefined && authorOf(part) !== publisher) {
-    return competing.claims.length ? { publisher, competing, isCut: claims.isCut } : tellDataset(finder, digest, log);
+    return competing.claims.length
+      ? { publisher, competing, isCut: claims.isCut }
+      : describeDataset(finder, digest, log);
   }
   const [first] = only(part.stated ?? [], "dataset:v1");
   if (first === undefined) return null;
@@ -71,11 +73,11 @@ export async function tellDataset(
   };
 }
 
-/** The log does not know who owns data. So the terms of the claim's author stand apart from those of all others. */
+/** The log does not know who owns data, so the terms of the claim's author are kept apart from all others'. */
 async function answer(claims: Claims, part: Part, first: Stated): Promise<Answer[]> {
-  const [licences, rights] = await Promise.all([tellLicences(claims, part), listRights(claims, part)]);
+  const [licences, rights] = await Promise.all([describeLicences(claims, part), listRights(claims, part)]);
   const grants = rights.map((one) => {
-    const grant = tellGrant(part, one);
+    const grant = describeGrant(part, one);
     return { ...grant, said: inRow(grant.said, sayClaim(one)) };
   });
   const { author } = first;
@@ -84,7 +86,7 @@ async function answer(claims: Claims, part: Part, first: Stated): Promise<Answer
     stated.flatMap((one) => [tell(one) ?? []].flat().map((said) => ({ said, indices: [one.index] })));
   const ask = (question: Said, told: Told[]) => collect(question, told, claims.isCut, LISTED);
   return [
-    ask(say("site.claims.data.source"), tellOrigin(part, first)),
+    ask(say("site.claims.data.source"), describeOrigin(part, first)),
     ask(say("site.claims.data.licence"), licences),
     ask(
       say("site.claims.data.grants.own", { author }),
@@ -94,12 +96,12 @@ async function answer(claims: Claims, part: Part, first: Stated): Promise<Answer
       say("site.claims.data.grants"),
       grants.filter((one) => !one.isOwn),
     ),
-    ask(say("site.claims.data.reserved"), each(tellReservation)),
-    ask(say("site.claims.data.personal"), [...each(tellPersonal), ...each(tellConsent)]),
+    ask(say("site.claims.data.reserved"), each(describeReservation)),
+    ask(say("site.claims.data.personal"), [...each(describePersonal), ...each(describeConsent)]),
   ];
 }
 
-function tellOrigin(part: Part, { author, index, said }: Stated): Told[] {
+function describeOrigin(part: Part, { author, index, said }: Stated): Told[] {
   const { sources, collected, records, declaredUnverified } = said;
   const more = [
     sources.length > 0 && say("site.claims.data.taken", { author, names: listNames(sources.map(callResource)) }),
@@ -108,20 +110,20 @@ function tellOrigin(part: Part, { author, index, said }: Stated): Told[] {
       say("site.claims.data.collected", { author, start: when(collected.start), end: when(collected.end) }),
     declaredUnverified.length > 0 && say("site.claims.data.unchecked", { author }),
   ];
-  return [...tellSource(part), ...more.flatMap((one) => (one ? [{ said: one, indices: [index] }] : []))];
+  return [...describeSource(part), ...more.flatMap((one) => (one ? [{ said: one, indices: [index] }] : []))];
 }
 
-function tellReservation({ author, said: { reservation } }: Stated): Said | undefined {
+function describeReservation({ author, said: { reservation } }: Stated): Said | undefined {
   if (reservation === undefined) return undefined;
   const where =
     reservation.protocols.length > 0 && say("site.claims.data.looked", { names: listNames(reservation.protocols) });
   return inRow(say(`site.claims.data.reserved.${reservation.reserved}`, { author }), where);
 }
 
-function tellPersonal({ author, said }: Stated): Said | undefined {
+function describePersonal({ author, said }: Stated): Said | undefined {
   return said.personalData && say(`site.claims.data.personal.${said.personalData}`, { author });
 }
 
-function tellConsent({ author, said: { consent } }: Stated): Said | undefined {
+function describeConsent({ author, said: { consent } }: Stated): Said | undefined {
   return consent && say("site.claims.data.ground", { author, ground: say(`site.claims.ground.${consent.basis}`) });
 }

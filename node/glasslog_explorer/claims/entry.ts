@@ -1,21 +1,21 @@
-/** What one entry says, for who has nothing but that entry (specs/statements.md, V2). */
+/** Describe a single log entry without looking up any other (specs/statements.md, V2). */
 
 import { type Said, say } from "../sentences.ts";
 import type { Entry, Statement } from "../verifier/types.ts";
+import { keyOfPart, partOf, readWork, toThing } from "./artifact.ts";
 import { ALGORITHMS, type Claim, digestOf, distinct, readClaim } from "./claim.ts";
 import type { Resource } from "./declarations.ts";
-import { keyOfPart, partOf, readWork, toThing } from "./part.ts";
-import { kindOf, TYPE_PREFIX } from "./reading.ts";
-import { sayClaim, sayKind } from "./saying.ts";
+import { cut } from "./formatting.ts";
+import { kindOf, TYPE_PREFIX } from "./predicate-parser.ts";
+import { sayClaim, sayKind } from "./summaries.ts";
 import type { EntryStory, Thing } from "./types.ts";
-import { cut } from "./words.ts";
 
 export const EVIDENCE_TYPE = `${TYPE_PREFIX}evidence:v1`;
 const FAULTS = ["double-notarize", "double-finalize", "nullify-and-finalize"];
 const TITLE_MAX = 255;
 const THINGS_MAX = 16;
 
-export function tellEntry(entry: Entry): EntryStory {
+export function describeEntry(entry: Entry): EntryStory {
   const { statement } = entry;
   const author = entry.author.name;
   if (statement === null) {
@@ -28,22 +28,22 @@ export function tellEntry(entry: Entry): EntryStory {
     return { kind: sayKind(claim.kind), title, said: sayClaim(claim), things: listThings(claim), isUnreadable: false };
   if (kind) return { kind: sayKind(kind), title, said: null, things: [], isUnreadable: true };
   if (statement.type === EVIDENCE_TYPE) {
-    const said = tellEvidence(author, statement);
+    const said = describeEvidence(author, statement);
     return { kind: say("site.claims.kind.evidence"), title, said, things: [], isUnreadable: said === null };
   }
   const said = say("site.claims.said.foreign", { author, type: cut(statement.type, TITLE_MAX) });
   return { kind: say("site.claims.kind.foreign"), title, said, things: [], isUnreadable: false };
 }
 
-/** Tell evidence of a fault as its author's word: its signatures are not checked here (specs/agreement.md, A14). */
-export function tellEvidence(author: string, { predicate: { fault, accused, evidence } }: Statement): Said | null {
+/** Describe evidence of misbehaviour as its author's claim: its signatures are not verified here (A14). */
+export function describeEvidence(author: string, { predicate: { fault, accused, evidence } }: Statement): Said | null {
   if (typeof fault !== "string" || typeof accused !== "string" || typeof evidence !== "string") return null;
   const values = { author, accused: cut(accused) };
   if (fault === "author-fork") return say("site.claims.evidence.fork", values);
   return FAULTS.includes(fault) ? say("site.claims.evidence.votes", values) : null;
 }
 
-/** Return what a statement states, and then what it is about. Only the first has this entry as its own. */
+/** Return the artifact that an attestation defines, then its other subjects. Only the first links to this entry. */
 function listThings(claim: Claim): Thing[] {
   const work = readWork(claim.entry);
   const named = [...claim.subjects, ...listNamed(claim)].flatMap((one) =>

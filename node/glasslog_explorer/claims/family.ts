@@ -1,17 +1,17 @@
-/** Family trees: what went into a model or data set, and what others say that they made with it (Q5, Q6). */
+/** Build the trees of a model's or dataset's ancestors and descendants (Q5, Q6). */
 
 import { type Said, say } from "../sentences.ts";
+import { asLogged, authorOf, keyOfPart, type Part, partOf, toThing } from "./artifact.ts";
 import { findPart } from "./attribution.ts";
 import { type Claim, distinct, HEAD, has, RECORDS, STATEMENT, subjectOf, TENSORS } from "./claim.ts";
+import type { Claims } from "./claim-lookup.ts";
 import type { Resource } from "./declarations.ts";
-import type { Claims } from "./ledger.ts";
+import { call, cut } from "./formatting.ts";
 import type { Edge, Lineage, Reference } from "./lineage.ts";
-import { asLogged, authorOf, keyOfPart, type Part, partOf, toThing } from "./part.ts";
 import { listLastSegments, type Run } from "./runs.ts";
 import type { Branch } from "./types.ts";
-import { call, cut } from "./words.ts";
 
-/** Things of a tree whose descendants are looked for, and the descendants of one that are shown. */
+/** Limits: the tree nodes whose descendants are searched for, and the descendants shown per node. */
 const FOLLOWED_MAX = 12;
 const CHILDREN_MAX = 32;
 
@@ -38,7 +38,7 @@ export function growUp({ root, edges, named }: Lineage): Branch {
     const thing = toThing({ ...source, pin: pin ?? source.pin });
     const name = pin?.repository ?? (source.kind === "run" ? thing.name : call(called, source.digest));
     const isRepeated = grown.has(keyOf(source)) && targets.has(keyOf(source));
-    const branch = { ...toBranch(source), thing: { ...thing, name }, note: tellBasis(edge), isRepeated };
+    const branch = { ...toBranch(source), thing: { ...thing, name }, note: describeBasis(edge), isRepeated };
     hang(edge, branch);
     if (!grown.has(keyOf(source))) grown.set(keyOf(source), branch);
   }
@@ -50,7 +50,7 @@ export function growUp({ root, edges, named }: Lineage): Branch {
   return top;
 }
 
-function tellBasis({ basis, source, authors }: Edge): Said | null {
+function describeBasis({ basis, source, authors }: Edge): Said | null {
   const kind = say(`site.thing.${source.kind}`);
   if (basis === "ambiguous") return say("site.tree.ambiguous", { kind, names: { list: authors } });
   const values = { kind, author: authors[0] ?? "", name: cut(toThing(source).name) };
@@ -74,7 +74,7 @@ export async function growDown(claims: Claims, root: Part): Promise<Branch> {
         CHILDREN_MAX,
         (one) => one.by.author === authorOf(parent),
       )) {
-        const note = what ? tellUncited(parent, { part, relation, by }, what) : null;
+        const note = what ? describeUncited(parent, { part, relation, by }, what) : null;
         const branch = { ...toBranch(part), relation, index: by.index, note, isRepeated: seen.has(keyOfPart(part)) };
         above.branches.push(branch);
         if (!branch.isRepeated && !part.isRootless) level.push({ part, branch });
@@ -85,8 +85,8 @@ export async function growDown(claims: Claims, root: Part): Promise<Branch> {
   return top;
 }
 
-/** Tell that a descendant has the parent's digest as a source, but does not cite the claim that is shown. */
-function tellUncited(parent: Part, { part, by }: Child, what: Resource): Said | null {
+/** Describe that a descendant has the parent's digest as a source, but does not cite the claim that is shown. */
+function describeUncited(parent: Part, { part, by }: Child, what: Resource): Said | null {
   const owner = authorOf(parent);
   const isCited = asLogged(parent).stated?.some(({ id }) => has(what, STATEMENT, id));
   if (owner === null || isCited || owner === by.author) return null;
@@ -119,7 +119,7 @@ async function findChildren(claims: Claims, part: Part): Promise<Child[]> {
   });
 }
 
-/** Return the things of one kind that a statement names as its sources, and how it stands to them. */
+/** Return an attestation's sources of one kind, each with its relation. */
 function readNamed({ kind, said }: NonNullable<Part["stated"]>[number], source: Part["kind"]) {
   const made = say("site.claims.down.made");
   if (kind === "model:v1") return [said.baseModel, made] as const;

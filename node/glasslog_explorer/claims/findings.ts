@@ -1,19 +1,19 @@
-/** Graded findings with what the log knows of both sides, and what they are worth (specs/findings.md, Z3 to Z5). */
+/** Collect graded findings, with the log's records of each suspect and reference (specs/findings.md, Z3 to Z5). */
 
 import { type Said, say } from "../sentences.ts";
 import { toHex } from "../verifier/bytes.ts";
+import { about, keyOfPart, type Part, toThing, type Work } from "./artifact.ts";
 import { ALGORITHMS, type Claim, digestOf, distinct, gather, has, STATEMENT, subjectOf, TENSORS } from "./claim.ts";
+import type { Claims } from "./claim-lookup.ts";
 import type { Resource } from "./declarations.ts";
+import { describeFinding, describeWorth } from "./finding-text.ts";
+import { call, callResource, cut, inRow, sinceAndWhy } from "./formatting.ts";
 import { type Grade, WORTH, workOut } from "./grading.ts";
-import type { Claims } from "./ledger.ts";
-import { about, keyOfPart, type Part, toThing, type Work } from "./part.ts";
-import { tellFinding, tellWorth } from "./testing.ts";
 import type { Told } from "./types.ts";
-import { call, callResource, cut, inRow, sinceAndWhy } from "./words.ts";
 
 type Graded = Claim<"finding:v2">;
 
-/** Findings that one story tells, and the secrets of one model whose findings are looked for. */
+/** Limits: the findings shown on one page, and the watermark secrets per model whose findings are searched for. */
 const FINDINGS_MAX = 24;
 const SECRETS_MAX = 8;
 const SUSPECTS = ["model", "dataset"] as const;
@@ -27,7 +27,9 @@ interface Side {
   entered: Work[];
 }
 
-/** `grade` is what its own numbers bear, and nothing where it is withdrawn. `facts` say what that rests on. */
+/**
+ * `grade` is recomputed from the finding's numbers, and is "nothing" if it was withdrawn. `facts` explain the grade.
+ */
 export interface Examination {
   claim: Graded;
   grade: Grade;
@@ -56,13 +58,13 @@ export async function listExaminations(claims: Claims, parts: readonly Part[]): 
   return told.sort((one, other) => place(one) - place(other) || one.claim.index - other.claim.index);
 }
 
-/** Return them with what weighs most first. */
+/** Sort findings by strength, strongest first. */
 export function byWorth(examinations: readonly Examination[]): Examination[] {
   return examinations.toSorted((one, other) => WORTH[other.grade] - WORTH[one.grade]);
 }
 
-/** Tell a finding with all that its grade rests on, and what no link shows. */
-export function tellWhole({ brief, facts, claim }: Examination): Told {
+/** Describe a finding with the basis of its grade, and the limits of any link. */
+export function describeWhole({ brief, facts, claim }: Examination): Told {
   return { said: inRow(brief, ...facts, say("site.claims.no-verdict")), indices: [claim.index] };
 }
 
@@ -80,7 +82,7 @@ export async function examine(claims: Claims, claim: Graded, test?: number): Pro
   const isOwn = (entry: Claim | null) => entry?.author === author;
   const told = inRow(
     test === undefined
-      ? tellFinding(said, author, borne, suspect.name, reference.name)
+      ? describeFinding(said, author, borne, suspect.name, reference.name)
       : say("finding.measured", { ...measured, index: String(test) }),
     [named, ...reference.entered].some(isOwn) && say("finding.interest.reference", { author }),
     suspect.entered.some(isOwn) && say("finding.interest.suspect", { author }),
@@ -91,7 +93,7 @@ export async function examine(claims: Claims, claim: Graded, test?: number): Pro
     suspect,
     reference,
     brief: withdrawal ? say("finding.withdrawn", { author, told, ...sinceAndWhy(withdrawal.said) }) : told,
-    facts: [...tellWorth(said, borne), ...tellEntered(suspect), ...tellEntered(reference)],
+    facts: [...describeWorth(said, borne), ...describeEntered(suspect), ...describeEntered(reference)],
     isTestedLater: test !== undefined,
     withdrawnAt: withdrawal?.index,
   };
@@ -120,15 +122,15 @@ async function findSide(claims: Claims, examiner: string, what: Resource): Promi
   return { digest: new Uint8Array(), name: callResource(what), entered: [] };
 }
 
-/** Tell who entered one side under another name than the examiner's. */
-function tellEntered({ name: called, entered }: Side): Said[] {
+/** Describe who entered one side under another name than the examiner's. */
+function describeEntered({ name: called, entered }: Side): Said[] {
   return entered
     .slice(0, ENTERED_MAX)
     .filter(({ said }) => cut(said.name) !== called)
     .map(({ author, said }) => say("finding.entered", { called, author, name: cut(said.name) }));
 }
 
-/** Return the findings of tests that looked for something in others: for itself, or for coins in a model's answers. */
+/** Return the findings of tests that looked for this artifact, or for a model's watermark, in other models. */
 async function listLookingFor(claims: Claims, part: Part): Promise<Graded[]> {
   const { author } = toThing(part);
   const isOwn = (one: Claim) => one.author === author;
@@ -139,13 +141,13 @@ async function listLookingFor(claims: Claims, part: Part): Promise<Graded[]> {
   const secrets = await gather(claims.bound(plans, SECRETS_MAX, isOwn), (plan) =>
     claims.mentioning("coins:v1", plan.id),
   );
-  const byCoins = await gather(claims.bound(secrets, SECRETS_MAX, isOwn), (one) =>
+  const byWatermark = await gather(claims.bound(secrets, SECRETS_MAX, isOwn), (one) =>
     claims.mentioning("finding:v2", one.id),
   );
-  return [...naming.filter((one) => has(one.said.reference, ALGORITHMS[part.kind], part.digest)), ...byCoins];
+  return [...naming.filter((one) => has(one.said.reference, ALGORITHMS[part.kind], part.digest)), ...byWatermark];
 }
 
-/** Return which finding tests what a pending one measured: the next on the same file by the same author. */
+/** Map each pending measurement to the finding that tests it: the next on the same file by the same author. */
 function findTest(pending: Graded, all: readonly Graded[]): number | undefined {
   if (pending.said.outcome !== "pending" || pending.said.measurement === undefined) return undefined;
   const fileOf = ({ author, said }: Graded) =>

@@ -1,11 +1,13 @@
-/** What a finding's own numbers bear: bound, share and grade, worked out again (specs/findings.md, Z2 and Z5). */
+/**
+ * Recompute a finding's p-value bound, overlap bounds and grade from its own numbers (specs/findings.md, Z2 and Z5).
+ */
 
 import { type Filling, type Said, say } from "../sentences.ts";
 import type { GradedFinding, Share, Tries } from "./declarations.ts";
 
 export type Grade = GradedFinding["grade"];
 
-/** The grade that its numbers bear, never above the stated one. `faults` say where the statement claims more. */
+/** The recomputed grade, never above the attested grade. `faults` list where the attestation claims too much. */
 export interface Borne {
   grade: Grade;
   log10Bound: number | null;
@@ -13,12 +15,12 @@ export interface Borne {
 }
 
 export const WORTH: Record<Grade, number> = { nothing: 0, lead: 1, evidence: 2 };
-/** Decimal logarithms of the chance of a false accusation. */
+/** Thresholds, as decimal logarithms of the probability of a false accusation. */
 const EVIDENCE_BOUND = -6;
 const LEAD_BOUND = -3;
-/** Nothing is told as rarer: by then something else is likelier to be wrong. */
+/** No smaller probability is reported, because by then some other error is more likely. */
 const RAREST = -9;
-/** What each test can come to at best, and the rules that a finding has to name for that. */
+/** The best grade that each test can reach, and the rules that a finding must list to reach it. */
 const TESTS: Record<GradedFinding["test"], { atBest: Grade; rules: string[] }> = {
   coins: { atBest: "evidence", rules: [1, 2, 3, 4, 5, 6, 7, 8].map((number) => `COINS-0${number}`) },
   overlap: { atBest: "evidence", rules: ["H6", "H7", "H8", "H10", "H11"] },
@@ -32,7 +34,7 @@ export function workOut(said: GradedFinding): Borne {
   if (said.test === "coins" && log10Bound !== null) {
     const least = bound(reach(said.statistic ?? "0"), countTries(said.tries));
     if (reach(said.log10Bound ?? "0") < least) {
-      faults.push(say("finding.fault.bound", { stated: tellOdds(log10Bound), odds: tellOdds(least) }));
+      faults.push(say("finding.fault.bound", { stated: describeOdds(log10Bound), odds: describeOdds(least) }));
       log10Bound = least;
     }
   }
@@ -44,24 +46,24 @@ export function workOut(said: GradedFinding): Borne {
   return { grade, log10Bound, faults: [say("finding.fault.grade", grades), ...faults] };
 }
 
-/** Return how many tries there were in all: the product, in which nothing counts as less than one. */
+/** Return the multiple-testing factor: the product of all counts, each at least 1. */
 export function countTries(tries: readonly Tries[]): bigint {
   return tries.reduce((product, one) => product * (BigInt(one.count) || 1n), 1n);
 }
 
-/** Return in how many times chance does something at most once, cut to two digits. */
-export function tellOdds(log10Bound: number): Filling {
+/** Return the N of "at most 1 in N", rounded down to two significant digits. */
+export function describeOdds(log10Bound: number): Filling {
   const times = log10Bound <= RAREST ? 1e9 : Math.floor(10 ** -log10Bound + 1e-9);
   const step = 10 ** Math.max(0, String(times).length - 2);
-  return tellNumber(BigInt(times - (times % step)));
+  return describeNumber(BigInt(times - (times % step)));
 }
 
-/** Return a whole number as people read it: whole millions from there on. */
-export function tellNumber(number: bigint): Filling {
+/** Format an integer for people, in whole millions from one million up. */
+export function describeNumber(number: bigint): Filling {
   return number < 1_000_000n ? number : say("finding.millions", { count: number / 1_000_000n });
 }
 
-/** A number that the test needs and the statement lacks is one that bears nothing. */
+/** Compute the grade. A number that the test needs but the attestation lacks supports no grade. */
 function workOutGrade(said: GradedFinding, log10Bound: number | null, fits: boolean): Grade {
   const { test, statistic, threshold, rules } = said;
   const hasNumbers =
@@ -82,7 +84,7 @@ function bound(z: number, tries: bigint): number {
   return z <= 0 ? 0 : Math.min(0, log10Tries - ((z * z) / 2) * Math.LOG10E);
 }
 
-/** Tell whether a share lies between its bounds, and whether its counts bear these (score test, on one side). */
+/** Return whether a share lies between its bounds, and whether its counts bear these (score test, on one side). */
 function bears(share: Share): boolean {
   const [low, estimate, high] = [Number(share.low), Number(share.estimate), Number(share.high)];
   const confidence = Number(share.confidence);
@@ -96,7 +98,7 @@ function bears(share: Share): boolean {
   return least <= part && part <= most && limits.every((limit) => chance(limit) <= 1 - confidence);
 }
 
-/** The complementary error function of what is not negative: by its series near 0, else by its continued fraction. */
+/** The complementary error function for x >= 0: a series near 0, otherwise a continued fraction. */
 function erfc(x: number): number {
   const bell = Math.exp(-x * x) / Math.sqrt(Math.PI);
   let [series, fraction] = [1, x];

@@ -1,18 +1,18 @@
-/** The first answer for a file or a digest: which models and data sets have it, and who says so (Q6, Q9). */
+/** Identify a file or digest: find the models and datasets that have it, and their authors (Q6, Q9). */
 
 import type { Finder, Found, Query } from "../search/types.ts";
 import { say } from "../sentences.ts";
 import { equal, toHex } from "../verifier/bytes.ts";
+import { keyOfPart, type Part, partOf, readWork, toThing, type Work, weigh } from "./artifact.ts";
 import { ALGORITHMS, distinct, firstThose, gather, has, inOrder } from "./claim.ts";
-import { tellClaims } from "./competing.ts";
-import { Claims } from "./ledger.ts";
-import { keyOfPart, type Part, partOf, readWork, toThing, type Work, weigh } from "./part.ts";
-import { TYPE_PREFIX } from "./reading.ts";
+import { Claims } from "./claim-lookup.ts";
+import { describeClaims } from "./competing.ts";
+import { cut, keyOf } from "./formatting.ts";
+import { TYPE_PREFIX } from "./predicate-parser.ts";
 import type { Competing, Identified, Told } from "./types.ts";
 import { warnWithdrawn } from "./warnings.ts";
-import { cut, keyOf } from "./words.ts";
 
-/** Entries that are read for one digest, of any type and then of each of the two; things that are told. */
+/** Limits: the entries read per digest, of any type and then of each of the two types, and the results shown. */
 const HITS_MAX = 8;
 const THINGS_MAX = 8;
 
@@ -37,7 +37,7 @@ export async function identify(finder: Finder, digests: Uint8Array[]): Promise<I
     (one) => !one.isPart,
   );
   const [first] = matches;
-  const competing = first ? await tellClaims(claims, first.part, first.work.author) : null;
+  const competing = first ? await describeClaims(claims, first.part, first.work.author) : null;
   // Beside another author's claim, a withdrawal is shown within its own author's claim, and does not head the answer.
   const isAlone = ({ part, work }: Match) =>
     !first ||
@@ -56,7 +56,7 @@ export async function identify(finder: Finder, digests: Uint8Array[]): Promise<I
   };
 }
 
-/** However many other entries have the digest, the first statements of models and data sets are among these. */
+/** However many other entries have the digest, the first statements of models and datasets are among these. */
 async function findEntries(claims: Claims, digest: Uint8Array): Promise<Found> {
   const query: Query = { by: "digest", digest, as: ["subject", "mention", "id"] };
   const any = await claims.find(query, { most: HITS_MAX });
@@ -81,7 +81,7 @@ function match(work: Work | null, digests: readonly Uint8Array[]): Match[] {
   return by ? [{ work, part: { ...stated, digest: root ?? stated.digest }, by, isPart: by !== whole }] : [];
 }
 
-/** Anybody can list a file beside any weights. Tell if other authors of these weights were not found to list it. */
+/** Anybody can list a file beside any weights. Describe if other authors of these weights were not found to list it. */
 function warnOfListing({ work, part, by }: Match, matches: readonly Match[], { claims }: Competing): Told[] {
   const listing = matches
     .filter((match) => keyOfPart(match.part) === keyOfPart(part))

@@ -1,9 +1,9 @@
-/** What the pages tell about models, data sets, labs and entries. */
+/** The API through which pages get descriptions of models, datasets, labs and entries. */
 
-export { listAbout, tellCompeting } from "./competing.ts";
-export { tellDataset } from "./dataset.ts";
-export { tellEntry } from "./entry.ts";
+export { describeCompeting, listAbout } from "./competing.ts";
+export { describeDataset } from "./dataset.ts";
+export { describeEntry } from "./entry.ts";
 export { identify } from "./identify.ts";
-export { listAlerts, tellLab } from "./members.ts";
-export { tellModel } from "./model.ts";
+export { describeLab, listAlerts } from "./members.ts";
+export { describeModel } from "./model.ts";
 export type * from "./types.ts";

@@ -1,12 +1,12 @@
-/** What a model or dataset comes from, upwards, through the author that each reference resolves to (Q5, Q6). */
+/** Trace the lineage of a model or dataset through the author that each reference resolves to (Q5, Q6). */
 
 import { say } from "../sentences.ts";
 import { toHex } from "../verifier/bytes.ts";
+import { about, authorOf, keyOfPart, type Part, partOf, toThing } from "./artifact.ts";
 import { type Basis, type Resolved, resolve } from "./attribution.ts";
 import { ALGORITHMS, type Claim, distinct, gather, only } from "./claim.ts";
+import type { Claims } from "./claim-lookup.ts";
 import type { Model, Resource } from "./declarations.ts";
-import type { Claims } from "./ledger.ts";
-import { about, authorOf, keyOfPart, type Part, partOf, toThing } from "./part.ts";
 import { findMakers } from "./runs.ts";
 import type { Pin, Told } from "./types.ts";
 
@@ -192,13 +192,13 @@ class Walk {
     return bare;
   }
 
-  /** Note what no attestation says. Only a reader of all of them can tell. */
+  /** Record the gaps in the lineage. This is only possible if all attestations were read. */
   async #noteGaps(): Promise<void> {
     const lineage = this.#lineage;
     const { root, parts, edges, missing } = lineage;
     const isAttested = (part: Part) => this.#sameAs(part).some(({ stated }) => stated?.length);
     const gaps = parts.filter((part) => !isAttested(part) && !part.pin && !this.#filled.has(keyOfPart(part)));
-    missing.push(...(await Promise.all(distinct(gaps, keyOfPart).map((part) => this.#tellGap(part)))));
+    missing.push(...(await Promise.all(distinct(gaps, keyOfPart).map((part) => this.#describeGap(part)))));
     const made = new Set(edges.map((edge) => keyOfPart(edge.target)));
     lineage.untrained = distinct(
       parts.filter((part) => {
@@ -221,7 +221,7 @@ class Walk {
     }
   }
 
-  async #tellGap(part: Part): Promise<Told> {
+  async #describeGap(part: Part): Promise<Told> {
     const { kind, digest } = part;
     const edge = this.#lineage.edges.find(({ source }) => source === part);
     const entered = kind === "run" ? [] : await this.#claims.of(`${kind}:v1`, ALGORITHMS[kind], digest);
@@ -249,7 +249,7 @@ function listReferences({ kind, said }: NonNullable<Part["stated"]>[number]) {
       ];
 }
 
-/** Return that some tensors of a model come from no stated source. */
+/** Return the gap for a model whose tensors partly come from no attested source. */
 function listUnexplained(model: Part): Told[] {
   return only(model.stated ?? [], "model:v1").flatMap(({ index, said }) =>
     (said.baseModel.length ? [] : said.operations).flatMap(({ name, parameters }) => {

@@ -1,24 +1,24 @@
-/** What a member says of itself, what is said against members, and what an institute should see first (Q6, V8). */
+/** Describe a member: its own profile, notices and evidence against it, and alerts for institutes (Q6, V8). */
 
 import type { Finder, Query } from "../search/types.ts";
 import { say } from "../sentences.ts";
-import { tellReplay } from "./answers.ts";
+import { describeReplay } from "./answers.ts";
 import { type Claim, firstThose, gather, inOrder } from "./claim.ts";
-import { EVIDENCE_TYPE, tellEvidence } from "./entry.ts";
+import { Claims } from "./claim-lookup.ts";
+import { describeEvidence, EVIDENCE_TYPE } from "./entry.ts";
 import { examine } from "./findings.ts";
+import { call, inRow, sinceAndWhy } from "./formatting.ts";
 import { workOut } from "./grading.ts";
-import { Claims } from "./ledger.ts";
-import { type Kind, TYPE_PREFIX } from "./reading.ts";
-import { sayClaim } from "./saying.ts";
+import { type Kind, TYPE_PREFIX } from "./predicate-parser.ts";
+import { sayClaim } from "./summaries.ts";
 import type { LabStory, Told } from "./types.ts";
-import { tellNotice } from "./warnings.ts";
-import { call, inRow, sinceAndWhy } from "./words.ts";
+import { describeNotice } from "./warnings.ts";
 
 const NEWEST = { most: 16, newestFirst: true };
 /** The newest replays and findings that are looked through for alerts. */
 const SIFTED_MAX = 48;
 
-export async function tellLab(finder: Finder, name: string): Promise<LabStory> {
+export async function describeLab(finder: Finder, name: string): Promise<LabStory> {
   const claims = new Claims(finder);
   const [by, named]: [Query, Query] = [
     { by: "author", author: name },
@@ -39,7 +39,7 @@ export async function tellLab(finder: Finder, name: string): Promise<LabStory> {
       said: place ? say("site.claims.earlier", { text: sayClaim(one) }) : sayClaim(one),
       indices: [one.index],
     })),
-    notices: firstThose(notices, (one) => one.author === name).map(tellDoubt),
+    notices: firstThose(notices, (one) => one.author === name).map(describeDoubt),
     evidence,
     isCut: claims.isCut,
   };
@@ -67,12 +67,12 @@ export async function listAlerts(finder: Finder, most: number): Promise<Told[]> 
       return grade === "evidence" ? [{ said: brief, indices: [one.index] }] : [];
     }),
     gather(claims.bound(failed, most), async (one) =>
-      (await claims.withdrawing(one)).length ? [] : [{ said: tellReplay(one), indices: [one.index] }],
+      (await claims.withdrawing(one)).length ? [] : [{ said: describeReplay(one), indices: [one.index] }],
     ),
   ]);
   const alerts = [
-    ...notices.map(tellDoubt),
-    ...withdrawals.map(tellWithdrawal),
+    ...notices.map(describeDoubt),
+    ...withdrawals.map(describeWithdrawal),
     ...evidence,
     ...diverged,
     ...examined,
@@ -86,17 +86,17 @@ async function findEvidence(claims: Claims, query: Query, most: number, accused?
   if (hasMore) claims.cut();
   return entries.flatMap(({ author, index, statement }) => {
     const isWanted = statement !== null && (accused === undefined || statement.predicate.accused === accused);
-    const said = isWanted && tellEvidence(author.name, statement);
+    const said = isWanted && describeEvidence(author.name, statement);
     return said ? [{ said, indices: [index] }] : [];
   });
 }
 
-function tellDoubt(notice: Claim<"compromise-notice:v1">): Told {
+function describeDoubt(notice: Claim<"compromise-notice:v1">): Told {
   const isOwn = notice.subjects[0]?.name === notice.author;
-  return { said: inRow(tellNotice(notice), !isOwn && say("site.claims.notice.others")), indices: [notice.index] };
+  return { said: inRow(describeNotice(notice), !isOwn && say("site.claims.notice.others")), indices: [notice.index] };
 }
 
-function tellWithdrawal({ author, index, said, subjects: [subject] }: Claim<"withdrawal:v1">): Told {
+function describeWithdrawal({ author, index, said, subjects: [subject] }: Claim<"withdrawal:v1">): Told {
   const name = call(subject?.name || said.target.name, Object.values(subject?.digest ?? {})[0]);
   const told = say("site.claims.withdrawn.any", { author, name, ...sinceAndWhy(said) });
   return { said: inRow(told, say("site.claims.said.own-only", { author })), indices: [index] };

@@ -1,31 +1,31 @@
-/** All that a model's page tells: warnings, the answers, its history and its family (specs/claims.md, Q5, Q6, Q12). */
+/** Assemble the content of a model's page: warnings, answers, timeline and lineage (specs/claims.md, Q5, Q6, Q12). */
 
 import type { Finder } from "../search/types.ts";
 import { say } from "../sentences.ts";
 import type { Log } from "../verifier/log.ts";
-import { answerAll, answerSame, type Case, listTerms, tellCheck, tellReplay } from "./answers.ts";
+import { answerAll, answerSame, type Case, describeCheck, describeReplay, listTerms } from "./answers.ts";
+import { about, asLogged, asShown, authorOf, keyOfPart, type Part, toThing } from "./artifact.ts";
 import { findAsked } from "./attribution.ts";
 import { type Claim, digestOf, gather, HEAD, inOrder, only, STATEMENT, TENSORS } from "./claim.ts";
-import { listTold, tellClaims } from "./competing.ts";
+import { Claims } from "./claim-lookup.ts";
+import { describeClaims, listTold } from "./competing.ts";
 import { growDown, growUp, listIndices } from "./family.ts";
-import { byWorth, type Examination, listExaminations, tellWhole } from "./findings.ts";
-import { Claims } from "./ledger.ts";
+import { byWorth, describeWhole, type Examination, listExaminations } from "./findings.ts";
+import { cut, inRow } from "./formatting.ts";
 import { type Lineage, trace } from "./lineage.ts";
-import { about, asLogged, asShown, authorOf, keyOfPart, type Part, toThing } from "./part.ts";
-import { tellSteps } from "./runs.ts";
-import { sayClaim, sayKind } from "./saying.ts";
+import { describeSteps } from "./runs.ts";
+import { sayClaim, sayKind } from "./summaries.ts";
 import type { ModelStory, Moment, Told, Unclaimed } from "./types.ts";
 import {
+  describeWithdrawn,
   listCitedWithdrawn,
   listWithdrawals,
-  tellWithdrawn,
   warnOfErrors,
   warnOfKeys,
   warnWithdrawn,
 } from "./warnings.ts";
-import { cut, inRow } from "./words.ts";
 
-/** What else than `model` a story reads of the statements about the weights. */
+/** The attestation types besides `model` that the page reads about the weights. */
 const KINDS = [
   "release:v1",
   "training-segment:v1",
@@ -34,16 +34,18 @@ const KINDS = [
   "audit-report:v1",
   "imprint:v1",
 ] as const;
-/** Results and checks whose bars and withdrawals are looked up, runs whose segments are read, and findings that stand on top. */
+/**
+ * Limits: results whose thresholds and withdrawals are looked up, runs whose segments are read, findings shown on top.
+ */
 const CHECKS_MAX = 24;
 const RUNS_MAX = 3;
 const WARNINGS_MAX = 4;
 
 /**
- * Tell the claim of `publisher`, by default of the first author to enter the weights; null if nothing is about them.
+ * Describe the claim of `publisher`, by default of the first author to enter the weights; null if nothing is about them.
  * `log` tells which key signed an entry, and when.
  */
-export async function tellModel(
+export async function describeModel(
   finder: Finder,
   digest: Uint8Array,
   log: Log,
@@ -51,10 +53,10 @@ export async function tellModel(
 ): Promise<ModelStory | Unclaimed | null> {
   const claims = new Claims(finder);
   const [root] = await Promise.all([findAsked(claims, "model", digest, publisher), claims.cover()]);
-  const competing = await tellClaims(claims, root, authorOf(root) ?? undefined);
+  const competing = await describeClaims(claims, root, authorOf(root) ?? undefined);
   if (publisher !== undefined && authorOf(root) !== publisher) {
     const isEntered = competing.claims.length > 0 || (await findAsked(claims, "model", digest)).entry;
-    return isEntered ? { publisher, competing, isCut: claims.isCut } : tellModel(finder, digest, log);
+    return isEntered ? { publisher, competing, isCut: claims.isCut } : describeModel(finder, digest, log);
   }
   const first =
     root.stated?.[0] ??
@@ -107,7 +109,7 @@ export async function tellModel(
 export function warnOfLinks(parts: readonly Part[], examinations: readonly Examination[]): Told[] {
   const suspects = new Set(parts.map(keyOfPart));
   const links = examinations.filter((one) => one.grade !== "nothing" && suspects.has(keyOfPart(one.suspect)));
-  return byWorth(links).slice(0, WARNINGS_MAX).map(tellWhole);
+  return byWorth(links).slice(0, WARNINGS_MAX).map(describeWhole);
 }
 
 async function gatherCase(claims: Claims, root: Part, first: Claim, others: string[]): Promise<Case> {
@@ -180,7 +182,7 @@ async function listWarnings(claims: Claims, log: Log, known: Case): Promise<Told
   const releasedOrStated = listOwn(stated, first.author);
   const found = await Promise.all([
     warnWithdrawn(claims, asShown(lineage.root), releasedOrStated.length ? releasedOrStated : [first]),
-    known.citedWithdrawn.map(({ part, withdrawal }) => tellWithdrawn(part, withdrawal)),
+    known.citedWithdrawn.map(({ part, withdrawal }) => describeWithdrawn(part, withdrawal)),
     warnOfErrors(claims, lineage),
     warnOfKeys(claims, log, relied),
   ]);
@@ -190,7 +192,7 @@ async function listWarnings(claims: Claims, log: Log, known: Case): Promise<Told
   return [
     ...found.flat(),
     ...warnOfLinks(lineage.parts, examinations),
-    ...diverged.map((one) => ({ said: tellReplay(one), indices: [one.index] })),
+    ...diverged.map((one) => ({ said: describeReplay(one), indices: [one.index] })),
   ];
 }
 
@@ -206,16 +208,16 @@ async function listMoments(claims: Claims, known: Case): Promise<(Moment & Told)
   const checks = [...only(stated, "evaluation:v1", "finding:v1", "audit-report:v1"), ...replays];
   const isOwn = (one: Claim) => one.author === first.author;
   const moments = [
-    ...lineage.parts.flatMap((part) => part.stated?.slice(0, 1) ?? []).map((one) => at(one, tellStated(one))),
+    ...lineage.parts.flatMap((part) => part.stated?.slice(0, 1) ?? []).map((one) => at(one, describeStated(one))),
     ...[...bars.values(), ...only(stated, "release:v1").filter(isOwn), ...withdrawals].map((one) => at(one)),
-    ...checks.map((one) => at(one, tellCheck(one, known))),
+    ...checks.map((one) => at(one, describeCheck(one, known))),
     ...examinations.map(({ claim, brief, facts }) => at(claim, inRow(brief, ...facts))),
     ...(await listSteps(claims, lineage)),
   ];
   return inOrder(moments);
 }
 
-function tellStated({ author, kind, said }: NonNullable<Part["stated"]>[number]) {
+function describeStated({ author, kind, said }: NonNullable<Part["stated"]>[number]) {
   const values = { author, name: cut(said.name) };
   if (kind === "training-run:v1") return say("site.claims.stated.run", values);
   return say(kind === "model:v1" ? "site.claims.stated.model" : "site.claims.stated.dataset", values);
@@ -227,7 +229,7 @@ async function listSteps(claims: Claims, { parts }: Lineage): Promise<(Moment & 
     "training-run:v1",
   );
   return gather(runs.slice(0, RUNS_MAX), async (run) => {
-    const told = await tellSteps(claims, run);
+    const told = await describeSteps(claims, run);
     if (told === null) return [];
     return [{ ...told, kind: say("site.claims.kind.steps"), index: Math.max(...told.indices) }];
   });

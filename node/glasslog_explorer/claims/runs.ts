@@ -1,18 +1,21 @@
-/** Training runs: which gave a model, and what their segments say. A segment counts for its own author's run (Q5, Q6). */
+/**
+ * Find the training runs that produced a model, and summarise their segments. A segment counts only for its own
+ * author's run (Q5, Q6).
+ */
 
 import { type Said, say } from "../sentences.ts";
 import { toHex } from "../verifier/bytes.ts";
+import { about, authorOf, type Part } from "./artifact.ts";
 import { type Claim, digestOf, distinct, gather, HEAD, has, only, subjectOf, TENSORS } from "./claim.ts";
+import type { Claims } from "./claim-lookup.ts";
 import type { RecordedState } from "./declarations.ts";
-import type { Claims } from "./ledger.ts";
-import { about, authorOf, type Part } from "./part.ts";
+import { cut, inRow } from "./formatting.ts";
 import type { Told } from "./types.ts";
-import { cut, inRow } from "./words.ts";
 
 export type Run = Claim<"training-run:v1">;
 type Segment = Claim<"training-segment:v1">;
 
-/** Runs that are looked for as the makers of one model. */
+/** The most runs that are looked up as producers of one model. */
 const RUNS_MAX = 8;
 /** Of a run with more segments, the first so many and the last few are read. */
 const SEGMENTS_MAX = 24;
@@ -63,8 +66,8 @@ export async function listLastSegments(claims: Claims, run: Run): Promise<Segmen
   return readSegments(claims.apart(), run, { most: LAST_SEGMENTS, newestFirst: true });
 }
 
-/** Tell how far a run is recorded, and whether segments are missing. Null where none was found. */
-export async function tellSteps(claims: Claims, run: Run): Promise<Told | null> {
+/** Describe how far a run is recorded, and whether segments are missing. Null if none was found. */
+export async function describeSteps(claims: Claims, run: Run): Promise<Told | null> {
   const { segments, isWhole } = await listSegments(claims, run);
   const last = segments.at(-1);
   if (last === undefined) return null;
@@ -96,7 +99,7 @@ async function findRuns(claims: Claims, head: Uint8Array | null): Promise<Run[]>
   return distinct([...runs, ...owners], (run) => run.index);
 }
 
-/** Tell whether a run came to a state: a segment has its root, or goes over its step. */
+/** Return whether a run came to a state: a segment has its root, or goes over its step. */
 async function cameTo(claims: Claims, run: Run, { step, paramsRoot }: RecordedState): Promise<boolean> {
   const root = digestOf(paramsRoot, TENSORS);
   if (!step || root === null) return false;
@@ -110,7 +113,7 @@ async function cameTo(claims: Claims, run: Run, { step, paramsRoot }: RecordedSt
   return false;
 }
 
-/** Return a run's segments by number. That a long run is not read whole cuts no story: its sentence says so. */
+/** Return a run's segments by number. A partly read run does not mark the page as truncated: its sentence says so. */
 async function listSegments(claims: Claims, run: Run): Promise<{ segments: Segment[]; isWhole: boolean }> {
   const mine = claims.apart();
   const first = await readSegments(mine, run, { most: SEGMENTS_MAX });

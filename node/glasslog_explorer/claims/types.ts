@@ -1,4 +1,4 @@
-/** What the pages tell: sentences, each with the log indices of the entries that it rests on. */
+/** Types for page content: sentences, each with the log indices of the entries that support it. */
 
 import type { Said } from "../sentences.ts";
 import type { Entry } from "../verifier/types.ts";
@@ -26,10 +26,10 @@ export interface Pin {
   index: number;
 }
 
-/** A model, a run or a data set. `author` and `index` are null where no entry states it. */
+/** A model, a run or a dataset. `author` and `index` are null if no entry states it. */
 export interface Thing {
   kind: "model" | "run" | "dataset";
-  /** What `tellModel` or `tellDataset` finds it by; empty if only a name is given. A run has no page. */
+  /** What `describeModel` or `describeDataset` finds it by; empty if only a name is given. A run has no page. */
   digest: Uint8Array;
   /** Its author's text, or the first digits of its digest. */
   name: string;
@@ -78,7 +78,7 @@ export interface Identified {
   others: Entry[];
   /** There are more such entries. */
   hasMore: boolean;
-  /** A limit was met, so that statements of models or data sets, or withdrawals, were left unread. */
+  /** A limit was met, so that statements of models or datasets, or withdrawals, were left unread. */
   isCut: boolean;
 }
 
@@ -100,7 +100,7 @@ export interface ModelStory {
   thing: Thing;
   competing: Competing;
   releases: Told[];
-  /** What stands on top: withdrawals, notices about keys, findings. */
+  /** The warnings at the top of the page: withdrawals, key compromise notices and findings. */
   warnings: Told[];
   same: Answer;
   answers: Answer[];
@@ -108,7 +108,7 @@ export interface ModelStory {
   up: Branch;
   down: Branch;
   missing: Told[];
-  /** Every entry that the story rests on. */
+  /** Every entry that supports the page's content. */
   indices: number[];
   /** A limit was met, so that entries were left unread. */
   isCut: boolean;
@@ -142,7 +142,7 @@ export interface EntryStory {
   /** Its author's name for what it is about. Empty where it gives none. */
   title: string;
   said: Said | null;
-  /** The models and data sets that it is about. */
+  /** The models and datasets that it is about. */
   things: Thing[];
   /** Its predicate is of one of our types, and not of that type's form. */
   isUnreadable: boolean;

@@ -1,15 +1,18 @@
-/** What stands on top of a page: withdrawals and notices about keys. A stranger's word alone puts none there (Q6). */
+/**
+ * Collect the warnings at the top of a page: withdrawals and key compromise notices. A single third party cannot cause
+ * a warning (Q6).
+ */
 
 import { type Said, say } from "../sentences.ts";
 import { equal, sha256, toHex } from "../verifier/bytes.ts";
 import { readLeafOf } from "../verifier/leaves.ts";
 import type { Log } from "../verifier/log.ts";
+import { about, asLogged, keyOfPart, type Part, toThing } from "./artifact.ts";
 import { type Claim, digestOf, distinct, gather, has, inOrder, only, STATEMENT } from "./claim.ts";
-import type { Claims } from "./ledger.ts";
+import type { Claims } from "./claim-lookup.ts";
+import { cut, inRow, sinceAndWhy, when } from "./formatting.ts";
 import type { Lineage } from "./lineage.ts";
-import { about, asLogged, keyOfPart, type Part, toThing } from "./part.ts";
 import type { Told } from "./types.ts";
-import { cut, inRow, sinceAndWhy, when } from "./words.ts";
 
 type Notice = Claim<"compromise-notice:v1">;
 type Withdrawal = Claim<"withdrawal:v1">;
@@ -23,7 +26,7 @@ export async function listWithdrawals(claims: Claims, own: readonly Claim[]): Pr
   return inOrder(await gather(claims.bound(own, STATEMENTS_MAX), (one) => claims.withdrawing(one)));
 }
 
-/** Tell where the author of `own` withdrew a part or its release. A withdrawn result or a corrected error is no warning. */
+/** Describe where the author of `own` withdrew a part or its release. A withdrawn result or a corrected error is no warning. */
 export async function warnWithdrawn(claims: Claims, part: Part, own: readonly Claim[]): Promise<Told[]> {
   const found = await Promise.all([about(claims, part, "withdrawal:v1", own[0]?.author), listWithdrawals(claims, own)]);
   const ofAuthor = inOrder(found.flat()).filter((one) => one.author === own[0]?.author);
@@ -35,12 +38,12 @@ export async function warnWithdrawn(claims: Claims, part: Part, own: readonly Cl
     if (target && !own.some(({ id }) => equal(id, target.id)) && target.author !== withdrawal.author) return [];
     const peers = said.reason === "error" ? own.filter(({ kind }) => kind === (target ?? own[0])?.kind) : [];
     if ((await claims.effective(claims.bound(peers, STATEMENTS_MAX))).length) return [];
-    return [tellWithdrawn(part, withdrawal, target?.kind === "release:v1")];
+    return [describeWithdrawn(part, withdrawal, target?.kind === "release:v1")];
   });
   return told.slice(0, WARNINGS_MAX);
 }
 
-export function tellWithdrawn(part: Part, { author, index, said }: Withdrawal, isRelease = false): Told {
+export function describeWithdrawn(part: Part, { author, index, said }: Withdrawal, isRelease = false): Told {
   const values = { author, name: cut(toThing(part).name), ...sinceAndWhy(said) };
   return { said: say(isRelease ? "site.claims.withdrawn.release" : "site.claims.withdrawn", values), indices: [index] };
 }
@@ -57,7 +60,7 @@ export function listCitedWithdrawn(claims: Claims, { root, parts, cited }: Linea
   );
 }
 
-/** Tell which sources of a lineage were withdrawn as errors and not corrected, where a reference meant just those. */
+/** Describe which sources of a lineage were withdrawn as errors and not corrected, where a reference meant just those. */
 export function warnOfErrors(claims: Claims, { edges, cited }: Lineage): Promise<Told[]> {
   const sources = edges.filter(({ target, source }) => cited.has(target) && source.withdrawn?.length);
   return gather(
@@ -65,12 +68,12 @@ export function warnOfErrors(claims: Claims, { edges, cited }: Lineage): Promise
     async ({ source }) => {
       const withdrawals = await listWithdrawals(claims, source.withdrawn ?? []);
       const withdrawal = withdrawals.find(({ said }) => said.reason === "error");
-      return withdrawal ? [tellWithdrawn(asLogged(source), withdrawal)] : [];
+      return withdrawal ? [describeWithdrawn(asLogged(source), withdrawal)] : [];
     },
   );
 }
 
-/** Tell the notices that reach any of these entries: of the key's owner, or of f + 1 members. */
+/** Describe the notices that reach any of these entries: of the key's owner, or of f + 1 members. */
 export async function warnOfKeys(claims: Claims, log: Log, relied: readonly Claim[]): Promise<Told[]> {
   const signed = await gather(inOrder(relied), async (claim) => {
     const key = await log.authorKey(claim.entry);
@@ -86,7 +89,7 @@ export async function warnOfKeys(claims: Claims, log: Log, relied: readonly Clai
       const entries = signed.filter((one) => one.name === name).map((one) => one.claim);
       const told = await gather(believed, async (notice) => {
         const late = await gather(entries, async (one) => ((await isAfter(log, one, notice)) ? [one.index] : []));
-        const said = inRow(tellNotice(notice, author), say("site.claims.notice.reaches", { count: late.length }));
+        const said = inRow(describeNotice(notice, author), say("site.claims.notice.reaches", { count: late.length }));
         return late.length ? [{ said, indices: [notice.index, ...late] }] : [];
       });
       return told.slice(0, WARNINGS_MAX);
@@ -95,7 +98,7 @@ export async function warnOfKeys(claims: Claims, log: Log, relied: readonly Clai
 }
 
 /** `owner` is whose key it is, or whom the notice names. */
-export function tellNotice({ author, said, subjects }: Notice, owner = subjects[0]?.name ?? ""): Said {
+export function describeNotice({ author, said, subjects }: Notice, owner = subjects[0]?.name ?? ""): Said {
   const values = { author, owner: cut(owner), since: when(said.since), cause: say(`site.claims.cause.${said.cause}`) };
   return say(owner === author ? "site.claims.notice.own" : "site.claims.notice", values);
 }

@@ -1,6 +1,6 @@
-/** The header of a GGUF file, versions 2 and 3, little-endian (specs/weights.md, K2, K10, K17). */
+/** Parse the header of a little-endian GGUF file of version 2 or 3 (specs/weights.md, K2, K10, K17). */
 
-import { countElements, demand, type Placed, readBytes, readText, TENSORS_MAX, viewOf } from "./reading.ts";
+import { countElements, demand, type Placed, readBytes, readText, TENSORS_MAX, viewOf } from "./file-reader.ts";
 
 const PAIRS_MAX = 65_536;
 const KEY_BYTES_MAX = 65_535;
@@ -76,7 +76,7 @@ function place(tensors: Placed[], start: number, alignment: number, size: number
   return tensors;
 }
 
-/** A place in the header, which moves on as it is read. What is passed over is not held. */
+/** A cursor into the header. Skipped bytes are not kept in memory. */
 class Header {
   readonly #file: Blob;
   #held: DataView = viewOf(new Uint8Array());
@@ -93,7 +93,7 @@ class Header {
     demand(this.at <= this.#file.size, "cut");
   }
 
-  /** Beyond 2^53 it is not exact, and beyond every bound. */
+  /** Above 2^53 the result is inexact, but it then exceeds every limit anyway. */
   async count(bytes: 4 | 8): Promise<number> {
     return Number(await this.#whole(bytes));
   }
@@ -149,7 +149,7 @@ class Header {
     for (let item = 0; item < count; item++) {
       if (kind === ARRAY) await this.#skipArray(depth + 1);
       else {
-        if (!this.#holds(8)) await this.#fill(8); // a vocabulary has many: no waiting for each
+        if (!this.#holds(8)) await this.#fill(8); // a vocabulary has many strings, so avoid an await for each
         this.skip(8 + Number(this.#held.getBigUint64(this.at - this.#heldFrom, true)));
       }
     }

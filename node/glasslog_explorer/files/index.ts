@@ -1,6 +1,6 @@
-/** What the page does with dropped files: measure them, and compare them with the imprints of a log. */
+/** The API for dropped files: compute their digests, and compare them with the log's weight fingerprints. */
 
-export { compareImprints, describeComparison } from "./comparing.ts";
-export { measure } from "./measuring.ts";
-export { takeImprint } from "./taking.ts";
-export type { Comparison, Digested, Imprint, Link, Measured, Progress } from "./types.ts";
+export { measure } from "./digests.ts";
+export { computeFingerprint } from "./fingerprint.ts";
+export { compareFingerprints, describeComparison } from "./fingerprint-search.ts";
+export type { Comparison, Digested, Fingerprint, Link, Measured, Progress } from "./types.ts";

@@ -1,6 +1,6 @@
-/** JSON as headers and indexes need it: each key once, and whole numbers exact (specs/weights.md, K16). */
+/** Parse JSON strictly, for headers and shard indexes: no duplicate keys, exact integers (specs/weights.md, K16). */
 
-import { demand, Unfit } from "./reading.ts";
+import { demand, Unfit } from "./file-reader.ts";
 
 /** A whole number is a `bigint`, and any other a `number`. */
 export type Json = null | boolean | number | bigint | string | Json[] | Map<string, Json>;

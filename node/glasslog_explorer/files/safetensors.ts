@@ -1,7 +1,7 @@
-/** The header of a safetensors file, of which every byte has to be understood (specs/weights.md, K10, K16). */
+/** Parse a safetensors header strictly: every byte must be accounted for (specs/weights.md, K10, K16). */
 
+import { countElements, demand, type Placed, readBytes, readText, TENSORS_MAX, viewOf } from "./file-reader.ts";
 import { type Json, parseJson } from "./json.ts";
-import { countElements, demand, type Placed, readBytes, readText, TENSORS_MAX, viewOf } from "./reading.ts";
 
 const PREFIX_BYTES = 8;
 const HEADER_BYTES_MAX = 20_000_000;

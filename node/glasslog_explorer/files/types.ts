@@ -1,8 +1,8 @@
-/** What is learnt of dropped files. All of it survives structured cloning, and what went wrong stands in `notes`. */
+/** Result types for dropped files. They survive structured cloning, and report problems in `notes`. */
 
 import type { Said } from "../sentences.ts";
 
-/** Told now and then how much of the work is done. */
+/** A progress callback. */
 export type Progress = (done: number, all: number) => void;
 
 export type Format = "safetensors" | "gguf";
@@ -13,7 +13,7 @@ export interface Digested {
   sha256: Uint8Array;
 }
 
-/** The notes take it that the log is searched for `root`, and for each digest in `files` and `pointers`. */
+/** The notes assume that the log is searched for `root`, and for each digest in `files` and `pointers`. */
 export interface Measured {
   /** Without empty files and those that could not be read: nothing is to be searched for them. */
   files: Digested[];
@@ -36,43 +36,43 @@ export interface Signs {
 }
 
 /** A matrix by the signs of its chosen rows and of its chosen columns (specs/imprints.md, F3). */
-export interface Imprinted {
+export interface MatrixSigns {
   rows: number;
   columns: number;
   signs: [Signs, Signs];
 }
 
-/** A matrix of a model at hand. `data` is its place in the file `name`, not a copy. */
-export interface Matrix extends Imprinted {
+/** A matrix of a local model. `data` is its place in the file `name`, not a copy. */
+export interface Matrix extends MatrixSigns {
   name: string;
   dtype: string;
   data: Blob;
 }
 
-/** What `compareImprints` needs of a model at hand. Without matrices there is nothing to compare: `notes` say why. */
-export interface Imprint {
+/** The local model's fingerprint. Without matrices there is nothing to compare, and `notes` say why. */
+export interface Fingerprint {
   matrices: Matrix[];
   notes: Said[];
 }
 
-/** What the model at hand has in common with one model of the log: a lead at best. */
+/** What the local model has in common with one model of the log: a lead at best. */
 export interface Link {
   said: Said;
-  /** What was struck and why, and which other models match. */
+  /** The excluded matrices with their reasons, and the other models that match. */
   more: Said[];
   /** The content root of the log's model. */
   digest: Uint8Array | null;
-  /** The entries that the sentences name, the imprint's own first. */
+  /** The entries that the sentences name, the fingerprint's own first. */
   indices: number[];
 }
 
 export interface Comparison {
-  /** One for each imprint that matches anywhere, the linked ones first. `said` tells which are no link. */
+  /** One for each fingerprint that matches anywhere, the linked ones first. `said` tells which are no link. */
   links: Link[];
-  /** How many imprints of trained models were compared. */
+  /** How many fingerprints of trained models were compared. */
   compared: number;
-  /** The log has further imprints, which were not loaded. */
+  /** The log has further fingerprints, which were not loaded. */
   hasMore: boolean;
-  /** What the outcome is worth and what was left out; the notes of the `Imprint` are among them. */
+  /** The strength and limits of the result, including the notes of the `Fingerprint`. */
   notes: Said[];
 }

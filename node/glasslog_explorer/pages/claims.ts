@@ -1,14 +1,14 @@
-/** The claims of several authors on one model or dataset: side by side, or as one line in a list. */
+/** Render the competing claims on one model or dataset, side by side or as one line in a list. */
 
 import type { AuthorClaim, Competing, Unclaimed } from "../claims/index.ts";
 import { type Said, say } from "../sentences.ts";
 import type { Log } from "../verifier/log.ts";
+import { labLink, list, paragraph, section, sources, thingLink, told } from "./components.ts";
 import { type Child, element, joined } from "./dom.ts";
 import { readDigest } from "./look-up.ts";
-import { labLink, list, paragraph, section, sources, thingLink, told } from "./parts.ts";
-import { hrefOf } from "./places.ts";
+import { hrefOf } from "./routes.ts";
 import type { Screen } from "./screen.ts";
-import type { Visit } from "./visit.ts";
+import type { Visit } from "./session.ts";
 
 /** Return the digest and the publisher in an address such as `DIGEST/lab-1.example`. */
 export function readClaimPlace(argument: string): { digest: Uint8Array | null; publisher: string | undefined } {
@@ -25,7 +25,7 @@ export async function showClaims(log: Log, competing: Competing | null, shown?: 
   const count = claims.length;
   return section(
     say(kind === "model" ? "model.claims.heading" : "site.competing.heading", { count }),
-    [paragraph(tellOrder(competing)), element("ul", { class: "tiles" }, cards)],
+    [paragraph(describeOrder(competing)), element("ul", { class: "tiles" }, cards)],
     "framed claims",
   );
 }
@@ -74,10 +74,10 @@ export function noteClaims(competing: Competing, author: string): HTMLElement {
   const lines = others.map(({ thing }) => [
     joined([say("site.competing.also", { author: thing.author ?? "" }), thingLink(thing)]),
   ]);
-  return element("div", { class: "rivals" }, list(lines), paragraph(tellOrder(competing)));
+  return element("div", { class: "rivals" }, list(lines), paragraph(describeOrder(competing)));
 }
 
-function tellOrder({ kind, contested }: Competing): Child {
+function describeOrder({ kind, contested }: Competing): Child {
   const order = say(kind === "model" ? "model.claims.order" : "site.competing.order");
   return joined([...contested.map((said) => element("strong", {}, said)), order]);
 }

@@ -1,23 +1,23 @@
-/** A data set's page: its source, its licence, what was granted and reserved, and who trained on it. */
+/** The dataset page: source, licence, grants and opt-outs, and who trained on it. */
 
-import { tellDataset } from "../claims/index.ts";
+import { describeDataset } from "../claims/index.ts";
 import { say } from "../sentences.ts";
 import { toHex } from "../verifier/bytes.ts";
 import { leadWithClaims, readClaimPlace, showUnclaimed, titleOf } from "./claims.ts";
+import { answer, aside, code, limits, paragraph, section, tree, warnings } from "./components.ts";
 import { element } from "./dom.ts";
 import { showSearch } from "./look-up.ts";
-import { tellByline } from "./model.ts";
-import { answer, aside, code, limits, paragraph, section, tree, warnings } from "./parts.ts";
-import { href } from "./places.ts";
+import { describeByline } from "./model.ts";
 import { offerProofs } from "./proofs.ts";
+import { href } from "./routes.ts";
 import type { Page } from "./screen.ts";
-import { visit } from "./visit.ts";
+import { visit } from "./session.ts";
 
 export const showDataset: Page = async (screen, argument) => {
   screen.begin(say("site.dataset.title"));
   const opened = await visit();
   const { digest, publisher } = readClaimPlace(argument);
-  const story = digest && (await tellDataset(opened.finder, digest, opened.log, publisher));
+  const story = digest && (await describeDataset(opened.finder, digest, opened.log, publisher));
   if (!story) return screen.isLive ? showSearch(screen, digest ? toHex(digest) : argument) : undefined;
   if ("publisher" in story) return showUnclaimed(screen, opened, story);
   const { thing, competing, isCut } = story;
@@ -26,7 +26,7 @@ export const showDataset: Page = async (screen, argument) => {
     title: titleOf(competing, thing.name, publisher),
     lead: [
       await leadWithClaims(opened.log, competing, thing.author),
-      await tellByline(opened.log, thing),
+      await describeByline(opened.log, thing),
       warnings(story.warnings),
     ],
     body: [

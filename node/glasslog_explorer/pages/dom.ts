@@ -1,10 +1,10 @@
-/** Makes elements. It is the only way by which words get onto a page, and it makes nothing but text of them. */
+/** Create DOM elements. All text reaches the page through this module, and is never parsed as HTML. */
 
 import type { Filling } from "../sentences.ts";
 import { language } from "./languages.ts";
-import { showLine } from "./legible.ts";
+import { showLine } from "./sanitize.ts";
 
-/** A string is somebody's text, and is kept apart from its neighbours. Our own words are sentences. */
+/** A string is untrusted text, and is isolated from its neighbours. The page's own words are sentences. */
 export type Child = Node | Filling | null | undefined | false | readonly Child[];
 type Attributes = Record<string, string | boolean | undefined>;
 
@@ -32,13 +32,13 @@ export function element<Tag extends keyof HTMLElementTagNameMap>(
   return fill(made, children);
 }
 
-/** Put these in the place of all that is in an element. */
+/** Replace an element's children. */
 export function fill<Parent extends Element>(parent: Parent, ...children: Child[]): Parent {
   parent.replaceChildren(...nodes(children));
   return parent;
 }
 
-/** Signs of our own, which are the same in every language. */
+/** The page's own symbols, which are the same in every language. */
 export function plain(text: string): Text {
   return document.createTextNode(text);
 }

@@ -1,16 +1,16 @@
-/** Lists of entries, a few at a time. */
+/** Render paginated lists of entries. */
 
-import { tellCompeting, tellEntry } from "../claims/index.ts";
+import { describeCompeting, describeEntry } from "../claims/index.ts";
 import type { Finder, Found, Query } from "../search/types.ts";
 import { say } from "../sentences.ts";
 import type { Entry } from "../verifier/types.ts";
 import { noteClaims } from "./claims.ts";
+import { button, sources } from "./components.ts";
 import { type Child, element, fill, joined } from "./dom.ts";
-import { button, sources } from "./parts.ts";
-import { href, hrefOf } from "./places.ts";
+import { href, hrefOf } from "./routes.ts";
 import type { Screen } from "./screen.ts";
 
-/** Each entry of a long log can cost a file of its own, and a phone pays for them. */
+/** Each entry of a long log can cost one download, which matters on a phone. */
 const PAGE = 20;
 
 export function typeOf(predicate: "model" | "dataset" | "release"): string {
@@ -20,11 +20,11 @@ export function typeOf(predicate: "model" | "dataset" | "release"): string {
 const OPENS_THING = (["model", "dataset", "release"] as const).map(typeOf);
 
 export async function entryRow(entry: Entry, finder: Finder): Promise<Child> {
-  const { kind, title, said, things } = tellEntry(entry);
+  const { kind, title, said, things } = describeEntry(entry);
   const thing = OPENS_THING.includes(entry.statement?.type ?? "") ? things[0] : undefined;
   const place = thing && hrefOf({ ...thing, author: entry.author.name });
   const link = element("a", { href: place ?? href("entry", entry.index) }, title || kind);
-  const competing = await tellCompeting(finder, entry);
+  const competing = await describeCompeting(finder, entry);
   const by = say("site.entry.by", { kind, author: entry.author.name });
   return [
     element("p", {}, link),
@@ -40,7 +40,7 @@ export interface Listing {
   row?: (entry: Entry, finder: Finder) => Child | Promise<Child>;
 }
 
-/** Return the first entries that fit, with a button for the next ones. Null where there are none. */
+/** Return the first entries that fit, with a button for the next ones. Null if there are none. */
 export async function listEntries(screen: Screen, finder: Finder, listing: Listing): Promise<HTMLElement | null> {
   const { query, newestFirst = false, most = PAGE, row = entryRow } = listing;
   const rows = element("ul", { class: "entries" });

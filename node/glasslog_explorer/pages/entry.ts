@@ -1,15 +1,15 @@
-/** An entry's page: its sentence, its statement as JSON, its proof, and the command that checks that offline. */
+/** The entry page: a summary, the attestation as JSON, its proof, and the command that verifies it offline. */
 
-import { listAbout, tellCompeting, tellEntry } from "../claims/index.ts";
+import { describeCompeting, describeEntry, listAbout } from "../claims/index.ts";
 import { say } from "../sentences.ts";
 import { toHex } from "../verifier/bytes.ts";
 import type { Value } from "../verifier/types.ts";
 import { showClaims } from "./claims.ts";
+import { aside, code, labLink, limits, list, paragraph, preformatted, section, thingLink } from "./components.ts";
 import { element, joined } from "./dom.ts";
-import { aside, code, labLink, limits, list, paragraph, preformatted, section, thingLink } from "./parts.ts";
 import { offerProof } from "./proofs.ts";
 import type { Page } from "./screen.ts";
-import { visit } from "./visit.ts";
+import { visit } from "./session.ts";
 
 /** Return JSON as it was submitted (L4): digests as hexadecimal text, and every digit of large integers. */
 function writeJson(value: Value, indent = ""): string {
@@ -36,9 +36,9 @@ export const showEntry: Page = async (screen, argument) => {
   const entry = await log.entry(index);
   if (!entry) return screen.show(opened, { body: paragraph(say("site.entry.own")) });
   const { time, isBounded } = await log.date(index);
-  const { kind, title, said, isUnreadable } = tellEntry(entry);
+  const { kind, title, said, isUnreadable } = describeEntry(entry);
   const { author, statement } = entry;
-  const [things, competing] = await Promise.all([listAbout(finder, entry), tellCompeting(finder, entry)]);
+  const [things, competing] = await Promise.all([listAbout(finder, entry), describeCompeting(finder, entry)]);
   await screen.show(opened, {
     lead: [
       aside(joined([kind, labLink(author.name), { place: author.jurisdiction }], " · ")),

@@ -1,15 +1,15 @@
-/** What a dropped file is. It is read on the device, and the page asks a server for no more than index files. */
+/** Identify a dropped file. It is read locally, and the page requests only index files from the server. */
 
-import { compareImprints, describeComparison, type Link, type Measured } from "../files/index.ts";
+import { compareFingerprints, describeComparison, type Link, type Measured } from "../files/index.ts";
 import { say } from "../sentences.ts";
 import { toHex } from "../verifier/bytes.ts";
+import { aside, code, list, paragraph, sources } from "./components.ts";
 import { type Child, element, fill, joined, words } from "./dom.ts";
-import { tellIdentity } from "./identity.ts";
 import { beginLookUp, showLookUp } from "./look-up.ts";
-import { aside, code, list, paragraph, sources } from "./parts.ts";
-import { goTo, href } from "./places.ts";
+import { goTo, href } from "./routes.ts";
 import type { Page, Screen } from "./screen.ts";
-import { type Visit, visit } from "./visit.ts";
+import { describeIdentity } from "./search-result.ts";
+import { type Visit, visit } from "./session.ts";
 import type { Jobs, Message } from "./worker.ts";
 
 declare const WORKER_CODE: string;
@@ -65,11 +65,11 @@ export const showFile: Page = async (screen) => {
   const digests = [...(measured.root ? [measured.root] : []), ...all.slice(0, SOUGHT_MAX).map((one) => one.sha256)];
   await answer(
     opened,
-    digests.length > 0 && (await tellIdentity(opened, { digests, measured })),
+    digests.length > 0 && (await describeIdentity(opened, { digests, measured })),
     all.length > SOUGHT_MAX && paragraph(say("site.look-up.largest", { count: SOUGHT_MAX })),
     measured.notes.map((note) => paragraph(note)),
-    digests.length > 0 && tellDigests(measured, all.slice(0, SOUGHT_MAX)),
-    measured.root && offerImprints(screen, opened, files),
+    digests.length > 0 && describeDigests(measured, all.slice(0, SOUGHT_MAX)),
+    measured.root && offerFingerprints(screen, opened, files),
   );
 };
 
@@ -78,7 +78,7 @@ function nameFiles(files: File[]): HTMLElement {
   return aside(code(first?.name ?? ""), files.length > 1 && say("site.look-up.and-files", { count: files.length - 1 }));
 }
 
-function tellDigests({ root }: Measured, files: Measured["files"]): HTMLElement {
+function describeDigests({ root }: Measured, files: Measured["files"]): HTMLElement {
   const rows = [
     root && joined([say("model.root"), code(toHex(root))]),
     ...files.map(({ name, sha256 }) => joined([say("site.look-up.sha256", { name }), code(toHex(sha256))])),
@@ -86,15 +86,15 @@ function tellDigests({ root }: Measured, files: Measured["files"]): HTMLElement 
   return element("details", {}, element("summary", {}, say("site.look-up.sought")), list(rows));
 }
 
-/** Imprints are loaded only when the reader asks, who is first told what that loads. */
-function offerImprints(screen: Screen, { finder }: Visit, files: File[]): HTMLElement {
+/** Fingerprints are loaded only on request, after the reader is shown the download size. */
+function offerFingerprints(screen: Screen, { finder }: Visit, files: File[]): HTMLElement {
   const compare = async (place: HTMLElement): Promise<Child> => {
-    const { result, bar } = start("takeImprint", files);
+    const { result, bar } = start("computeFingerprint", files);
     fill(place, bar);
-    const { links, notes } = await compareImprints(await result, finder, (value, max) =>
+    const { links, notes } = await compareFingerprints(await result, finder, (value, max) =>
       Object.assign(bar, { max, value }),
     );
-    return [list(links.map(tellLink)), notes.map((note) => paragraph(note))];
+    return [list(links.map(describeLink)), notes.map((note) => paragraph(note))];
   };
   const place = element("div");
   const details = element("details", {}, element("summary", {}, say("site.look-up.resembles")), place);
@@ -106,7 +106,7 @@ function offerImprints(screen: Screen, { finder }: Visit, files: File[]): HTMLEl
   return details;
 }
 
-function tellLink({ said, more, digest, indices }: Link): Child {
+function describeLink({ said, more, digest, indices }: Link): Child {
   const model = digest && element("a", { href: href("model", toHex(digest)) }, say("site.look-up.that-model"));
   return joined([element("b", {}, said), ...more, model, sources(indices)]);
 }

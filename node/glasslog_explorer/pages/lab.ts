@@ -1,12 +1,12 @@
-/** A member's page: what it says of itself, notices about its keys, and what it stated. */
+/** The member page: its profile, notices about its keys, and its attestations. */
 
-import { tellLab } from "../claims/index.ts";
+import { describeLab } from "../claims/index.ts";
 import { say } from "../sentences.ts";
+import { aside, limits, list, paragraph, section, told, warnings } from "./components.ts";
 import { element, joined } from "./dom.ts";
 import { listEntries, typeOf } from "./entries.ts";
-import { aside, limits, list, paragraph, section, told, warnings } from "./parts.ts";
 import type { Page } from "./screen.ts";
-import { visit } from "./visit.ts";
+import { visit } from "./session.ts";
 
 export const showLab: Page = async (screen, author) => {
   screen.begin(say("site.lab.title"));
@@ -16,7 +16,7 @@ export const showLab: Page = async (screen, author) => {
     listEntries(screen, finder, { query: { by: "author", author, type }, newestFirst: true, most });
   const [members, story, counts, models, datasets, entries] = await Promise.all([
     log.members(),
-    tellLab(finder, author),
+    describeLab(finder, author),
     finder.count({ by: "author", author }),
     newest(5, typeOf("model")),
     newest(5, typeOf("dataset")),

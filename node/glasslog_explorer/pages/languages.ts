@@ -1,8 +1,8 @@
-/** The languages that the page speaks, and the one that its reader chose. */
+/** Load the page's translations, and keep the reader's choice of language. */
 
 import { inflateSync, strFromU8 } from "fflate";
 import { type Catalogue, Language } from "../sentences.ts";
-import { recall, remember } from "./memory.ts";
+import { recall, remember } from "./storage.ts";
 
 /** Each string is deflated JSON in base64. A language has the sentences in the order of `names`, null for a gap. */
 export interface Packed {

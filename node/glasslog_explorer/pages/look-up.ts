@@ -1,16 +1,16 @@
-/** The first page: drop a file, or search for a name, a lab or a digest. */
+/** The start page: drop a file, or search for a name, a lab or a digest. */
 
 import { say } from "../sentences.ts";
 import { fromHex } from "../verifier/bytes.ts";
+import { aside, dropZone, labLink, list, paragraph, section, sources } from "./components.ts";
 import { type Child, element } from "./dom.ts";
 import { listEntries, typeOf } from "./entries.ts";
 import { takeFiles } from "./file.ts";
-import { tellIdentity } from "./identity.ts";
-import { aside, dropZone, labLink, list, paragraph, section, sources } from "./parts.ts";
-import { goTo, href } from "./places.ts";
+import { goTo, href } from "./routes.ts";
 import type { Page, Screen } from "./screen.ts";
-import { tellCoverage } from "./states.ts";
-import { type Visit, visit } from "./visit.ts";
+import { describeIdentity } from "./search-result.ts";
+import { type Visit, visit } from "./session.ts";
+import { describeCoverage } from "./verification-state.ts";
 
 const LISTS = ["release", "model", "dataset"] as const;
 /** In a longer log the newest releases lie far apart, and loading them would keep a dropped file waiting. */
@@ -73,7 +73,7 @@ export const showSearch: Page = async (screen, argument) => {
   beginLookUp(screen, text);
   const opened = await visit();
   const digest = readDigest(text);
-  const lead = digest ? await tellIdentity(opened, { digests: [digest] }) : await searchNames(screen, opened, text);
+  const lead = digest ? await describeIdentity(opened, { digests: [digest] }) : await searchNames(screen, opened, text);
   await screen.answer(opened, text, lead);
 };
 
@@ -94,6 +94,6 @@ async function searchNames(screen: Screen, { log, finder }: Visit, text: string)
     section(say("site.search.datasets"), datasets),
     hasThings ? screen.action(say("site.search.all"), others) : section(say("site.search.entries"), await others()),
     /^(\w+:)?[0-9a-f]{12,}(…|\.\.\.)?$/i.test(text) && paragraph(say("site.search.part-digest")),
-    aside(say("site.search.names"), ...tellCoverage(await finder.coverage())),
+    aside(say("site.search.names"), ...describeCoverage(await finder.coverage())),
   ];
 }

@@ -1,21 +1,21 @@
-/** The explorer: what stands around every page, and which page an address means. */
+/** The explorer's entry point: the page layout and the router. */
 
 import { say } from "../sentences.ts";
+import { paragraph } from "./components.ts";
 import { showDataset } from "./dataset.ts";
 import { element, fill, joined, plain, words } from "./dom.ts";
 import { showEntry } from "./entry.ts";
 import { showFile } from "./file.ts";
+import { showRecord } from "./governance.ts";
 import { showLab } from "./lab.ts";
 import { chooseLanguage, chosenTag, LANGUAGES } from "./languages.ts";
+import { showWall } from "./live-status.ts";
 import { showList, showLookUp, showSearch } from "./look-up.ts";
 import { showModel } from "./model.ts";
 import { NETWORK } from "./network.ts";
-import { paragraph } from "./parts.ts";
-import { href, readPlace } from "./places.ts";
-import { showRecord } from "./record.ts";
+import { href, readPlace } from "./routes.ts";
 import { focusHeading, MAIN, type Page, Screen } from "./screen.ts";
 import { showText } from "./text.ts";
-import { showWall } from "./wall.ts";
 
 const PAGES = new Map<string, Page>(
   Object.entries({

@@ -1,12 +1,10 @@
-/** A model's page: four questions with a sentence each, then its history, its family, and what is not shown. */
+/** The model page: four questions with their answers, then the timeline, the lineage and the limits. */
 
-import { type ModelStory, type Thing, tellModel } from "../claims/index.ts";
+import { describeModel, type ModelStory, type Thing } from "../claims/index.ts";
 import { say } from "../sentences.ts";
 import { toHex } from "../verifier/bytes.ts";
 import type { Log } from "../verifier/log.ts";
 import { leadWithClaims, readClaimPlace, showUnclaimed, titleOf } from "./claims.ts";
-import { type Child, element, joined, plain, words } from "./dom.ts";
-import { showSearch } from "./look-up.ts";
 import {
   answer,
   aside,
@@ -22,24 +20,26 @@ import {
   told,
   tree,
   warnings,
-} from "./parts.ts";
+} from "./components.ts";
+import { type Child, element, joined, plain, words } from "./dom.ts";
+import { showSearch } from "./look-up.ts";
 import { offerPolicy, offerProofs, POLICY_FILE } from "./proofs.ts";
 import type { Page, Screen } from "./screen.ts";
-import { visit } from "./visit.ts";
+import { visit } from "./session.ts";
 
 export const showModel: Page = async (screen, argument) => {
   screen.begin(say("site.model.title"));
   const opened = await visit();
   const { log, finder } = opened;
   const { digest, publisher } = readClaimPlace(argument);
-  const story = digest && (await tellModel(finder, digest, log, publisher));
+  const story = digest && (await describeModel(finder, digest, log, publisher));
   if (!story) return screen.isLive ? showSearch(screen, digest ? toHex(digest) : argument) : undefined;
   if ("publisher" in story) return showUnclaimed(screen, opened, story);
   const { thing, competing } = story;
   const [claims, byline, timeline] = await Promise.all([
     leadWithClaims(log, competing, thing.author),
-    tellByline(log, thing),
-    tellTimeline(log, story),
+    describeByline(log, thing),
+    describeTimeline(log, story),
   ]);
   await screen.show(opened, {
     title: titleOf(competing, thing.name, publisher),
@@ -57,8 +57,8 @@ export const showModel: Page = async (screen, argument) => {
   });
 };
 
-/** Say who entered a thing, where that member is at home, and when. */
-export async function tellByline(log: Log, { index }: Thing): Promise<Child> {
+/** Say who entered an artifact, in which jurisdiction, and when. */
+export async function describeByline(log: Log, { index }: Thing): Promise<Child> {
   const entry = index === null ? null : await log.entry(index);
   if (!entry) return null;
   const { time, isBounded } = await log.date(entry.index);
@@ -67,7 +67,7 @@ export async function tellByline(log: Log, { index }: Thing): Promise<Child> {
   return aside(joined(parts, " · "));
 }
 
-async function tellTimeline(log: Log, { timeline }: ModelStory): Promise<Child> {
+async function describeTimeline(log: Log, { timeline }: ModelStory): Promise<Child> {
   const moments = timeline.map(async ({ kind, said, index }) => {
     const { time, isBounded } = await log.date(index);
     const day = isBounded ? { time } : say("site.date.claimed", { day: { time } });
@@ -85,7 +85,7 @@ function offerMore(screen: Screen, log: Log, { thing, competing, same, indices }
   const court = [
     paragraph(say("site.model.court.about")),
     offerPolicy(screen, log),
-    command("report", copy, "--model", root, ...publisher, ...order, "-o", "report.pdf"),
+    command("log", "report", copy, "--model", root, ...publisher, ...order, "-o", "report.pdf"),
   ];
   const folded = (label: Child, content: Child) => element("details", {}, element("summary", {}, label), content);
   return [

@@ -1,4 +1,4 @@
-/** The network that this page was made for: whose signatures count, and where copies of its log are. */
+/** The settings of the network that this page was built for: its trust policy and the copies of its log. */
 
 export interface Copy {
   name: string;
@@ -15,5 +15,5 @@ interface Network {
 
 export const NETWORK: Network = JSON.parse(document.getElementById("network")?.textContent ?? "");
 
-/** The copy that lies beside this page. */
+/** The copy that is served next to this page. */
 export const HERE = new URL(".", location.href).href;

@@ -1,15 +1,15 @@
-/** Proofs to take away, and the commands that check them without this page. */
+/** Offer proofs for download, with the commands that verify them without this page. */
 
 import { zipSync } from "fflate";
 import { say } from "../sentences.ts";
 import { utf8 } from "../verifier/bytes.ts";
 import type { Log } from "../verifier/log.ts";
 import type { Entry } from "../verifier/types.ts";
+import { command, offer, paragraph } from "./components.ts";
 import type { Child } from "./dom.ts";
-import { command, offer, paragraph } from "./parts.ts";
 import type { Screen } from "./screen.ts";
 
-/** The name that `glasslog find --proofs` gives the same proof (specs/claims.md, Q9). */
+/** The name that `glasslog log search --proofs` gives the same proof (specs/claims.md, Q9). */
 function nameProof({ index, author }: Entry): string {
   return `${index}-${author.name}.bundle`;
 }

@@ -1,19 +1,19 @@
-/** What one page is shown on. Words of the log reach it by `show` alone, and leave it when anything fails. */
+/** The container for one page. Log content is added only through `show`, and is removed if any check fails. */
 
 import { type Filling, type Said, say } from "../sentences.ts";
 import { Refusal } from "../verifier/refusal.ts";
+import { button } from "./components.ts";
 import { type Child, element, fill, joined, words } from "./dom.ts";
-import { button } from "./parts.ts";
-import { tellChecked, tellCompared, tellFailure } from "./states.ts";
-import { compareWithSome, type Visit } from "./visit.ts";
+import { compareWithSome, type Visit } from "./session.ts";
+import { describeChecked, describeCompared, describeFailure } from "./verification-state.ts";
 
-/** A page fills its screen. What it throws is shown in the place of all that it told. */
+/** A page renders into its screen. If it throws, the error replaces everything that it rendered. */
 export type Page = (screen: Screen, argument: string) => Promise<void>;
 
 export interface Telling {
   /** Takes the place of the heading that the page began with. */
   title?: Filling;
-  /** What stands above the page's state, and what below. */
+  /** The elements above and below the verification state. */
   lead?: Child;
   body?: Child;
 }
@@ -69,21 +69,24 @@ export class Screen {
     const copies = element("span", {}, say("site.copy.waiting"));
     name(telling.title ?? this.#title);
     fill(lead, telling.lead);
-    fill(state, tellChecked(visit, coverage, copies));
+    fill(state, describeChecked(visit, coverage, copies));
     fill(body, telling.body);
     MAIN.dataset.state = "checked";
     compareWithSome(visit.log).then(
       (all) =>
-        fill(copies, all.length ? joined(all.map((one) => tellCompared(one, visit.log.size))) : say("limits.alone")),
+        fill(
+          copies,
+          all.length ? joined(all.map((one) => describeCompared(one, visit.log.size))) : say("limits.alone"),
+        ),
       (fork) => current?.fail(fork),
     );
   }
 
-  /** Show what a reader asked for, and take eye, keyboard and screen reader there. */
+  /** Show a requested result, and move scroll position, keyboard focus and screen reader to it. */
   async answer(visit: Visit, label: Filling, ...content: Child[]): Promise<void> {
     const card = element("div", { class: "card", role: "region", "aria-label": words(label), tabindex: "-1" }, content);
     await this.show(visit, { lead: card });
-    if (!this.isLive || document.activeElement !== heading) return; // its reader has gone on meanwhile
+    if (!this.isLive || document.activeElement !== heading) return; // the reader has navigated away
     card.focus({ preventScroll: true });
     card.scrollIntoView({ block: "nearest" });
   }
@@ -93,19 +96,19 @@ export class Screen {
     this.#hasFailed = true;
     name(this.#title);
     fill(lead);
-    fill(state, tellFailure(error, this.again));
+    fill(state, describeFailure(error, this.again));
     fill(body);
     MAIN.dataset.state = error instanceof Refusal ? error.state : "unable";
   }
 
-  /** Do further work for a page that is shown. What it gives, or why it cannot be done, comes to stand in `place`. */
+  /** Run further work for a page that is shown, and render its result or error in `place`. */
   async attempt(place: HTMLElement, work: () => Promise<Child>): Promise<void> {
     fill(place, element("p", { class: "soft" }, say("site.checking")));
     try {
       fill(place, await work());
     } catch (error) {
       if (error instanceof Refusal && error.state === "contradicts") this.fail(error);
-      fill(place, tellFailure(error, this.again));
+      fill(place, describeFailure(error, this.again));
     }
   }
 

@@ -1,4 +1,4 @@
-/** "Is my text in it?": write a question for the owners of data sets, and check their answers. */
+/** The "Is my text in it?" page: write a question for dataset owners, and verify their answers. */
 
 import { identify } from "../claims/index.ts";
 import {
@@ -12,8 +12,6 @@ import {
 import type { Finder } from "../search/types.ts";
 import { say } from "../sentences.ts";
 import type { Entry } from "../verifier/types.ts";
-import { type Child, element, fill, joined } from "./dom.ts";
-import { listEntries, typeOf } from "./entries.ts";
 import {
   aside,
   button,
@@ -27,10 +25,12 @@ import {
   section,
   sources,
   told,
-} from "./parts.ts";
+} from "./components.ts";
+import { type Child, element, fill, joined } from "./dom.ts";
+import { listEntries, typeOf } from "./entries.ts";
 import type { Page, Screen } from "./screen.ts";
-import { stateBox } from "./states.ts";
-import { visit } from "./visit.ts";
+import { visit } from "./session.ts";
+import { stateBox } from "./verification-state.ts";
 
 const DATASETS = { by: "type", type: typeOf("dataset") } as const;
 
@@ -173,7 +173,7 @@ function askForAnswer(screen: Screen, finder: Finder, place: HTMLElement): Child
     const text = await readDraft();
     const verdicts = await checkAnswer(await readFile(file), text.length ? text : null, finder);
     const count = await countOthers(finder, verdicts.length);
-    const cards = await Promise.all(verdicts.map((verdict) => tellVerdict(finder, verdict)));
+    const cards = await Promise.all(verdicts.map((verdict) => describeVerdict(finder, verdict)));
     return [cards, count > 0 && paragraph(say("site.text-page.not-answered", { count }))];
   };
   const take = (files: File[]) =>
@@ -181,8 +181,8 @@ function askForAnswer(screen: Screen, finder: Finder, place: HTMLElement): Child
   return [dropZone(say("site.text-page.drop"), say("site.text-page.drop-hint"), take), place];
 }
 
-/** The answer may be for another data set than was asked about, so each verdict stands under its data set's name. */
-async function tellVerdict(finder: Finder, { dataset, outcome, says, more }: Verdict): Promise<Child> {
+/** The answer may be for another dataset than was asked about, so each verdict stands under its dataset's name. */
+async function describeVerdict(finder: Finder, { dataset, outcome, says, more }: Verdict): Promise<Child> {
   const { name, author, root, index } = dataset;
   return element(
     "div",

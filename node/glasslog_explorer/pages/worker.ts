@@ -1,8 +1,8 @@
-/** Reads dropped files beside the page, which so stays quick for models of any size. One worker does one job. */
+/** A web worker that reads dropped files, so that the page stays responsive. Each worker does one job. */
 
-import { measure, takeImprint } from "../files/index.ts";
+import { computeFingerprint, measure } from "../files/index.ts";
 
-const JOBS = { measure, takeImprint };
+const JOBS = { measure, computeFingerprint };
 const PROGRESS_MS = 200;
 
 export type Jobs = typeof JOBS;

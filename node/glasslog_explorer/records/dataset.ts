@@ -1,4 +1,6 @@
-/** What a data set's statement says of its records, and how far it can answer for a text (specs/datasets.md, D22). */
+/**
+ * Read from a dataset's attestation what its records are, and whether a text can be looked up (specs/datasets.md, D22).
+ */
 
 import { type Said, say } from "../sentences.ts";
 import { equal } from "../verifier/bytes.ts";
@@ -19,16 +21,16 @@ const TEXT_LINES = /\.(?:txt|text|md)(?:\.gz|\.zst)?$/i;
 const MEDIA_FILE = /\.(?:png|jpe?g|gif|webp|bmp|tiff?|wav|flac|mp3|ogg|mp4|webm)$/i;
 const TEXT_BYTES_MAX = 1 << 20;
 
-/** A data set's statement, and whether its owner can answer for a text. */
+/** A dataset's statement, and whether its owner can answer for a text. */
 export interface Askable {
   index: number;
   name: string;
   /** The name of the member who stated it. */
   author: string;
-  /** Its records root; null where it states none. */
+  /** Its records root; null if it states none. */
   root: Uint8Array | null;
   canAnswer: boolean;
-  /** Why it cannot, or what a text would be compared with. */
+  /** The reason why it cannot, or the unit that a text would be compared with. */
   note: Said;
 }
 
@@ -55,7 +57,7 @@ export interface Dataset {
   reach: Reach;
 }
 
-/** Return null where the entry is no statement of a data set. Any member may be missing, or anything. */
+/** Return null if the entry is not a dataset attestation. Any field may be missing or malformed. */
 export function readDataset({ index, author, statement }: Entry): Dataset | null {
   if (statement?.type !== DATASET) return null;
   const { name, recordsRoot, normalForms, recordForm, recordContents, records, files } = statement.predicate;
@@ -73,12 +75,13 @@ export function readDataset({ index, author, statement }: Entry): Dataset | null
     author: author.name,
     root,
     canAnswer: root !== null && reach.unit !== "rows",
-    note: root === null ? say("site.text.cannot.rootless") : (isComparable && explain(reach, true)) || tellReach(reach),
+    note:
+      root === null ? say("site.text.cannot.rootless") : (isComparable && explain(reach, true)) || describeReach(reach),
   };
   return { askable, normalRoot: forms?.root ?? null, records: count, reach };
 }
 
-export function tellReach({ unit, field }: Reach): Said {
+export function describeReach({ unit, field }: Reach): Said {
   if (unit === "rows" || unit === "partly") return say(`site.text.cannot.${unit}`);
   return say(`site.text.unit.${unit}`, { field });
 }

@@ -1,14 +1,17 @@
-/** "Is my text in it?": a question for a data set's owner, and what the answer proves (specs/datasets.md, D23). */
+/**
+ * The API of "Is my text in it?": write a question for a dataset's owner, and verify the answer (specs/datasets.md,
+ * D23).
+ */
 
 import type { Finder } from "../search/types.ts";
 import { type Said, say } from "../sentences.ts";
 import { toHex } from "../verifier/bytes.ts";
 import type { Entry } from "../verifier/types.ts";
 import { type Askable, DATASET, type Dataset, isSame, readDataset } from "./dataset.ts";
-import { type QuestionFile, readAnswer, writeQuestion } from "./mail.ts";
+import { type QuestionFile, readAnswer, writeQuestion } from "./question-files.ts";
 import { TextRefusal } from "./refusal.ts";
 import { digestText } from "./text.ts";
-import { type Judged, judge, tellCut, undecided } from "./verdict.ts";
+import { describeCut, type Judged, judge, undecided } from "./verdict.ts";
 
 export { type Askable, DATASET } from "./dataset.ts";
 export { BYTES_MAX, requireSize, TextRefusal } from "./refusal.ts";
@@ -25,22 +28,22 @@ export interface Verdict extends Judged {
   dataset: Askable;
 }
 
-/** Return null where the entry is no statement of a data set. */
+/** Return null if the entry is no statement of a dataset. */
 export function describeDataset(entry: Entry): Askable | null {
   return readDataset(entry)?.askable ?? null;
 }
 
-/** Return one file for the owners of all these data sets; with none, any may answer. Throws a `TextRefusal`. */
+/** Return one file for the owners of all these datasets; with none, any may answer. Throws a `TextRefusal`. */
 export function makeQuestion(text: string | Uint8Array, datasets: Entry[]): Question {
   const asked = digestText(text);
   const named = datasets.map(describeDataset).flatMap((one) => (one?.root ? [{ ...one, root: one.root }] : []));
   const binary = asked.isText ? [] : [say("site.text.binary")];
-  const notes = [...binary, ...tellCut(asked), say("site.text.tells"), say("site.text.keep")];
+  const notes = [...binary, ...describeCut(asked), say("site.text.tells"), say("site.text.keep")];
   return { ...writeQuestion(asked.digests, named), notes };
 }
 
 /**
- * Return a verdict for each statement of the answer's data set, the earliest first. Without the text all are undecided.
+ * Return a verdict for each statement of the answer's dataset, the earliest first. Without the text all are undecided.
  * Throws a `TextRefusal`, or the finder's `Refusal`.
  */
 export async function checkAnswer(
@@ -66,7 +69,9 @@ export async function checkAnswer(
   });
 }
 
-/** Anybody can state a root again, with other words about it or other normal forms. Such words decide nothing. */
+/**
+ * Anybody can attest a root again, with another description or other normal forms. Such attestations decide nothing.
+ */
 function weighRepeat(judged: Judged, dataset: Dataset, all: Dataset[]): Judged {
   const { author, index } = (all[0] ?? dataset).askable;
   if (dataset.askable.author === author) return judged;

@@ -1,4 +1,4 @@
-/** The proof that a record is in a data set, or is not (specs/datasets.md, D4 to D6, D13, D14). */
+/** Verify a record's inclusion or non-inclusion proof for a dataset (specs/datasets.md, D4 to D6, D13, D14). */
 
 import { hmac } from "@noble/hashes/hmac.js";
 import { sha256 as hash } from "@noble/hashes/sha2.js";
@@ -12,27 +12,27 @@ const PROOF_BYTES_MAX = 16_384;
 const BUCKET_BITS = 16;
 const BRANCH_BYTES = 1 + HASH_BYTES;
 
-/** `total` is how many records the data set has. */
+/** `total` is how many records the dataset has. */
 export interface Proved {
   isIn: boolean;
   total: bigint;
 }
 
-/** Return what an inclusion or an exclusion shows of this digest under this root. Else throw a `Refusal`. */
+/** Verify an inclusion or non-inclusion proof for this digest under this root. Throws a `Refusal` if it is invalid. */
 export function verifyProof(data: Uint8Array, digest: Uint8Array, root: Uint8Array): Proved {
-  check(data.length <= PROOF_BYTES_MAX && digest.length === HASH_BYTES, "too long, or of no digest");
+  check(data.length <= PROOF_BYTES_MAX && digest.length === HASH_BYTES, "it is too long, or its digest is malformed");
   const [domain, opening, kind, leaves, records, end, path] = asArray(decodeItem(data), 7);
-  check(domain === PROOF_DOMAIN && (kind === 0 || kind === 1), "no inclusion and no exclusion");
+  check(domain === PROOF_DOMAIN && (kind === 0 || kind === 1), "it is neither an inclusion nor a non-inclusion proof");
   const [key, keysRoot] = opening === null ? [digest, null] : blind(digest, asArray(opening, 2));
   const [distinct, total, branches] = [asCount(leaves), asCount(records), asBytes(path)];
   let tree = sha256();
   if (kind === 1 && end === null) {
-    check(distinct === 0n && total === 0n && branches.length === 0, "an empty tree with something in it");
+    check(distinct === 0n && total === 0n && branches.length === 0, "it claims an empty tree that has content");
   } else {
     const [leaf, times] = kind === 0 ? [key, end] : asArray(end, 2);
     const [found, count] = [asBytes(leaf, HASH_BYTES), asCount(times)];
-    check(kind === 0 || !equal(found, key), "an exclusion that ends at the record itself");
-    check(count >= 1n && count <= total - distinct + 1n, "counts that cannot be");
+    check(kind === 0 || !equal(found, key), "a non-inclusion proof ends at the record itself");
+    check(count >= 1n && count <= total - distinct + 1n, "its counts are impossible");
     check(branches.length % BRANCH_BYTES === 0 && branches.length / BRANCH_BYTES < distinct, "too many branches");
     tree = climb(key, found, count, branches);
   }
@@ -56,7 +56,7 @@ function climb(key: Uint8Array, found: Uint8Array, count: bigint, branches: Uint
   let below = 8 * HASH_BYTES;
   for (let end = branches.length; end > 0; end -= BRANCH_BYTES) {
     const [depth = below] = branches.subarray(end - BRANCH_BYTES);
-    check(depth < below && bit(key, depth) === bit(found, depth), "a leaf where its key does not lead");
+    check(depth < below && bit(key, depth) === bit(found, depth), "a leaf is at the wrong position for its key");
     const other = branches.subarray(end - HASH_BYTES, end);
     node = sha256(Uint8Array.of(1, depth), ...(bit(key, depth) ? [other, node] : [node, other]));
     below = depth;
@@ -84,5 +84,5 @@ function asCount(item: Item | undefined): bigint {
 }
 
 function check(holds: boolean, fault: string): asserts holds {
-  if (!holds) throw new Refusal("altered", `a proof about a record does not hold: ${fault}`);
+  if (!holds) throw new Refusal("altered", `a record proof is invalid: ${fault}`);
 }

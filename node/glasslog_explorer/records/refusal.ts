@@ -1,4 +1,4 @@
-/** Why a text cannot be asked for, or an answer shows nothing. */
+/** The error for a text that cannot be looked up, or an answer that proves nothing. */
 
 import { type Said, say } from "../sentences.ts";
 

@@ -1,4 +1,4 @@
-/** The digests by which somebody's text is asked for (specs/datasets.md, D2, D15, D19). Python makes the same. */
+/** Compute the digests by which a text is looked up, identically to Python (specs/datasets.md, D2, D15, D19). */
 
 import STEPS from "../../../protocol/glasslog/records/unicode-14.json" with { type: "json" };
 import { say } from "../sentences.ts";
@@ -9,7 +9,7 @@ export const LINES_MAX = 256;
 /** A file of twice as many has no normal form, and another copy may have more white space. */
 const LONG_BYTES = 1 << 19;
 
-/** A digest in hexadecimal, behind the level that it is of. */
+/** A hexadecimal digest, prefixed with its level. */
 export type Asked = `${"exact" | "normal"} ${string}`;
 
 export interface AskedText {
@@ -24,7 +24,7 @@ export interface AskedText {
   isCut: boolean;
   /** It looks like an object of JSON. */
   isRow: boolean;
-  /** Why a missing normal form may say nothing. */
+  /** The reason why a missing normal form may prove nothing. */
   doubt: "number" | "newer" | "long" | null;
 }
 
@@ -32,7 +32,9 @@ export interface AskedText {
 const SPACE = /[\t-\r\x1c- \x85\xa0\u1680\u2000-\u200a\u2028\u2029\u202f\u205f\u3000]+/g;
 const JSON_NUMBER = /^-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?$/;
 const ANY_NUMBER = /^[-+., ]*\d[-+., \deE]*$/;
-/** Characters that Unicode 14 has not, without later emoji and ideographs. `STEPS` lead from edge to edge of their runs. */
+/**
+ * Characters unassigned in Unicode 14, except later emoji and ideographs. `STEPS` are the lengths between range edges.
+ */
 const NEWER = (() => {
   let edge = 0;
   const runs = STEPS.map((step, place) => {

@@ -1,8 +1,8 @@
-/** What an answer shows of a text in a data set (specs/datasets.md, D1, D22). Python says the same. */
+/** Decide what an answer proves about a text in a dataset, identically to Python (specs/datasets.md, D1, D22). */
 
 import { type Said, say } from "../sentences.ts";
-import { type Dataset, explain, isSame, type Reach, tellReach } from "./dataset.ts";
-import type { Answer } from "./mail.ts";
+import { type Dataset, describeReach, explain, isSame, type Reach } from "./dataset.ts";
+import type { Answer } from "./question-files.ts";
 import { type Asked, type AskedText, LINES_MAX } from "./text.ts";
 
 /** `says` has the level at which the outcome holds: never show `outcome` without it. */
@@ -33,7 +33,7 @@ export function undecided(says: Said, more: Said[] = []): Judged {
   return { outcome: "undecided", says, more };
 }
 
-export function tellCut(text: AskedText): Said[] {
+export function describeCut(text: AskedText): Said[] {
   return text.isCut ? [say("site.text.cut", { count: LINES_MAX })] : [];
 }
 
@@ -50,7 +50,7 @@ function judgePresence(text: AskedText, proofs: Proofs): Judged | null {
   if (found.length === text.lines.size && !text.isCut) {
     return { outcome: "in", says: say("site.text.in.lines", { count: found.length }), more };
   }
-  return undecided(say("site.text.open.lines", { found: found.length, lines: { list: found } }), tellCut(text));
+  return undecided(say("site.text.open.lines", { found: found.length, lines: { list: found } }), describeCut(text));
 }
 
 function judgeAbsence(text: AskedText, proofs: Proofs, reach: Reach, isTextless: boolean): Judged {
@@ -67,19 +67,19 @@ function judgeAbsence(text: AskedText, proofs: Proofs, reach: Reach, isTextless:
   if (!text.isText)
     return { outcome: "not-in", says: say("site.text.out.file"), more: [say("site.text.binary"), ...means] };
   const lines = text.lines.size ? [say("site.text.out.lines", { count: text.lines.size })] : [];
-  const says = say(isNormal ? "site.text.out.normal" : "site.text.out.exact", { unit: tellReach(reach) });
-  return { outcome: "not-in", says, more: [...lines, ...tellCut(text), ...doubts, ...means] };
+  const says = say(isNormal ? "site.text.out.normal" : "site.text.out.exact", { unit: describeReach(reach) });
+  return { outcome: "not-in", says, more: [...lines, ...describeCut(text), ...doubts, ...means] };
 }
 
-/** Return why the text could be in the data set, whatever exclusions there are. */
+/** Return why the text could be in the dataset, whatever exclusions there are. */
 function findHindrance(text: AskedText, reach: Reach, isTextless: boolean): Said | undefined {
-  if (reach.unit === "rows" || reach.unit === "partly") return tellReach(reach);
+  if (reach.unit === "rows" || reach.unit === "partly") return describeReach(reach);
   if (!text.isText && reach.unit !== "file") return say("site.text.binary");
   const why = explain(reach, text.isText);
   if (why) return why;
   if (isTextless) return say("site.text.open.textless");
   if (text.isRow && reach.unit === "field") return say("site.text.open.row", { field: reach.field });
-  return reach.unit === "line" ? tellCut(text)[0] : undefined;
+  return reach.unit === "line" ? describeCut(text)[0] : undefined;
 }
 
 function isExact(asked: Asked): boolean {

@@ -1,4 +1,4 @@
-/** Entry bundles, and the leaves in them that fit a question. */
+/** Load entry bundles, and select the leaves that match a query. */
 
 import { fromHex, join, utf8 } from "../verifier/bytes.ts";
 import { Cache } from "../verifier/cache.ts";
@@ -8,7 +8,7 @@ import { Refusal } from "../verifier/refusal.ts";
 import { range, WIDTH } from "../verifier/tree.ts";
 import { fits, isDigest, type Question, type Terms, termsOf, type Wanted } from "./keys.ts";
 
-/** So many bundles are asked for at once. */
+/** The number of bundles that are requested concurrently. */
 export const WAVE = 8;
 export const BYTES_MAX = 2 ** 27;
 
@@ -46,7 +46,7 @@ export class Bundle {
     return this.terms.flatMap((terms, at) => (fits(terms, question) ? [{ index: this.#first + at, terms }] : []));
   }
 
-  /** Ids and words are worked out. Every other value stands in its leaf, a digest perhaps in hexadecimal (J3). */
+  /** IDs and words are computed. Every other value appears literally in its leaf, a digest possibly in hex (J3). */
   #mayHave(wanted: Wanted): boolean {
     const { roles, value } = wanted;
     if (roles.includes("id") || roles.includes("word")) return true;

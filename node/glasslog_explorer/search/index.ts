@@ -1,20 +1,20 @@
-/** Searches a verified log by its static index, and by its last leaves (specs/search.md, J12 to J14). */
+/** Search a verified log through its static index and its newest, unindexed leaves (specs/search.md, J12 to J14). */
 
 import type { Log } from "../verifier/log.ts";
 import { WIDTH } from "../verifier/tree.ts";
 import type { Signposts } from "../verifier/types.ts";
+import { differ, listAttesters, type Voucher, type Vouchers, Vouching } from "./attested-index.ts";
 import { Bundles } from "./bundles.ts";
-import { type Head, IndexFolder, type Range, SMALL } from "./folder.ts";
+import { type Head, IndexFolder, type Range, SMALL } from "./index-files.ts";
 import { questionOf, type Role } from "./keys.ts";
+import { type Ground, Walk } from "./query.ts";
 import type { Coverage, Finder, Found, Paging, Query } from "./types.ts";
-import { differ, listAttesters, type Voucher, type Vouchers, Vouching } from "./vouching.ts";
-import { type Ground, Walk } from "./walk.ts";
 
 export { digestBytes } from "./keys.ts";
 
-/** Up to so many leaves above the stated list are read, rather than taking the server's word. */
+/** Up to this many leaves above the attested list are read directly, instead of trusting the server's index. */
 const UNSTATED_LEAVES_READ = 2 * SMALL;
-/** Of the leaves that no index has, the last so many are read. */
+/** The number of unindexed leaves at the end of the log that are read directly. */
 const UNINDEXED_LEAVES_READ = 65_536;
 const SIGNPOST_RANGES_MAX = 4;
 const COUNTED_AT_ONCE = 32;
@@ -128,7 +128,7 @@ function endOf(ranges: readonly Range[]): number {
   return ranges.at(-1)?.end ?? 0;
 }
 
-/** Signposts need nobody's word: the log verifies what they lead to. */
+/** Signposts need no trust: the log verifies the leaves that they point to. */
 function signpostsOf(folder: IndexFolder, head: Head): Signposts {
   const nearest: Signposts["nearest"] = async (kind, bundle, step) => {
     let next = bundle + step;

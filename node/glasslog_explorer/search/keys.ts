@@ -1,4 +1,4 @@
-/** What a leaf is found by, and what a query asks for (specs/search.md, J2 and J3). */
+/** Derive the search keys of a leaf and of a query (specs/search.md, J2 and J3). */
 
 import { fromHex, sha256, toHex, utf8 } from "../verifier/bytes.ts";
 import { isMap } from "../verifier/cbor.ts";
@@ -52,7 +52,7 @@ export function digestBytes(digest: Uint8Array | string): Uint8Array {
   return /^([0-9a-fA-F]{2})+$/.test(digest) ? fromHex(digest) : utf8(digest);
 }
 
-/** Return what a query asks; null where nothing can fit it. The words of a name come longest first. */
+/** Return what a query asks; null if nothing can fit it. The words of a name come longest first. */
 export function questionOf(query: Query): Question | null {
   const wanted = wantedBy(query);
   return wanted.length && wanted.every(({ roles }) => roles.length) ? { wanted, type: query.type } : null;

@@ -1,4 +1,4 @@
-/** What can be asked of a log's search index, and what comes back. */
+/** Types for search queries and their results. */
 
 import type { Entry } from "../verifier/types.ts";
 
@@ -27,7 +27,7 @@ export interface Found {
   hasMore: boolean;
 }
 
-/** How far "not found" holds. */
+/** The part of the log for which "not found" is reliable. */
 export interface Coverage {
   /** Leaves below `stated` are searched by an index that more than f validators attested, each in the entry at `index`. */
   stated: number;

@@ -1,4 +1,4 @@
-/** The words of a name and of a query (specs/search.md, J4). Characters go by number, so all browsers agree. */
+/** Tokenize names and queries (specs/search.md, J4). Characters are classified by code point, so all browsers agree. */
 
 /** What U+00C0 to U+017F become. */
 const LATIN =

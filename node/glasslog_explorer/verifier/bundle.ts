@@ -1,13 +1,13 @@
-/** A bundle as a file, in its one encoding (specs/log.md, L11 and L13). */
+/** Encode and decode proof bundle files (specs/log.md, L11 and L13). */
 
 import { join } from "./bytes.ts";
 import { encode } from "./cbor.ts";
 import { Fields } from "./fields.ts";
 import { HEADER_BYTES_MAX, LEAF_BYTES_MAX } from "./leaves.ts";
 import { MEMBERS_MAX, VALIDATORS_MAX } from "./members.ts";
-import { NOTE_BYTES_MAX } from "./note.ts";
 import { type Opening, readOpening } from "./openings.ts";
 import { Refusal } from "./refusal.ts";
+import { NOTE_BYTES_MAX } from "./signed-note.ts";
 
 const BUNDLE_BYTES_MAX = NOTE_BYTES_MAX + (8 + VALIDATORS_MAX) * LEAF_BYTES_MAX;
 

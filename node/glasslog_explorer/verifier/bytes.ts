@@ -1,4 +1,4 @@
-/** Bytes, and their one spelling as text. */
+/** Byte helpers: hashing, comparison, and canonical hex, base64 and UTF-8. */
 
 import { sha256 as digest } from "@noble/hashes/sha2.js";
 import { bytesToHex, hexToBytes } from "@noble/hashes/utils.js";
@@ -47,7 +47,7 @@ export function utf8(text: string): Uint8Array {
   return ENCODER.encode(text);
 }
 
-/** Return the text, null where the bytes are not UTF-8. A byte order mark stays. */
+/** Return the text, null if the bytes are not UTF-8. A byte order mark stays. */
 export function fromUtf8(bytes: Uint8Array): string | null {
   try {
     return DECODER.decode(bytes);

@@ -1,6 +1,6 @@
-/** Remembers what was fetched and verified. */
+/** A bounded cache for fetched and verified data. */
 
-/** Callers that ask at once share one making. A failure is forgotten, and so is what was not asked for longest. */
+/** Concurrent callers share one computation. Failures and the least recently used entries are evicted. */
 export class Cache<Key, Kept> {
   readonly #kept = new Map<Key, { made: Promise<Kept>; weight: number }>();
   readonly #most: number;
@@ -34,7 +34,7 @@ export class Cache<Key, Kept> {
     return slot.made;
   }
 
-  /** Take over what another has made. What either makes later stays its own. */
+  /** Copy another cache's entries. Later additions are not shared. */
   adopt(other: Cache<Key, Kept>): void {
     for (const [key, { made, weight }] of [...other.#kept]) if (weight) this.get(key, () => made);
   }

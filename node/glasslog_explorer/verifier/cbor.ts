@@ -1,4 +1,4 @@
-/** Deterministic CBOR (specs/log.md, L2), and the well-formed CBOR of strangers' headers (specs/scrapi.md, E3). */
+/** Deterministic CBOR (specs/log.md, L2), and well-formed CBOR in third parties' headers (specs/scrapi.md, E3). */
 
 import { compare, fromUtf8, join, toBigInt, toHex, uint64, utf8 } from "./bytes.ts";
 import { Refusal } from "./refusal.ts";
@@ -33,9 +33,9 @@ export type Item = null | boolean | Key | Float | Tagged | Item[] | Map<Key, Ite
 export type Encodable = Value | Item | readonly Encodable[] | Map<Key, Encodable>;
 
 export interface Limits {
-  /** Of arrays, maps and tags within one another. */
+  /** The nesting limit for arrays, maps and tags. */
   depth?: number;
-  /** Of all that they hold, keys too. */
+  /** The limit on all contained items, including keys. */
   items?: number;
   /** The one tag that may occur. */
   tag?: number;
@@ -51,7 +51,7 @@ export function decodeItem(data: Uint8Array, limits: Limits = {}): Item {
   return new Reader(data, limits, true).whole();
 }
 
-/** Read what a stranger signed: keys in any order, numbers in any length, any tag. */
+/** Decode third-party CBOR leniently: keys in any order, numbers of any length, any tag. */
 export function decodeLoose(data: Uint8Array): Item {
   return new Reader(data, { items: LOOSE_ITEMS_MAX }, false).whole();
 }
@@ -64,7 +64,7 @@ export function readItem(data: Uint8Array, at: number, isLoose = false): [Item, 
 
 const WHOLE_FLOATS = new WeakMap<object, Set<string | number>>();
 
-/** Tell whether this member of a decoded map or array was written as a float: JavaScript cannot tell 1.0 from 1. */
+/** Return whether this member of a decoded map or array was written as a float: JavaScript cannot tell 1.0 from 1. */
 export function isFloat(holder: ValueMap | readonly Value[], key: string | number): boolean {
   const value = (holder as Record<string | number, Value>)[key];
   return typeof value === "number" && (!Number.isSafeInteger(value) || (WHOLE_FLOATS.get(holder)?.has(key) ?? false));
@@ -76,7 +76,7 @@ export function isMap(value: Value | undefined): value is ValueMap {
 
 export function toValue(item: Item): Value {
   if (item instanceof Float) return item.value;
-  if (item instanceof Tagged) throw new Refusal("unreadable", "a tag stands where none may");
+  if (item instanceof Tagged) throw new Refusal("unreadable", "a tag where none is allowed");
   if (!Array.isArray(item) && !(item instanceof Map)) return item;
   const holder = Array.isArray(item) ? [] : Object.create(null);
   for (const [key, member] of item.entries()) {
@@ -106,7 +106,7 @@ class Reader {
 
   whole(): Item {
     const item = this.read(0);
-    if (this.at !== this.#data.length) this.#refuse("more follows the end");
+    if (this.at !== this.#data.length) this.#refuse("trailing bytes");
     return item;
   }
 
@@ -127,10 +127,10 @@ class Reader {
     if (major === 3) return fromUtf8(this.#take(count)) ?? this.#refuse("text that is not UTF-8");
     if (depth >= (this.#limits.depth ?? DEPTH_MAX)) this.#refuse("nested too deep");
     this.#itemsLeft -= major === 6 ? 1 : count * (major - 3);
-    if (this.#itemsLeft < 0) this.#refuse("more items than such data may hold");
+    if (this.#itemsLeft < 0) this.#refuse("too many items");
     if (major === 4) return Array.from({ length: count }, () => this.read(depth + 1));
     if (major === 5) return this.#map(count, depth);
-    if (this.#isStrict && argument !== this.#limits.tag) this.#refuse(`tag ${argument} stands where it may not`);
+    if (this.#isStrict && argument !== this.#limits.tag) this.#refuse(`tag ${argument} is not allowed here`);
     return new Tagged(argument, this.read(depth + 1));
   }
 
@@ -157,7 +157,8 @@ class Reader {
       if (!isKey(key)) this.#refuse("a map's key is not an integer, text or bytes");
       const written = this.#data.subarray(start, this.at);
       if (seen === null && last !== null && compare(written, last) <= 0) this.#refuse("a map's keys are out of order");
-      if (seen !== null && seen.add(toHex(encode(key))).size === members.size) this.#refuse("a map has a key twice");
+      if (seen !== null && seen.add(toHex(encode(key))).size === members.size)
+        this.#refuse("a map has a duplicate key");
       last = written;
       members.set(key, this.read(depth + 1));
     }
@@ -177,7 +178,7 @@ class Reader {
   }
 
   #refuse(fault: string): never {
-    throw new Refusal("unreadable", `not CBOR as it has to be: ${fault}, at byte ${this.at}`);
+    throw new Refusal("unreadable", `invalid CBOR: ${fault}, at byte ${this.at}`);
   }
 }
 
@@ -236,7 +237,7 @@ function fromHalf(bits: number): number {
   return (bits >> 15 ? -size : size) / (1 << 24);
 }
 
-/** Return the 16 bits that hold this value exactly, null where none do. */
+/** Return the 16 bits that hold this value exactly, null if none do. */
 function toHalf(value: number): number | null {
   let [steps, exponent] = [Math.abs(value) * (1 << 24), 0];
   for (; steps >= 2048 && exponent < 30; exponent++) steps /= 2;

@@ -1,14 +1,14 @@
-/** Who was a member when, as the leaves under a root have it (specs/epochs.md, Y8 and Y16). */
+/** Read each epoch's membership from the verified leaves (specs/epochs.md, Y8 and Y16). */
 
+import { seek } from "./block-search.ts";
 import { sha256 } from "./bytes.ts";
 import { Cache } from "./cache.ts";
-import { HANDOVER_BYTES_MAX, type HandOver, readHandOver } from "./handover.ts";
+import { HANDOVER_BYTES_MAX, type HandOver, readHandOver } from "./epoch-transition.ts";
 import { BLOCK_ENTRIES_MAX, readHeader } from "./header.ts";
 import { kindOf, type LeafOf, readLeafOf } from "./leaves.ts";
 import { type Admitted, MEMBERS_MAX, readMembers, validatorsOf } from "./members.ts";
-import { readCheckpoint, readNote } from "./note.ts";
 import { about, asRefusal, exact, Refusal } from "./refusal.ts";
-import { seek } from "./seeking.ts";
+import { readCheckpoint, readNote } from "./signed-note.ts";
 import type { Tree } from "./tree.ts";
 import type { Validators } from "./validators.ts";
 
@@ -64,7 +64,7 @@ export class Epochs {
       const [epoch, next] = await Promise.all([this.get(number), number < newest ? this.get(number + 1) : null]);
       if (epoch.begins <= index && index < (next?.begins ?? Infinity)) return epoch;
     }
-    throw new Refusal("signature", `leaf ${index} is signed for epoch ${number}, and stands in another`);
+    throw new Refusal("signature", `leaf ${index} is signed for epoch ${number}, but is logged in another epoch`);
   }
 
   /** Return the epochs whose validators sign a checkpoint of this size: two where one ends, else one. */
@@ -75,7 +75,7 @@ export class Epochs {
     return next?.begins === size ? [next, epoch] : [epoch];
   }
 
-  /** Return what the copy has as the hand-over that ends an epoch, at a mirror's path or a node's (P10). */
+  /** Return what the copy has as the transition proof that ends an epoch, at a mirror's path or a node's (P10). */
   handOver(ends: number): Promise<(HandOver & { file: string }) | null> {
     return this.#handOvers.get(ends, async () => {
       for (const file of [`handover/${ends}`, `v1/handovers/${ends}`]) {
@@ -93,7 +93,7 @@ export class Epochs {
     return { number: 1, begins: 0, first: 1, leaves, members, validators: validatorsOf(genesis, members) };
   }
 
-  /** A hand-over tells where to look, and is believed in nothing. Without one that is right, halving finds the place. */
+  /** A transition proof is only a hint about where to look. Without a correct one, binary search finds the position. */
   async #find(number: number): Promise<Epoch> {
     const told = await this.handOver(number - 1)
       .then((given) => given && readCheckpoint(readNote(given.opening).text).size)
@@ -106,7 +106,7 @@ export class Epochs {
       [before, begins] = (await this.#numberAt(middle)) < number ? [middle, begins] : [before, middle];
     }
     const found = await this.#begunAt(begins, number);
-    if (found === null) throw new Refusal("unreadable", `no change of the log begins epoch ${number}`);
+    if (found === null) throw new Refusal("unreadable", `no reconfiguration in the log starts epoch ${number}`);
     return found;
   }
 

@@ -1,11 +1,11 @@
-/** Reads the arrays of specs/wire.cddl, field by field. */
+/** Read the arrays of specs/wire.cddl, field by field. */
 
 import { utf8 } from "./bytes.ts";
 import { decodeItem, type Item } from "./cbor.ts";
 import { HASH_BYTES, PATH_HASHES_MAX, splitHashes } from "./merkle.ts";
 import { Refusal } from "./refusal.ts";
 
-/** Tell whether a text can be the name of a member or a network. */
+/** Return whether a text can be the name of a member or a network. */
 export function isName(text: string): boolean {
   return /^[a-z0-9]([a-z0-9.-]{0,61}[a-z0-9])?$/.test(text);
 }
@@ -69,7 +69,7 @@ export class Fields {
   text(name: string, most: number, form?: RegExp): string {
     const item = this.item(name);
     const holds = typeof item === "string" && utf8(item).length <= most && (form?.test(item) ?? true);
-    return holds ? item : this.#refuse(name, "a text of its form");
+    return holds ? item : this.#refuse(name, "a valid text");
   }
 
   name(name: string): string {

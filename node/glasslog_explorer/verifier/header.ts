@@ -1,4 +1,7 @@
-/** Block headers, by which authors sign their entries (specs/log.md, L6; specs/epochs.md, Y14 and Y17). */
+/**
+ * Parse and verify block headers, with which authors sign their entries (specs/log.md, L6; specs/epochs.md, Y14 and
+ * Y17).
+ */
 
 import { equal } from "./bytes.ts";
 import { encode, type Key } from "./cbor.ts";
@@ -22,7 +25,7 @@ export interface Header {
   first: number;
   count: number;
   root: Uint8Array;
-  /** The author's own word, in milliseconds since 1970. */
+  /** The author's self-reported time, in milliseconds since 1970. */
   time: number;
   /** The version of the rules, and the epoch in which the block counts. Version 1 is that of epoch 1 alone. */
   version: number;
@@ -36,7 +39,7 @@ export interface Header {
 export function readHeader(leaf: Uint8Array): Header {
   const { protected: kept, payload, signature } = readSigned(readLeafOf("header", leaf).sign1);
   const version = PROTECTED.findIndex((known) => equal(known, kept)) + 1;
-  if (!version) throw new Refusal("unreadable", "a block header by rules that this software does not know");
+  if (!version) throw new Refusal("unreadable", "a block header uses a rules version that this software does not know");
   if (leaf.length > HEADER_BYTES_MAX || payload === null || signature.length !== 64) refuseForm();
   const signed = encode(["Signature1", kept, new Uint8Array(), payload]);
   return Fields.of(payload, "a block header", HEADER_BYTES_MAX).all((fields) => {
@@ -52,7 +55,7 @@ export function readHeader(leaf: Uint8Array): Header {
 }
 
 function refuseForm(): never {
-  throw new Refusal("unreadable", "a block header is not of the form that headers have");
+  throw new Refusal("unreadable", "a block header is malformed");
 }
 
 /** Check that a header is signed by this member, for this network and for the member's epoch. */

@@ -1,4 +1,4 @@
-/** Every kind of leaf, from its bytes (specs/wire.cddl; specs/log.md, L2, L4, L5 and L7). Nothing is verified here. */
+/** Parse every kind of leaf, without verifying it (specs/wire.cddl; specs/log.md, L2, L4, L5 and L7). */
 
 import { decodeItem, decodeLoose, type Item, type Key, readItem, Tagged } from "./cbor.ts";
 import { Fields } from "./fields.ts";
@@ -18,7 +18,7 @@ export type Keys = Record<
   Uint8Array | null
 >;
 
-/** A third party's COSE_Sign1. `headers` is what `protected` says; `payload` is null where it is detached. */
+/** A third party's COSE_Sign1. `headers` is what `protected` says; `payload` is null if it is detached. */
 export interface SignedStatement {
   protected: Uint8Array;
   headers: Map<Key, Item>;
@@ -40,13 +40,13 @@ export type Leaf =
 export type Kind = Leaf["kind"];
 export type LeafOf<K extends Kind> = Extract<Leaf, { kind: K }>;
 
-/** Return a leaf's kind by its first two bytes, null where it has none. This is quick: the rest is not looked at. */
+/** Return a leaf's kind by its first two bytes, null if it has none. This is quick: the rest is not looked at. */
 export function kindOf(leaf: Uint8Array): Kind | null {
   if (leaf[0] === 0xc0 + COSE_SIGN1) return "signed";
   return ((leaf[0] ?? 0) >> 5 === 4 && KINDS[leaf[1] ?? -1]) || null;
 }
 
-/** Tell whether leaves of a kind are authors' entries. */
+/** Return whether leaves of a kind are authors' entries. */
 export function isEntry(kind: Kind | null): kind is "statement" | "sealed" | "signed" {
   return kind === "statement" || kind === "sealed" || kind === "signed";
 }
@@ -78,7 +78,7 @@ export function readLeaf(leaf: Uint8Array, version = 2): Leaf {
 
 /** As `readLeaf`, where only one kind may stand. */
 export function readLeafOf<K extends Kind>(kind: K, leaf: Uint8Array): LeafOf<K> {
-  if (kindOf(leaf) !== kind) throw new Refusal("unreadable", `another leaf stands where one of kind ${kind} has to`);
+  if (kindOf(leaf) !== kind) throw new Refusal("unreadable", `expected a leaf of kind ${kind}, but found another kind`);
   return readLeaf(leaf) as LeafOf<K>;
 }
 
@@ -87,7 +87,7 @@ function readPlace(fields: Fields): { author: string; number: number } {
 }
 
 function readStatementEntry(leaf: Uint8Array, version: number): Leaf {
-  if (leaf[0] !== 0x84) throw new Refusal("unreadable", "a statement's entry has not four fields");
+  if (leaf[0] !== 0x84) throw new Refusal("unreadable", "an attestation's entry does not have four fields");
   const [author, at] = readItem(leaf, 2);
   const [number, begins] = readItem(leaf, at);
   const place = readPlace(new Fields([author, number], "an entry"));
@@ -129,13 +129,13 @@ function readMember(fields: Fields): { member: Member; keys: Keys } {
     [vote, log, cosign, postQuantum].every((one) => (one !== null) === (role === "validator")) &&
     (role === "validator" || (author !== null) === (role === "author"));
   if (role === undefined || !fits || quota >= 2 ** 32) {
-    throw new Refusal("unreadable", `the role, keys and quotas of ${name} do not fit together`);
+    throw new Refusal("unreadable", `the role, keys and quotas of ${name} are inconsistent`);
   }
   const keys = { network, vote, log, cosign, postQuantum, author, governance };
   return { member: { name, role, jurisdiction }, keys };
 }
 
-/** Take apart a third party's signed statement as it stands in the log. Its signature is its readers' business. */
+/** Parse a third party's signed statement as stored in the log. Verifying its signature is left to the caller. */
 export function readSigned(data: Uint8Array): SignedStatement {
   if (data.length > LEAF_BYTES_MAX) throw new Refusal("unreadable", "a signed statement is longer than any leaf");
   const item = decodeItem(data, { tag: COSE_SIGN1 });

@@ -1,16 +1,16 @@
-/** A log as one copy serves it: nothing leaves here that does not stand under a quorum's root (U3 to U6). */
+/** The light client for one copy of a log. It returns only data proven under a root that a quorum signed (U3 to U6). */
 
+import { findHeader, findHeight, type Height, NEIGHBOURS, type Placed } from "./block-search.ts";
 import { writeBundle } from "./bundle.ts";
 import { equal } from "./bytes.ts";
 import { Cache } from "./cache.ts";
-import { Dating } from "./dating.ts";
+import { Dating } from "./dates.ts";
 import { type Epoch, Epochs } from "./epochs.ts";
 import { type Header, readEntry, verifyHeader } from "./header.ts";
 import { isEntry, kindOf, readLeafOf } from "./leaves.ts";
 import { inclusionPath, root } from "./merkle.ts";
-import { type Checkpoint, NOTE_BYTES_MAX, readCheckpoint, readNote } from "./note.ts";
 import { about, asRefusal, attempt, Refusal } from "./refusal.ts";
-import { findHeader, findHeight, type Height, NEIGHBOURS, type Placed } from "./seeking.ts";
+import { type Checkpoint, NOTE_BYTES_MAX, readCheckpoint, readNote } from "./signed-note.ts";
 import { Tree } from "./tree.ts";
 import {
   CHECKPOINT,
@@ -22,13 +22,15 @@ import {
   judgeOwn,
   type Served,
   trust,
-} from "./trusting.ts";
+} from "./trust.ts";
 import type { Cosigner, Entry, EntryDate, Member, Signposts, Source, Trust } from "./types.ts";
 import { type Head, judgeNote, readValidators, type Validators } from "./validators.ts";
 
 const BLOCKS_KEPT_MAX = 1024;
 
-/** How another copy stands to this one: "behind" where it has fewer leaves. `size` and `cosigners` are its own. */
+/**
+ * The relation of another copy to this copy: "behind" if it has fewer leaves. `size` and `cosigners` are the other's.
+ */
 export interface Comparison {
   relation: "same" | "behind" | "ahead";
   size: number;
@@ -39,7 +41,7 @@ export interface Comparison {
 export interface Witnessed {
   size: number;
   names: string[];
-  /** A policy of validators has no witness's key. So that these witnesses signed is the server's word alone. */
+  /** A validators' trust policy has no witness keys, so these witnesses' signatures are unverified. */
   isVerified: false;
 }
 
@@ -55,7 +57,7 @@ export class Log {
   readonly origin: string;
   readonly network: string;
   readonly genesis: Uint8Array;
-  /** The checkpoint, the note that it stands in, and whose cosignatures hold under it. */
+  /** The checkpoint, its signed note, and the validators whose cosignatures are valid. */
   readonly size: number;
   readonly root: Uint8Array;
   readonly note: Uint8Array;
@@ -93,7 +95,7 @@ export class Log {
     this.validators = epoch.validators.signers.map(({ member }) => member);
   }
 
-  /** Verify a copy's checkpoint. `seen` is the `note` of an earlier visit: the copy has to go on from it. */
+  /** Verify a copy's checkpoint. `seen` is the `note` of an earlier visit, which the copy must extend. */
   static async open(source: Source, { policy, genesis }: Trust, seen?: Uint8Array): Promise<Log> {
     const given = readValidators(policy);
     return Log.#open(serve(source, await readPublished(source)), given, genesis, seen);
@@ -129,7 +131,7 @@ export class Log {
     return log;
   }
 
-  /** Compare with the checkpoint of another copy. Two that quorums signed and that part are a "fork". */
+  /** Compare with another copy's checkpoint. Two inconsistent checkpoints that quorums signed are a "fork". */
   async compare(other: Source): Promise<Comparison> {
     const published = await readPublished(other);
     if (published.size > this.size) {
@@ -143,7 +145,7 @@ export class Log {
     return { relation: head.size === this.size ? "same" : "behind", size: head.size, cosigners: head.cosigners };
   }
 
-  /** Return who is named under the copy's witnessed checkpoint; null where it has none that this log begins with. */
+  /** Return who is named under the copy's witnessed checkpoint; null if it has none that this log begins with. */
   async witnesses(): Promise<Witnessed | null> {
     const file = "witnessed/checkpoint";
     const note = await this.source.read(file, NOTE_BYTES_MAX);
@@ -175,7 +177,7 @@ export class Log {
     return this.#served.tree.leaf(index);
   }
 
-  /** Return an entry once its author's signature holds (L6); null where the leaf is no author's entry. */
+  /** Return an entry once its author's signature holds (L6); null if the leaf is no author's entry. */
   async entry(index: number): Promise<Entry | null> {
     const leaf = await this.leaf(index);
     if (!isEntry(kindOf(leaf))) return null;
@@ -200,7 +202,7 @@ export class Log {
   async proof(index: number): Promise<Uint8Array> {
     const { tree, epochs } = this.#served;
     const entry = await this.entry(index);
-    if (entry === null) throw new Refusal("missing", `leaf ${index} is no author's entry, and so has no proof`);
+    if (entry === null) throw new Refusal("missing", `leaf ${index} is not an author's entry, so it has no proof`);
     const [{ header, author, epoch }, { ending, before, rules }] = await Promise.all([
       this.#block(index),
       this.#height(index),
@@ -241,7 +243,8 @@ export class Log {
       ]);
       const at = epoch.members.findIndex(({ member }) => member.name === header.author);
       const [admitted, leaf] = [epoch.members[at], epoch.leaves[at]];
-      if (!admitted || !leaf) throw new Refusal("signature", `${header.author} is no member in epoch ${epoch.number}`);
+      if (!admitted || !leaf)
+        throw new Refusal("signature", `${header.author} is not a member in epoch ${epoch.number}`);
       verifyHeader(header, this.genesis, admitted);
       if (!equal(root(hashes), header.root)) {
         throw new Refusal("altered", `the entries of block ${header.block} are not those that ${header.author} signed`);

@@ -1,4 +1,4 @@
-/** An epoch's members, from their leaves (specs/log.md, L1; specs/agreement.md, A11 and A15). */
+/** Parse an epoch's members from their leaves (specs/log.md, L1; consensus rules A11 and A15). */
 
 import { equal, toHex } from "./bytes.ts";
 import { type LeafOf, readLeafOf } from "./leaves.ts";
@@ -27,7 +27,7 @@ export function readMembers(leaves: readonly Uint8Array[], epoch: number, hash: 
     VALIDATORS_MIN <= places.length &&
     places.length <= VALIDATORS_MAX &&
     places.every((place) => places.filter((other) => other !== place).length >= quorumOf(places.length));
-  if (!holds) throw new Refusal("unreadable", `the members of epoch ${epoch} are not such as a network may have`);
+  if (!holds) throw new Refusal("unreadable", `the members of epoch ${epoch} are not a valid membership`);
   return members;
 }
 

@@ -1,4 +1,4 @@
-/** The Merkle tree of RFC 9162 with SHA-256 (specs/log.md, L3). Sizes go beyond 32 bits, so no bit is shifted. */
+/** The RFC 9162 Merkle tree with SHA-256 (specs/log.md, L3). Sizes exceed 32 bits, so bit shifts are avoided. */
 
 import { equal, sha256 } from "./bytes.ts";
 
@@ -53,7 +53,7 @@ export function inclusionPath(index: number, hashes: readonly Uint8Array[]): Uin
   return pathSpans(index, hashes.length).map((span) => root(hashes, span));
 }
 
-/** Tell whether a path leads from a leaf's hash to the root (RFC 9162, 2.1.3.2). */
+/** Return whether a path leads from a leaf's hash to the root (RFC 9162, 2.1.3.2). */
 export function isIncluded(
   index: number,
   size: number,
@@ -70,7 +70,7 @@ export function isIncluded(
   return spans.length === path.length && equal(found, top);
 }
 
-/** Tell whether a proof shows that the newer tree begins with the older one (RFC 9162, 2.1.4.2). */
+/** Return whether a proof shows that the newer tree begins with the older one (RFC 9162, 2.1.4.2). */
 export function isConsistent(
   older: { size: number; root: Uint8Array },
   newer: { size: number; root: Uint8Array },

@@ -1,7 +1,10 @@
-/** Verifies a bundle without a log: each part against another, the checkpoint against a policy (L11, L13; U6). */
+/**
+ * Verify a proof bundle offline: its parts against each other, its checkpoint against a trust policy (L11, L13; U6).
+ */
 
 import { type Bundle, type DateProof, type Proved, readBundle } from "./bundle.ts";
 import { equal, sha256 } from "./bytes.ts";
+import { readVote } from "./clock-rule.ts";
 import { readEntry, readHeader, verifyHeader } from "./header.ts";
 import { readLeafOf } from "./leaves.ts";
 import { readMembers, validatorsOf } from "./members.ts";
@@ -10,7 +13,6 @@ import { type Opened, open, readOpenings } from "./openings.ts";
 import { attempt, exact, Refusal } from "./refusal.ts";
 import type { Cosigner, Entry, EntryDate, Member, Trust } from "./types.ts";
 import { countLines, type Head, judgeNote, readValidators, type Validators } from "./validators.ts";
-import { readVote } from "./votes.ts";
 
 /** What a bundle shows. It does not show that the statement is true, or that nothing later withdraws it (U9). */
 export interface Verified extends Entry {
@@ -58,7 +60,8 @@ export function verifyBundle(data: Uint8Array, trust: Trust, openings?: Uint8Arr
   place(head, { ...bundle.header, index: block[1] }, "the block header");
   const entry = readEntry(leaf, header, position);
   const shown = [bundle.opening && [bundle.opening], openings && readOpenings(openings)].flatMap((some) => {
-    if (some && entry.kind !== "sealed") throw new Refusal("unreadable", "an opening of an entry that is not sealed");
+    if (some && entry.kind !== "sealed")
+      throw new Refusal("unreadable", "revealed content was given for an entry that is not sealed");
     return some && entry.kind === "sealed" ? open(some, entry, genesis) : [];
   });
   const { size, root, note, cosigners } = head;
@@ -79,14 +82,17 @@ export function verifyBundle(data: Uint8Array, trust: Trust, openings?: Uint8Arr
   };
 }
 
-/** Where keys that the policy does not know stand under the checkpoint, say what may be the cause. */
+/** If the checkpoint is signed by keys that the trust policy does not know, add the likely cause to the error. */
 function judgeCheckpoint(note: Uint8Array, validators: Validators, isForeign: boolean): Head {
   const head = attempt(() => judgeNote(note, validators));
   if (!(head instanceof Refusal)) return head;
   const mayBeOthers = head.reason === "quorum" || head.reason === "unreadable";
   if (!mayBeOthers || countLines(note, validators).unknown < 2) throw head;
   if (isForeign) refuseNetwork();
-  throw new Refusal("epoch", "keys that the policy does not know signed: it may be the policy of another epoch");
+  throw new Refusal(
+    "epoch",
+    "the checkpoint is signed by keys that the trust policy does not know: the policy may be for another epoch",
+  );
 }
 
 function refuseNetwork(): never {
@@ -107,7 +113,7 @@ function verifyDate(
   signing: Validators,
 ): EntryDate {
   const refuse = (fault: string): never => {
-    throw new Refusal("altered", `the proof of the date does not hold: ${fault}`);
+    throw new Refusal("altered", `the proof of the date is invalid: ${fault}`);
   };
   const end = readLeafOf("ending", place(head, ending, "the end of the height"));
   const earlier = before ? readLeafOf("ending", place(head, before, "the end of the height before")).height : 0;
@@ -118,12 +124,13 @@ function verifyDate(
   const voting = members.length ? validatorsOf(signing, readMembers(members, end.epoch, end.members)) : signing;
   const silent = new Set(voting.signers.map(({ member }) => member.name));
   for (const [at, rule] of rules.entries()) {
-    const vote = readVote(place(head, rule, "a statement about votes"));
-    if (!vote?.follows || !silent.delete(vote.author)) refuse(`leaf ${rule.index} is not another validator's word`);
+    const vote = readVote(place(head, rule, "an attestation of voting rules"));
+    if (!vote?.follows || !silent.delete(vote.author))
+      refuse(`leaf ${rule.index} is not a declaration by another validator`);
     if (rule.index >= (rules[at + 1]?.index ?? begins)) refuse(`leaf ${rule.index} is out of order, or too late`);
   }
   if (rules.length > voting.quorum || (members.length && rules.length < voting.quorum)) {
-    refuse("it holds what no date rests on");
+    refuse("it contains data that the date does not depend on");
   }
   return { time: end.time, isBounded: rules.length === voting.quorum };
 }

@@ -1,6 +1,9 @@
-/** C2SP tlog-policy in general: whose signatures make a checkpoint believable (specs/log.md, L10). */
+/**
+ * Parse and evaluate a general C2SP tlog-policy, which says whose signatures a checkpoint needs (specs/log.md, L10).
+ */
 
 import { toHex, utf8 } from "./bytes.ts";
+import { Refusal } from "./refusal.ts";
 import {
   COSIGN,
   hasControl,
@@ -12,8 +15,7 @@ import {
   readCheckpoint,
   readKey,
   type VerifierKey,
-} from "./note.ts";
-import { Refusal } from "./refusal.ts";
+} from "./signed-note.ts";
 
 const POLICY_BYTES_MAX = 1 << 20;
 
@@ -27,13 +29,14 @@ export interface Policy {
 
 export function readPolicy(text: string): Policy {
   if (utf8(text).length > POLICY_BYTES_MAX || hasControl(text, "\t\n") || !text.endsWith("\n")) {
-    refuse("it is too long, cut short, or no text");
+    refuse("it is too long, truncated, or not text");
   }
   const policy: Policy = { logs: [], witnesses: new Map(), groups: new Map(), quorum: "" };
   const used = new Set<string>();
   const once = (what: string) => (used.has(what) ? refuse(`${what.slice(0, 80)} stands twice`) : used.add(what));
   const known = (name: string) => used.has(`the name ${name}`) || refuse(`no earlier line defines ${name}`);
-  const define = (name: string) => (name === "none" ? refuse("none is no name") : once(`the name ${name}`));
+  const define = (name: string) =>
+    name === "none" ? refuse("'none' cannot be used as a name") : once(`the name ${name}`);
   const take = (written: string, type: number) => {
     const key = readKey(written);
     if (key.type !== type && key.type !== POST_QUANTUM) refuse(`the key of ${key.name} is of another type`);
@@ -49,7 +52,7 @@ export function readPolicy(text: string): Policy {
       policy.groups.set(first, { needed: readThreshold(second, members.length), members });
     } else if (word === "quorum" && !rest.length && once("a quorum") && (first === "none" || known(first))) {
       policy.quorum = first;
-    } else if (!word.startsWith("#")) refuse("a line is no log, witness, group or quorum");
+    } else if (!word.startsWith("#")) refuse("a line is not a log, witness, group or quorum line");
   }
   return policy.quorum ? policy : refuse("it names no quorum");
 }
@@ -71,7 +74,7 @@ export function verifyLines(note: Note, keys: readonly VerifierKey[]): Map<Verif
     const key = known.get(line.label);
     if (key === undefined) continue;
     if (!holdsLine(key, note.text, line.signature)) {
-      throw new Refusal("signature", `the signature by the key ${key.label} does not hold for the checkpoint`);
+      throw new Refusal("signature", `the checkpoint's signature by the key ${key.label} is invalid`);
     }
     verified.set(key, line);
   }
@@ -91,6 +94,6 @@ export function satisfy(note: Note, policy: Policy): void {
     throw new Refusal("other-network", `the policy is not for the log ${origin}`);
   }
   if (!policy.logs.some((key) => key.name === origin && verified.has(key)) || !signed.has(policy.quorum)) {
-    throw new Refusal("quorum", "too few of those whom the policy names signed the checkpoint");
+    throw new Refusal("quorum", "too few of the trust policy's signers signed the checkpoint");
   }
 }

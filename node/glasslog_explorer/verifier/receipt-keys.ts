@@ -1,4 +1,4 @@
-/** The keys of receipts, and the file that says whose they are (specs/receipts.md, R4; specs/scrapi.md, E10). */
+/** Parse receipt keys and the file that maps them to validators (specs/receipts.md, R4; specs/scrapi.md, E10). */
 
 import { p256 } from "@noble/curves/nist.js";
 import { concat, equal, fromBase64, sha256, toHex } from "./bytes.ts";
@@ -34,7 +34,7 @@ export function readReceiptKeys(text: string): Map<string, ReceiptKey> {
 }
 
 function readCoseKey(item: Item): [kid: string, key: Omit<ReceiptKey, "owner">] {
-  if (!(item instanceof Map)) refuse("a key is no map");
+  if (!(item instanceof Map)) refuse("a key is not a map");
   const coordinate = (label: number) => {
     const one = item.get(label);
     return one instanceof Uint8Array && one.length === 32 ? one : refuse("a key is neither of P-256 nor of Ed25519");
@@ -48,7 +48,7 @@ function readCoseKey(item: Item): [kid: string, key: Omit<ReceiptKey, "owner">] 
   const [kid, algorithm] = [sha256(encode(own)), y ? ES256 : EDDSA];
   if (item.has(KID)) own.set(KID, kid);
   if (item.has(ALG)) own.set(ALG, algorithm);
-  if (!equal(encode(own), encode(item))) refuse("a key's curve, id or algorithm is not its own");
+  if (!equal(encode(own), encode(item))) refuse("a key's curve, ID or algorithm does not match the key");
   if (!y) return [toHex(kid), { algorithm, holds: (message, signature) => holdsEd25519(x, message, signature) }];
   const point = concat(Uint8Array.of(4), x, y);
   if (!p256.utils.isValidPublicKey(point, false)) refuse("a key is not on its curve");

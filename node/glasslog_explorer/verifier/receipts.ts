@@ -1,4 +1,4 @@
-/** COSE receipts, and signed statements that carry theirs (specs/receipts.md, R1 to R5; specs/scrapi.md, E3). */
+/** Verify COSE receipts, and signed statements that carry them (specs/receipts.md, R1 to R5; specs/scrapi.md, E3). */
 
 import { fromUtf8, toHex } from "./bytes.ts";
 import { decodeItem, encode, type Item, type Key, readItem, Tagged } from "./cbor.ts";
@@ -6,9 +6,9 @@ import { Fields } from "./fields.ts";
 import { COSE_SIGN1, LEAF_BYTES_MAX, readSigned, type SignedStatement } from "./leaves.ts";
 import { VALIDATORS_MAX } from "./members.ts";
 import { isConsistent, isIncluded, leafHash, PATH_HASHES_MAX } from "./merkle.ts";
-import { type Checkpoint, readCheckpoint } from "./note.ts";
 import { type ReceiptKey, readReceiptKeys } from "./receipt-keys.ts";
 import { attempt, exact, Refusal } from "./refusal.ts";
+import { type Checkpoint, readCheckpoint } from "./signed-note.ts";
 import { readValidators } from "./validators.ts";
 
 const RECEIPT_BYTES_MAX = 8192;
@@ -29,7 +29,7 @@ export interface Receipt {
   signature: Uint8Array;
 }
 
-/** The texts of a policy, and of a keys file as `glasslog trust receipt-keys` writes it. */
+/** The texts of a trust policy, and of a keys file as `glasslog log policy receipt-keys` writes it. */
 export interface ReceiptTrust {
   policy: string;
   keys: string;
@@ -71,7 +71,7 @@ function readProtected(fields: Fields): Pick<Receipt, "algorithm" | "kid" | "iss
   const [issuer, subject] = [claims.text("issuer", 255, /./s), claims.item("subject")];
   if (fields.uint("kind of tree") !== 1) refuse("it is of another kind of tree");
   const checkpoint = readCheckpoint(fromUtf8(fields.bytes("checkpoint", RECEIPT_BYTES_MAX)) ?? "");
-  if (typeof algorithm !== "number" && typeof algorithm !== "bigint") refuse("its algorithm is no number");
+  if (typeof algorithm !== "number" && typeof algorithm !== "bigint") refuse("its algorithm is not a number");
   return subject === checkpoint.origin ? { algorithm, kid, issuer, checkpoint } : refuse("its subject is not its log");
 }
 
@@ -114,7 +114,7 @@ function verify(receipt: Receipt, of: Uint8Array | Checkpoint, keys: ReadonlyMap
   const [first, second] = numbers;
   const isLeaf = of instanceof Uint8Array;
   if (isLeaf !== isInclusion || (!isLeaf && (of.origin !== checkpoint.origin || of.size !== first))) {
-    throw new Refusal("unreadable", "the receipt proves something else than was asked");
+    throw new Refusal("unreadable", "the receipt is for another entry or checkpoint");
   }
   const size = exact(checkpoint.size);
   const holds = isLeaf

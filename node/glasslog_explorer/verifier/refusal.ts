@@ -1,4 +1,4 @@
-/** Why something is not shown as checked: it cannot be checked, or it contradicts its signatures. */
+/** The verifier's error type: the data either cannot be checked, or contradicts its signatures. */
 
 /** What went wrong, as far as a reader needs to tell it apart. The page has a sentence and a next step for each. */
 const STATES = {
@@ -12,7 +12,7 @@ const STATES = {
   quorum: "unable",
   /** The copy or the proof is of another network than the policy. */
   "other-network": "unable",
-  /** The copy is of another epoch than the policy, and no hand-over leads there. */
+  /** The copy is of another epoch than the policy, and no transition proof leads there. */
   epoch: "unable",
   /** The copy is older than a checkpoint that was seen before. */
   older: "unable",
@@ -34,7 +34,9 @@ export type Reason = keyof typeof STATES;
 export class Refusal extends Error {
   readonly reason: Reason;
   readonly file: string | undefined;
-  /** Of "fork" and "older": the note that was known, and the other one. `glasslog compare` takes both as files. */
+  /**
+   * For "fork" and "older": the known signed checkpoint and the other one. `glasslog log compare` takes both as files.
+   */
   readonly notes: Uint8Array[] | undefined;
 
   constructor(reason: Reason, fact: string, file?: string, notes?: Uint8Array[]) {
@@ -65,7 +67,7 @@ export function attempt<T>(work: () => T): T | Refusal {
   }
 }
 
-/** For `catch`: return a refusal, and throw whatever else on. */
+/** For `catch` blocks: return a `Refusal`, and rethrow any other error. */
 export function asRefusal(error: unknown): Refusal {
   if (error instanceof Refusal) return error;
   throw error;

@@ -1,4 +1,4 @@
-/** Signatures, each by the one rule that validators go by (specs/log.md, L16). */
+/** Verify signatures by exactly the rules that validators use (specs/log.md, L16). */
 
 import { ed25519 } from "@noble/curves/ed25519.js";
 import { bytesToNumberLE } from "@noble/curves/utils.js";

@@ -1,11 +1,11 @@
-/** Where a copy's files come from: an address (specs/auditing.md, Over HTTP; specs/mirror.md, P7), or chosen files. */
+/** Read a copy's files from a URL (specs/auditing.md, Over HTTP; specs/mirror.md, P7) or from local files. */
 
 import { join, toHex } from "./bytes.ts";
 import { Refusal } from "./refusal.ts";
 import type { Source } from "./types.ts";
 
 const PASSING = [429, 502, 503, 504];
-/** What a whole copy may lack. Servers that answer every unknown path with a web page say so by that page. */
+/** The files that a complete copy may lack. Some servers answer every unknown path with a web page. */
 const OPTIONAL = /^(dates|handover|v1|witnessed)\/|^index\/head$|\.p\/\d+$/;
 const COMPRESSIONS = { gzip: "1f8b08", Zstandard: "28b52ffd" };
 
@@ -14,14 +14,14 @@ export interface WebLimits {
   silence: number;
   /** Milliseconds that one answer may take in all. */
   patience: number;
-  /** Milliseconds before the one further try of what may pass. */
+  /** Milliseconds to wait before the single retry of a transient failure. */
   pause: number;
   inFlight: number;
 }
 
 const LIMITS: WebLimits = { silence: 15_000, patience: 300_000, pause: 500, inFlight: 24 };
 
-/** A failure that another try may not have. */
+/** A transient failure. */
 class Passing extends Refusal {}
 
 /** The copy below an absolute address. No cookie and no referrer goes there. */
@@ -75,13 +75,17 @@ async function request(base: string, path: string, most: number, cache: RequestC
     const data = await receive(answer, most, heard);
     if (isWebPage(answer, data) && !path.endsWith(".html")) {
       if (OPTIONAL.test(path)) return null;
-      throw new Refusal("unreadable", "a web page stands in the file's place, perhaps one to sign in", path);
+      throw new Refusal(
+        "unreadable",
+        "the server returned a web page instead of the file, perhaps a sign-in page",
+        path,
+      );
     }
     return data.length <= most ? requireUncompressed(path, data) : refuseLength(path, most);
   } catch (error) {
     if (error instanceof Refusal) throw error;
     if (signal.aborted) throw new Refusal("unreachable", "the server takes too long to answer", path);
-    if (hasBegun) throw new Passing("unreadable", "the answer was cut short", path);
+    if (hasBegun) throw new Passing("unreadable", "the response was truncated", path);
     throw new Passing("unreachable", "the server cannot be reached, or does not let this page read it", path);
   } finally {
     clearTimeout(quiet);
@@ -104,7 +108,10 @@ async function receive(answer: Response, most: number, heard: () => void): Promi
   return join(parts);
 }
 
-/** Both have to say so: some servers call every file HTML, and a hash may begin with anything. */
+/**
+ * Both the content type and the body must indicate HTML: some servers label every file HTML, and a hash can start with
+ * any bytes.
+ */
 function isWebPage(answer: Response, data: Uint8Array): boolean {
   const begins = new TextDecoder().decode(data.subarray(0, 256));
   return /html/i.test(answer.headers.get("content-type") ?? "") && /^\s*<[!?a-z][ -~\s]{12}/i.test(begins);
@@ -119,7 +126,7 @@ function requireUncompressed(path: string, data: Uint8Array): Uint8Array {
 }
 
 function refuseLength(path: string, most: number): never {
-  throw new Refusal("unreadable", `the file has more than the ${most} bytes that it may have`, path);
+  throw new Refusal("unreadable", `the file exceeds its limit of ${most} bytes`, path);
 }
 
 /** A copy that a reader chose as a folder: its files by their paths in the copy, such as `tile/entries/000`. */

@@ -1,4 +1,6 @@
-/** In-toto statements as the log holds them (specs/log.md, L4), in both versions of the rules (specs/epochs.md, Y17). */
+/**
+ * Parse in-toto statements as stored in the log (specs/log.md, L4), under both rules versions (specs/epochs.md, Y17).
+ */
 
 import { sha256 } from "./bytes.ts";
 import { DEPTH_MAX, decode, isMap } from "./cbor.ts";
@@ -16,18 +18,19 @@ export function readStatement(data: Uint8Array, version = 2): Statement {
   const value = decode(data, { depth: DEPTH_MAX - 1 });
   if (!isMap(value) || value._type !== TYPE) refuse(`its _type is not ${TYPE}`);
   const { subject, predicateType: type, predicate = Object.create(null) } = value;
-  if (version === 1 && Object.keys(value).some((name) => !MEMBERS.includes(name))) refuse("it has an unknown member");
-  if (typeof type !== "string" || !/^[A-Za-z][A-Za-z0-9+.-]*:[!-~]+$/.test(type)) refuse("its predicateType is no URI");
-  if (!isMap(predicate)) refuse("its predicate is no map");
+  if (version === 1 && Object.keys(value).some((name) => !MEMBERS.includes(name))) refuse("it has an unknown field");
+  if (typeof type !== "string" || !/^[A-Za-z][A-Za-z0-9+.-]*:[!-~]+$/.test(type))
+    refuse("its predicateType is not a URI");
+  if (!isMap(predicate)) refuse("its predicate is not a map");
   if (!Array.isArray(subject) || !subject.length || subject.length > SUBJECTS_MAX) {
-    refuse(`it has not 1 to ${SUBJECTS_MAX} subjects`);
+    refuse(`it does not have 1 to ${SUBJECTS_MAX} subjects`);
   }
   checkStrings(value, false);
   return { id: sha256(data), type, subjects: subject.map((one) => readSubject(one, version)), predicate, value };
 }
 
 function readSubject(subject: Value, version: number): Subject {
-  if (!isMap(subject)) refuse("a subject is no map");
+  if (!isMap(subject)) refuse("a subject is not a map");
   const { name = "", digest } = subject;
   if (typeof name !== "string" || (version === 1 && !name)) refuse("a subject has no name");
   const digests = isMap(digest) ? Object.entries(digest) : [];

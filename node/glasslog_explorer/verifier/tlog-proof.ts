@@ -1,10 +1,12 @@
-/** C2SP tlog-proofs. They carry no author's signature: a corrupt quorum could forge what one shows (specs/log.md, L12). */
+/**
+ * Verify C2SP tlog-proofs. They carry no author's signature, so a corrupt quorum could forge one (specs/log.md, L12).
+ */
 
 import { fromBase64, fromUtf8 } from "./bytes.ts";
 import { HASH_BYTES, isIncluded, leafHash, PATH_HASHES_MAX } from "./merkle.ts";
-import { type Checkpoint, NOTE_BYTES_MAX, readCheckpoint, readNote } from "./note.ts";
 import { readPolicy, satisfy } from "./policy.ts";
 import { exact, Refusal } from "./refusal.ts";
+import { type Checkpoint, NOTE_BYTES_MAX, readCheckpoint, readNote } from "./signed-note.ts";
 
 const PROOF_BYTES_MAX = NOTE_BYTES_MAX + (128 << 10);
 const FORM = /^c2sp\.org\/tlog-proof@v1(?:\nextra ([^\n]+))?\nindex (0|[1-9][0-9]{0,18})(\n.*)?$/s;
@@ -19,7 +21,7 @@ export function readTlogProof(data: Uint8Array): { index: number; path: Uint8Arr
     .map((line) => fromBase64(line) ?? new Uint8Array());
   const isPath = path.length <= PATH_HASHES_MAX && path.every((hash) => hash.length === HASH_BYTES);
   if (index === undefined || BigInt(index) >= 2n ** 63n || !isPath || (extra && !fromBase64(extra))) {
-    throw new Refusal("unreadable", "not a tlog-proof, or one that is cut short");
+    throw new Refusal("unreadable", "not a tlog-proof, or a truncated one");
   }
   return { index: Number(index), path, note: data.subarray(blank + 2) };
 }

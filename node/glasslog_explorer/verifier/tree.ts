@@ -1,11 +1,11 @@
-/** A copy's tiles and entry bundles, each proved under one root before it is given out (specs/mirror.md, P2 and P6). */
+/** Read a copy's tiles and entry bundles, verifying each against one Merkle root (specs/mirror.md, P2 and P6). */
 
 import { equal } from "./bytes.ts";
 import { Cache } from "./cache.ts";
 import { LEAF_BYTES_MAX } from "./leaves.ts";
 import { HASH_BYTES, leafHash, leftSize, nodeHash, pathSpans, root, type Span, splitHashes } from "./merkle.ts";
-import type { Checkpoint } from "./note.ts";
 import { asRefusal, exact, Refusal } from "./refusal.ts";
+import type { Checkpoint } from "./signed-note.ts";
 import type { Source } from "./types.ts";
 
 export const WIDTH = 256;
@@ -27,7 +27,7 @@ export function tilePath(level: Level, index: number, width = WIDTH): string {
   return `tile/${level}/${digits.replace(/\d{3}(?=\d)/g, "x$&/")}${width < WIDTH ? `.p/${width}` : ""}`;
 }
 
-/** Return the leaves of an entry bundle, null where it ends inside one or has more than `most`. */
+/** Return the leaves of an entry bundle, null if it ends inside one or has more than `most`. */
 export function splitEntries(data: Uint8Array, most = WIDTH): Uint8Array[] | null {
   const leaves: Uint8Array[] = [];
   let at = 0;
@@ -47,7 +47,7 @@ export function range(start: number, end: number): number[] {
   return Array.from({ length: Math.max(0, end - start) }, (_, at) => start + at);
 }
 
-/** Whether anybody signed the root is not its business. */
+/** The caller is responsible for verifying the root's signatures. */
 export class Tree {
   readonly source: Source;
   readonly size: number;
@@ -96,7 +96,7 @@ export class Tree {
     return Promise.all(pathSpans(index, size).map((span) => this.hash(span)));
   }
 
-  /** Tell whether this tree begins with one that is no larger. */
+  /** Return whether this tree begins with one that is no larger. */
   async beginsWith(earlier: { size: number; root: Uint8Array }): Promise<boolean> {
     return equal(earlier.size === this.size ? this.root : await this.hash([0, earlier.size]), earlier.root);
   }
@@ -161,7 +161,7 @@ export class Tree {
       const items = level === "entries" ? splitEntries(data) : data.length === most ? splitHashes(data) : null;
       if (items?.length !== served) {
         if (!isAfresh) return this.#read(level, index, width, true);
-        throw new Refusal("unreadable", "the file is cut short, too long, or of another kind", path);
+        throw new Refusal("unreadable", "the file is truncated, too long, or of another kind", path);
       }
       const wanted = items.slice(0, width);
       if (level === "entries") return { hashes: wanted.map(leafHash), leaves: wanted, bytes: data.length };

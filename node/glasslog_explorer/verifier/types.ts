@@ -1,4 +1,4 @@
-/** What a verified log gives to those who read it. */
+/** The public types of the verifier. */
 
 /** An item of CBOR. Maps have no prototype; integers are `bigint` only where `number` cannot hold them. */
 export type Value = null | boolean | number | bigint | string | Uint8Array | Value[] | ValueMap;
@@ -55,13 +55,13 @@ export interface Trust {
   genesis?: Uint8Array;
 }
 
-/** Where the files of a copy come from. Nothing that it gives is believed. */
+/** The source of a copy's files. Nothing that it returns is trusted. */
 export interface Source {
   /** Its address, or what else a reader knows it by. */
   readonly name: string;
   /**
-   * Return a file of at most `most` bytes, null where the copy says that it has none. Else throw a `Refusal`.
-   * `isAfresh`: past every cache, since what one gave did not hold.
+   * Return a file of at most `most` bytes, or null if the copy reports it missing; otherwise throw a `Refusal`.
+   * `isAfresh` bypasses all caches, for use after a cached file failed verification.
    */
   read(path: string, most: number, isAfresh?: boolean): Promise<Uint8Array | null>;
 }

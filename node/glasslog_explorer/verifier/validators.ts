@@ -1,5 +1,7 @@
-/** The policy that glasslog writes for an epoch's validators, and checkpoints judged by it (specs/log.md, L10; U3). */
+/** Parse the trust policy of an epoch's validators, and verify checkpoints against it (specs/log.md, L10; U3). */
 
+import { readPolicy, verifyLines } from "./policy.ts";
+import { exact, Refusal } from "./refusal.ts";
 import {
   type Checkpoint,
   COSIGN,
@@ -11,9 +13,7 @@ import {
   timeOf,
   type VerifierKey,
   writeKey,
-} from "./note.ts";
-import { readPolicy, verifyLines } from "./policy.ts";
-import { exact, Refusal } from "./refusal.ts";
+} from "./signed-note.ts";
 import type { Cosigner, Member } from "./types.ts";
 
 export interface Signer {
@@ -31,13 +31,13 @@ export interface Validators {
   policy: string;
 }
 
-/** A checkpoint that a quorum cosigned, and the note that it stands in. */
+/** A checkpoint that a quorum cosigned, with its signed note. */
 export interface Head extends Checkpoint {
   note: Uint8Array;
   cosigners: Cosigner[];
 }
 
-/** Return q = n - f (specs/agreement.md, A15). */
+/** Return the quorum size q = n - f (A15). */
 export function quorumOf(validators: number): number {
   return validators - Math.floor((validators - 1) / 3);
 }
@@ -82,12 +82,15 @@ export function readValidators(file: string): Validators {
   const lines = text.split("\n").filter((line) => !/^[ \t]*(#|$)/.test(line));
   const bare = lines.map((line) => `${line.replace(/^((?:log|witness [^ \t]+) [^ \t]+) [^ \t]+$/, "$1")}\n`).join("");
   if (bare !== validators.policy || !raw.every(([{ name }], at) => name > (raw[at - 1]?.[0].name ?? ""))) {
-    throw new Refusal("unreadable", "the policy is not one of validators alone, as `glasslog trust policy` writes it");
+    throw new Refusal(
+      "unreadable",
+      "the trust policy is not a validators-only policy, as `glasslog log policy export` writes it",
+    );
   }
   return validators;
 }
 
-/** Tell how many lines of a note are by keys of these validators, and how many by others. None is verified. */
+/** Describe how many lines of a note are by keys of these validators, and how many by others. None is verified. */
 export function countLines(note: Uint8Array, { signers }: Validators): { known: number; unknown: number } {
   const labels = new Set(signers.flatMap(({ keys }) => keys.map((key) => key.label)));
   const { lines } = readNote(note);
@@ -120,7 +123,7 @@ export function judgeNote(note: Uint8Array, validators: Validators, mayHaveOther
   }
   const inOrder = keys.filter((key) => verified.has(key));
   if (!mayHaveOthers && read.lines.some((line, at) => line.label !== inOrder[at]?.label)) {
-    throw new Refusal("unreadable", "a line under the checkpoint is by an unknown key, repeated, or out of order");
+    throw new Refusal("unreadable", "a signature on the checkpoint is by an unknown key, repeated, or out of order");
   }
   return { ...checkpoint, size: exact(checkpoint.size), note, cosigners };
 }

@@ -5,10 +5,10 @@ import { findPart } from "../../../node/glasslog_explorer/claims/attribution.ts"
 import type { GradedFinding } from "../../../node/glasslog_explorer/claims/declarations.ts";
 import { workOut } from "../../../node/glasslog_explorer/claims/grading.ts";
 import * as claims from "../../../node/glasslog_explorer/claims/index.ts";
-import { Claims } from "../../../node/glasslog_explorer/claims/ledger.ts";
+import { Claims } from "../../../node/glasslog_explorer/claims/claim-lookup.ts";
 import { trace } from "../../../node/glasslog_explorer/claims/lineage.ts";
-import { type Kind, readPredicate } from "../../../node/glasslog_explorer/claims/reading.ts";
-import { tellFinding, tellWorth } from "../../../node/glasslog_explorer/claims/testing.ts";
+import { type Kind, readPredicate } from "../../../node/glasslog_explorer/claims/predicate-parser.ts";
+import { describeFinding, describeWorth } from "../../../node/glasslog_explorer/claims/finding-text.ts";
 import { openFinder } from "../../../node/glasslog_explorer/search/index.ts";
 import type { Finder } from "../../../node/glasslog_explorer/search/types.ts";
 import { type Filling, Language } from "../../../node/glasslog_explorer/sentences.ts";
@@ -63,7 +63,7 @@ function show(value: unknown): unknown {
 /** Return what tests/explorer/attribution_vectors.json expects of a model, and the page that is made of it. */
 async function attribute(log: Log, finder: Finder, of: string) {
   const [digest = "", publisher] = of.split("/");
-  const page = await claims.tellModel(finder, fromHex(digest), log, publisher);
+  const page = await claims.describeModel(finder, fromHex(digest), log, publisher);
   if (page === null || "publisher" in page) return { page };
   const ledger = new Claims(finder);
   const { edges, named } = await trace(ledger, await findPart(ledger, "model", fromHex(digest), publisher));
@@ -81,19 +81,19 @@ async function tell(log: Log, finder: Finder, [what, of]: Question): Promise<unk
     case "model":
     case "dataset": {
       const [digest = "", publisher] = of.split("/");
-      return (what === "model" ? claims.tellModel : claims.tellDataset)(finder, fromHex(digest), log, publisher);
+      return (what === "model" ? claims.describeModel : claims.describeDataset)(finder, fromHex(digest), log, publisher);
     }
     case "attribution":
       return attribute(log, finder, of);
     case "lab":
-      return claims.tellLab(finder, of);
+      return claims.describeLab(finder, of);
     case "identify":
       return claims.identify(finder, of.map(fromHex));
     case "alerts":
       return claims.listAlerts(finder, of);
     case "entry": {
       const entry = await log.entry(of);
-      return entry && claims.tellEntry(entry);
+      return entry && claims.describeEntry(entry);
     }
   }
 }
@@ -126,7 +126,7 @@ function read(kind: Kind, cbor: string) {
 function grade(cbor: string) {
   const said = read("finding:v2", cbor) as GradedFinding;
   const borne = workOut(said);
-  return show({ grade: borne.grade, brief: tellFinding(said, "A", borne, "S"), facts: tellWorth(said, borne) });
+  return show({ grade: borne.grade, brief: describeFinding(said, "A", borne, "S"), facts: describeWorth(said, borne) });
 }
 
 const asked: Asked = JSON.parse(readFileSync(0, "utf8"));

@@ -2,17 +2,17 @@
 
 import { openAsBlob, readFileSync, rmSync } from "node:fs";
 import { basename } from "node:path";
-import { LIMITS } from "../../../node/glasslog_explorer/files/comparing.ts";
-import { Formulas } from "../../../node/glasslog_explorer/files/formulas.ts";
+import { LIMITS } from "../../../node/glasslog_explorer/files/fingerprint-search.ts";
+import { Formulas } from "../../../node/glasslog_explorer/files/formula-matrices.ts";
 import {
-  compareImprints,
+  compareFingerprints,
   describeComparison,
   measure,
-  takeImprint,
+  computeFingerprint,
 } from "../../../node/glasslog_explorer/files/index.ts";
-import { readLogged } from "../../../node/glasslog_explorer/files/logged.ts";
-import { Matching } from "../../../node/glasslog_explorer/files/matching.ts";
-import { PACKINGS, Rows } from "../../../node/glasslog_explorer/files/numbers.ts";
+import { readLogged } from "../../../node/glasslog_explorer/files/logged-fingerprints.ts";
+import { Matching } from "../../../node/glasslog_explorer/files/matrix-matching.ts";
+import { PACKINGS, Rows } from "../../../node/glasslog_explorer/files/dtypes.ts";
 import type { Coverage, Finder } from "../../../node/glasslog_explorer/search/types.ts";
 import { Language } from "../../../node/glasslog_explorer/sentences.ts";
 import { fromHex, toHex } from "../../../node/glasslog_explorer/verifier/bytes.ts";
@@ -29,7 +29,7 @@ interface Question {
   gone?: [string, number];
   plain?: boolean;
   dtype?: string;
-  /** Log index, author and statement of each imprint. */
+  /** Log index, author and statement of each fingerprint. */
   log?: [number, string, string][];
   /** Or a mirror, which is searched as the page does it. */
   folder?: string;
@@ -73,7 +73,7 @@ function makeFinder(question: Question): Finder {
 
 /** Node.js does not clone a blob that lies in a file, as browsers do. */
 async function take(question: Question) {
-  const { matrices, notes } = await takeImprint(await open(question), () => {});
+  const { matrices, notes } = await computeFingerprint(await open(question), () => {});
   return { matrices: matrices.map(({ data, ...rest }) => ({ ...structuredClone(rest), data })), notes };
 }
 
@@ -103,7 +103,7 @@ const ANSWERS = {
     return given;
   },
 
-  /** The best z, the tries and the verdict of each matrix of each imprint. */
+  /** The best z, the tries and the verdict of each matrix of each fingerprint. */
   async match(question: Question) {
     const logged = listMatrices(question);
     const matching = new Matching((await take(question)).matrices, logged);
@@ -118,15 +118,15 @@ const ANSWERS = {
     const source = folderSource(question.folder ?? "");
     const finder = await openFinder(await Log.open(source, { policy: question.policy ?? "" }));
     const [described, before] = [await describeComparison(finder), source.reads.length];
-    const compared = await compareImprints(await take(question), finder, () => {});
+    const compared = await compareFingerprints(await take(question), finder, () => {});
     return { ...compared, described, bytes: source.reads.slice(before).reduce((sum, [, bytes]) => sum + bytes, 0) };
   },
 
   async compare(question: Question) {
-    const [imprint, finder] = [await take(question), makeFinder(question)];
+    const [fingerprint, finder] = [await take(question), makeFinder(question)];
     const [limits, progress] = [{ ...LIMITS, ...question.limits }, [] as number[]];
     if (question.gone) rmSync(question.gone[0]);
-    const compared = await compareImprints(imprint, finder, (done, all) => progress.push(done / all), limits);
+    const compared = await compareFingerprints(fingerprint, finder, (done, all) => progress.push(done / all), limits);
     return { ...compared, progress, described: await describeComparison(finder, limits) };
   },
 };

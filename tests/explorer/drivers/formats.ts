@@ -9,7 +9,7 @@ import * as library from "../../../node/glasslog_explorer/verifier/index.ts";
 import { readLeafOf, readSigned } from "../../../node/glasslog_explorer/verifier/leaves.ts";
 import { readMembers, validatorsOf } from "../../../node/glasslog_explorer/verifier/members.ts";
 import * as merkle from "../../../node/glasslog_explorer/verifier/merkle.ts";
-import { readCheckpoint, readKey, readNote } from "../../../node/glasslog_explorer/verifier/note.ts";
+import { readCheckpoint, readKey, readNote } from "../../../node/glasslog_explorer/verifier/signed-note.ts";
 import { combine, readOpenings } from "../../../node/glasslog_explorer/verifier/openings.ts";
 import { readPolicy, satisfy } from "../../../node/glasslog_explorer/verifier/policy.ts";
 import { readReceiptKeys } from "../../../node/glasslog_explorer/verifier/receipt-keys.ts";
@@ -19,7 +19,7 @@ import { readStatement } from "../../../node/glasslog_explorer/verifier/statemen
 import { readTlogProof } from "../../../node/glasslog_explorer/verifier/tlog-proof.ts";
 import { splitEntries, tilePath } from "../../../node/glasslog_explorer/verifier/tree.ts";
 import { judgeNote, readValidators } from "../../../node/glasslog_explorer/verifier/validators.ts";
-import { readVote } from "../../../node/glasslog_explorer/verifier/votes.ts";
+import { readVote } from "../../../node/glasslog_explorer/verifier/clock-rule.ts";
 import { plain, settle } from "./plain.ts";
 
 type Bytes = Uint8Array;

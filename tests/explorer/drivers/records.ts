@@ -78,7 +78,7 @@ async function change(answer: Uint8Array, text: Text | null, finder: Finder): Pr
   for (const [at, byte] of answer.entries()) {
     for (const put of [[byte ^ 1], [byte ^ (2 << (at % 7))], []]) {
       const changed = Buffer.concat([answer.subarray(0, at), Uint8Array.from(put), answer.subarray(at + 1)]);
-      const said = JSON.stringify(await check(changed, text, finder).catch(tellRefusal));
+      const said = JSON.stringify(await check(changed, text, finder).catch(describeRefusal));
       counts[said] = (counts[said] ?? 0) + 1;
     }
   }
@@ -110,11 +110,11 @@ async function answer(one: Case): Promise<unknown> {
   return { name, command, file: new TextDecoder().decode(bytes), notes: notes.map((note) => note.name), datasets };
 }
 
-function tellRefusal(error: unknown): unknown {
+function describeRefusal(error: unknown): unknown {
   if (!(error instanceof TextRefusal)) throw error;
   return { state: error.state, name: error.said.name, says: english.text(error.said) };
 }
 
 const answers = [];
-for (const one of JSON.parse(readFileSync(0, "utf8"))) answers.push(await answer(one).catch(tellRefusal));
+for (const one of JSON.parse(readFileSync(0, "utf8"))) answers.push(await answer(one).catch(describeRefusal));
 console.log(JSON.stringify(answers));

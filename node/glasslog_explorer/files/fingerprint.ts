@@ -1,0 +1,79 @@
+/** Compute the weight fingerprint of a local model: the sign bits of every matrix (specs/imprints.md, F1, F3). */
+
+import { say } from "../sentences.ts";
+import { type Line, PACKINGS, type Packing, Rows } from "./dtypes.ts";
+import { attempt, countElements, readPieces, Unfit } from "./file-reader.ts";
+import { join } from "./shards.ts";
+import { choose, countSigns, FINEST, readSigns, SIDE_MAX } from "./simhash.ts";
+import type { Fingerprint, Matrix, MatrixSigns, Progress } from "./types.ts";
+
+const SIDE_MIN = 16;
+const ELEMENTS_MIN = 2_048n;
+const MATRICES_MAX = 20_000;
+const PIECE_BYTES = 4 << 20;
+
+/** Read the matrices of the model in these files, in a worker; `progress` counts bytes. */
+export async function computeFingerprint(files: File[], progress: Progress): Promise<Fingerprint> {
+  const { models } = await join(files);
+  if (models.length !== 1) return { matrices: [], notes: [say("site.file.imprint.no-model")] };
+  const found = models.flat().flatMap(({ file, name, holds }) =>
+    (holds?.tensors ?? []).flatMap(({ dtype, shape, begin, end }) => {
+      const size = flatten(shape);
+      return size ? [{ ...size, dtype, name, data: file.slice(begin, end) }] : [];
+    }),
+  );
+  if (found.length > MATRICES_MAX) {
+    return { matrices: [], notes: [say("site.file.imprint.large", { most: MATRICES_MAX })] };
+  }
+  const packed = found.filter(({ dtype }) => !PACKINGS.has(dtype));
+  const types = { list: [...new Set(packed.map(({ dtype }) => dtype))].sort() };
+  const notes = packed.length ? [say("site.file.imprint.types", { count: packed.length, types })] : [];
+  const all = found.reduce((sum, { dtype, data }) => sum + (PACKINGS.has(dtype) ? data.size : 0), 0);
+  const matrices: Matrix[] = [];
+  let done = 0;
+  const advance = (bytes: number) => {
+    done += bytes;
+    progress(done, all);
+  };
+  for (const one of found) {
+    const packing = PACKINGS.get(one.dtype);
+    const signs = packing && (await attempt(() => sample(one, packing, advance)));
+    if (signs instanceof Unfit) return { matrices: [], notes: [say("site.file.fault.unreadable", { name: one.name })] };
+    if (signs) matrices.push({ ...one, signs });
+  }
+  return { matrices, notes: matrices.length ? notes : [...notes, say("site.file.imprint.no-matrix")] };
+}
+
+/** Return a tensor's first dimension against the others, or the others against the last; null if neither fits. */
+function flatten(shape: readonly bigint[]): { rows: number; columns: number } | null {
+  const [sides, elements] = [shape.filter((side) => side !== 1n), countElements(shape)];
+  if (sides.length < 2 || elements < ELEMENTS_MIN) return null;
+  const ways = [sides[0] ?? 1n, elements / (sides.at(-1) ?? 1n)].map((rows) => ({
+    rows: Number(rows),
+    columns: Number(elements / rows),
+  }));
+  return ways.find((way) => [way.rows, way.columns].every((side) => side >= SIDE_MIN && side <= SIDE_MAX)) ?? null;
+}
+
+async function sample(
+  { rows, columns, dtype, data }: Omit<Matrix, "signs">,
+  packing: Packing,
+  advance: (bytes: number) => void,
+): Promise<MatrixSigns["signs"]> {
+  const Kept = dtype === "F64" ? Float64Array : Float32Array;
+  const across = new Map<number, Line>(choose(rows).map((row) => [row, new Kept(columns)]));
+  const down = new Map<number, Line>(choose(columns).map((column) => [column, new Kept(rows)]));
+  const width = data.size / rows;
+  let first = 0;
+  for await (const piece of readPieces(data, Math.ceil(PIECE_BYTES / width) * width)) {
+    const some = new Rows(piece, packing, columns);
+    for (const [row, line] of across) if (row >= first && row < first + some.count) some.readRow(row - first, line);
+    for (const [column, line] of down) some.readColumn(column, line, first);
+    first += some.count;
+    advance(piece.length);
+  }
+  return [
+    readSigns([...across.values()], countSigns(columns, FINEST)),
+    readSigns([...down.values()], countSigns(rows, FINEST)),
+  ];
+}

@@ -1,0 +1,90 @@
+/** Recognise matrices computed from a formula, which unrelated models also share (specs/imprints.md, F6). */
+
+import type { Pause } from "./permuted-rows.ts";
+import { compareSigns, MATCH } from "./significance.ts";
+import { choose, readSigns } from "./simhash.ts";
+import type { MatrixSigns, Signs } from "./types.ts";
+
+/** The number at a row and a column of a matrix that has so many of both. */
+type Formula = (row: number, column: number, rows: number, columns: number) => number;
+
+const { cos, floor, max, PI, sin } = Math;
+const LONG = 256;
+
+/** Return positions as waves of falling frequency: sines and cosines in turn, in halves, or one of them alone. */
+function sinusoid(layout: "turn" | "halves" | "sine" | "cosine", shift: number, less: number, longest = 1e4): Formula {
+  return (row, column, _, columns) => {
+    const half = max(columns >> 1, 2);
+    const angle = (row + shift) * longest ** (-(layout === "turn" ? column >> 1 : column % half) / (half - less));
+    const isSine = layout === "turn" ? column % 2 === 0 : layout === "halves" ? column < half : layout === "sine";
+    return isSine ? sin(angle) : cos(angle);
+  };
+}
+
+function fourier(isWindowed: boolean): Formula {
+  return (row, column, rows, columns) => {
+    const half = (rows + 1) >> 1;
+    const angle = (2 * PI * (row % half) * column) / columns;
+    return (row < half ? cos(angle) : -sin(angle)) * (isWindowed ? 0.5 - 0.5 * cos((2 * PI * column) / columns) : 1);
+  };
+}
+
+/** The identity, the convolution identity, a triangle and a Hadamard matrix. Their transposes are not tried. */
+const MIRRORED: Formula[] = [
+  (row, column) => Number(row === column),
+  (row, column, rows, columns) => {
+    const window = max(1, floor(columns / rows));
+    return Number(row * window + (window >> 1) === column);
+  },
+  (row, column) => Number(row >= column),
+  (row, column) => 1 - 2 * ([16, 8, 4, 2, 1].reduce((bits, shift) => bits ^ (bits >> shift), row & column) & 1),
+];
+const WAVES: Formula[] = [
+  ...[0, 1, 2].flatMap((shift) =>
+    [0, 1].flatMap((less) => [sinusoid("turn", shift, less), sinusoid("halves", shift, less)]),
+  ),
+  ...[1e4, 5e5, 1e6].flatMap((longest) => [sinusoid("sine", 0, 0, longest), sinusoid("cosine", 0, 0, longest)]),
+  fourier(true),
+  fourier(false),
+  (row, column, _, columns) => sin((2 * PI * row * column) / columns),
+  (row, column, _, columns) => cos((PI * (column + 0.5) * row) / columns),
+];
+
+function turn(formula: Formula): Formula {
+  return (row, column, rows, columns) => formula(column, row, columns, rows);
+}
+
+/** Recognises formula matrices by their sign bits, which it computes once per size. */
+export class Formulas {
+  readonly #made = new Map<string, Signs[]>();
+  readonly #pause: Pause;
+
+  constructor(pause: Pause) {
+    this.#pause = pause;
+  }
+
+  async give({ rows, columns, signs }: MatrixSigns): Promise<boolean> {
+    if (signs.every(({ bits, count }) => bits.every((bit, at) => bit === bits[at % count]))) return true; // a constant
+    const isByColumns = rows >= LONG && (rows < columns || columns < LONG);
+    const side = signs[isByColumns ? 1 : 0];
+    const key = [rows, columns, side.count].join();
+    const made = this.#made.get(key) ?? (await this.#make(rows, columns, isByColumns, side.count));
+    this.#made.set(key, made);
+    return made.some((one) => Math.abs(compareSigns(side, one)) > MATCH);
+  }
+
+  async #make(rows: number, columns: number, isByColumns: boolean, count: number): Promise<Signs[]> {
+    const [length, size] = isByColumns ? [columns, rows] : [rows, columns];
+    const lines = new Map(choose(length).map((at) => [at, new Float64Array(size)]));
+    const made: Signs[] = [];
+    for (const formula of [...MIRRORED, ...WAVES, ...WAVES.map(turn)]) {
+      const give = isByColumns ? turn(formula) : formula;
+      for (const [at, line] of lines) {
+        for (let other = 0; other < size; other++) line[other] = give(at, other, length, size);
+        await this.#pause(0);
+      }
+      made.push(readSigns([...lines.values()], count));
+    }
+    return made;
+  }
+}

@@ -1,0 +1,59 @@
+/** Read weight fingerprints from the log's attestations (specs/imprints.md, F5, F11). */
+
+import { digestOf, readClaim, TENSORS } from "../claims/claim.ts";
+import type { MatrixSize } from "../claims/declarations.ts";
+import { call } from "../claims/formatting.ts";
+import type { Entry } from "../verifier/types.ts";
+import type { Size } from "./significance.ts";
+import { countSigns, EPOCH, SIDE_MAX, TAKEN } from "./simhash.ts";
+import type { MatrixSigns, Signs } from "./types.ts";
+
+export const FINGERPRINT = "urn:glasslog:predicate:imprint:v1";
+const METHOD = "matrices-v1";
+const MATRICES_MAX = 24;
+
+export interface Logged {
+  index: number;
+  author: string;
+  name: string;
+  /** The trained model's content root, even if the fingerprint is of its initial weights. */
+  root: Uint8Array;
+  isInitial: boolean;
+  matrices: MatrixSigns[];
+  /** The sizes of the model's other matrices. */
+  leftOut: Size[];
+}
+
+/** Return the fingerprint that an entry attests, or null if it has no comparable fingerprint. */
+export function readLogged(entry: Entry): Logged | null {
+  const claim = readClaim(entry);
+  if (claim?.kind !== "imprint:v1") return null;
+  const { index, author, subjects, said } = claim;
+  const subject = subjects.find((one) => digestOf(one, TENSORS));
+  const root = digestOf(subject, TENSORS);
+  if (!root || said.method !== METHOD || said.epoch !== EPOCH || !said.dimensions) return null;
+  const matrices = unpack(said.matrices.map(readSize), Number(said.dimensions), atob(said.signs));
+  const [name, leftOut] = [call(subject?.name, root), said.leftOut.map(readSize)];
+  return matrices && { index, author, name, root, isInitial: said.of === "initial", matrices, leftOut };
+}
+
+function readSize({ rows, columns }: MatrixSize): Size {
+  return { rows: Number(rows), columns: Number(columns) };
+}
+
+/** Unpack the matrices' sign bits, with each side starting on a byte boundary; null if the length is wrong. */
+function unpack(sizes: readonly Size[], dimensions: number, bytes: string): MatrixSigns[] | null {
+  const sides = sizes.flatMap(({ rows, columns }) => [rows, columns]);
+  if (sizes.length > MATRICES_MAX || sides.some((side) => !side || side > SIDE_MAX)) return null;
+  let at = 0;
+  const readSide = (length: number, size: number): Signs => {
+    const [lines, count] = [Math.min(length, TAKEN), countSigns(size, dimensions)];
+    const bits = new Uint8Array(lines * count).map((_, bit) => (bytes.charCodeAt(at + (bit >> 3)) >> (bit & 7)) & 1);
+    at += Math.ceil(bits.length / 8);
+    return { lines, count, bits };
+  };
+  const matrices = sizes.map(
+    ({ rows, columns }): MatrixSigns => ({ rows, columns, signs: [readSide(rows, columns), readSide(columns, rows)] }),
+  );
+  return at === bytes.length ? matrices : null;
+}

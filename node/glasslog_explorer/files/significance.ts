@@ -1,0 +1,92 @@
+/** Compute the z-score of the similarity between two matrices' sign bits (specs/imprints.md, F4). */
+
+import type { MatrixSigns, Signs } from "./types.ts";
+
+/** Two matrices match if their z-score exceeds this threshold. */
+export const MATCH = 6;
+const IDLE = 2;
+const DIRECTIONS_MIN = 2;
+
+export function dot(one: Float64Array, other: Float64Array): number {
+  let sum = 0;
+  for (let at = 0; at < one.length; at++) sum += (one[at] ?? 0) * (other[at] ?? 0);
+  return sum;
+}
+
+/** Subtract the mean from these numbers in place, and return them. */
+export function centre(numbers: Float64Array): Float64Array {
+  const mean = numbers.reduce((sum, one) => sum + one, 0) / numbers.length;
+  for (let at = 0; at < numbers.length; at++) numbers[at] = (numbers[at] ?? 0) - mean;
+  return numbers;
+}
+
+/** Return, for each direction from `first` to `last`, the lines' signs as +1 and -1, without their mean. */
+export function spread({ lines, count, bits }: Signs, first: number, last: number): Float64Array[] {
+  const all = new Float64Array((last - first) * lines);
+  return Array.from({ length: last - first }, (_, at) => {
+    const direction = all.subarray(at * lines, (at + 1) * lines);
+    for (let line = 0; line < lines; line++) direction[line] = bits[line * count + first + at] ? 1 : -1;
+    return centre(direction);
+  });
+}
+
+/** Return the correlation of corresponding lines. Both inputs are indexed by direction and centred. */
+export function compareLines(first: readonly Float64Array[], second: readonly Float64Array[]): number {
+  let [own, byLines, byDirections] = [0, 0, 0];
+  for (const [one, mine] of first.entries()) {
+    const its = second[one] ?? mine;
+    own += dot(mine, its);
+    byLines += dot(mine, mine) * dot(its, its);
+    for (let other = 0; other < one; other++) {
+      const mineToo = first[other] ?? mine;
+      const itsToo = second[other] ?? mine;
+      byLines += 2 * dot(mine, mineToo) * dot(its, itsToo);
+      byDirections += dot(mine, itsToo) ** 2 + dot(mineToo, its) ** 2;
+    }
+  }
+  const lines = first[0]?.length ?? 0;
+  const variance = Math.max(byLines / Math.max(lines - 1, 1), byDirections / Math.max(first.length - 1, 1));
+  return variance > 1e-12 ? own / Math.sqrt(variance) : 0;
+}
+
+/** Compare the signs of the same lines of two matrices; where one has more directions, the first ones count. */
+export function compareSigns(first: Signs, second: Signs): number {
+  const count = Math.min(first.count, second.count);
+  if (first.lines !== second.lines || count < DIRECTIONS_MIN) return 0;
+  let unequal = 0;
+  for (let line = 0; line < first.lines; line++) {
+    for (let at = 0; at < count; at++) {
+      unequal += (first.bits[line * first.count + at] ?? 0) ^ (second.bits[line * second.count + at] ?? 0);
+    }
+  }
+  const all = first.lines * count;
+  if (Math.abs(all - 2 * unequal) < IDLE * Math.sqrt(all)) return 0;
+  return compareLines(spread(first, 0, count), spread(second, 0, count));
+}
+
+/** Return which side of `one` pairs with which side of `other`, as is and transposed: 0 is rows, 1 is columns. */
+export function pairSides(one: Size, other: Size): (readonly [0 | 1, 0 | 1])[] {
+  const pairs: (readonly [0 | 1, 0 | 1])[] = [];
+  if (one.rows === other.rows && one.columns === other.columns) pairs.push([0, 0], [1, 1]);
+  if (one.rows === other.columns && one.columns === other.rows) pairs.push([0, 1], [1, 0]);
+  return pairs;
+}
+
+export type Size = Pick<MatrixSigns, "rows" | "columns">;
+
+/** Return whether two fingerprinted matrices match. */
+export function areAlike(one: MatrixSigns, other: MatrixSigns): boolean {
+  return pairSides(one, other).some(([mine, its]) => compareSigns(one.signs[mine], other.signs[its]) > MATCH);
+}
+
+/** Return whether the best of several comparisons is a match, after the Sidak correction. */
+export function isMatch(best: number, tries: number): boolean {
+  return best > MATCH && logTail(best) + Math.log(tries) < logTail(MATCH);
+}
+
+/** Return the log of the normal tail probability above a large `z`, up to a constant. */
+function logTail(z: number): number {
+  let fraction = z; // Laplace's continued fraction
+  for (let step = 40; step > 0; step--) fraction = z + step / fraction;
+  return (-z * z) / 2 - Math.log(fraction);
+}

@@ -1,0 +1,102 @@
+/** The governance page: who runs the log, who could halt or fork it, and how to verify this page. */
+
+import { say } from "../sentences.ts";
+import { sha256, toHex, utf8 } from "../verifier/bytes.ts";
+import type { Log } from "../verifier/log.ts";
+import { aside, code, command, labLink, limits, list, paragraph, section, table } from "./components.ts";
+import { type Child, element, joined, plain } from "./dom.ts";
+import { NETWORK } from "./network.ts";
+import { offerPolicy, POLICY_FILE } from "./proofs.ts";
+import { href } from "./routes.ts";
+import type { Page, Screen } from "./screen.ts";
+import { compareWith, listOtherCopies, visit } from "./session.ts";
+import { describeCompared } from "./verification-state.ts";
+
+export const showRecord: Page = async (screen) => {
+  screen.begin(say("site.record.title"));
+  const opened = await visit();
+  const { log } = opened;
+  const [copies, witnesses] = [element("div"), element("div")];
+  await screen.show(opened, {
+    lead: aside(log.origin),
+    body: [
+      section(say("site.record.institutes"), describeInstitutes(log)),
+      section(say("site.record.power"), describePower(log)),
+      section(say("site.record.copies"), copies),
+      section(say("site.record.witnesses"), witnesses),
+      section(say("site.record.page"), describePage(screen, log)),
+      limits(say("limits.keys"), say("limits.later"), say("site.limits.audit")),
+    ],
+  });
+  await Promise.all([
+    screen.attempt(copies, () => describeCopies(log)),
+    screen.attempt(witnesses, () => describeWitnesses(log)),
+  ]);
+};
+
+function describeInstitutes(log: Log): Child {
+  const rows = log.validators.map(({ name, jurisdiction }) => {
+    const time = log.cosigners.find((one) => one.name === name)?.time;
+    const signed = time === undefined ? say("site.record.unsigned") : { time, clock: true };
+    return [paragraph(labLink(name), element("span", { class: "soft" }, { place: jurisdiction })), paragraph(signed)];
+  });
+  return [
+    table([say("site.record.institute"), say("site.record.signed")], rows),
+    log.cosigners.length < log.validators.length && aside(say("site.record.quorum-only")),
+    log.epoch > 1 && aside(say("site.record.changed", { count: log.epoch - 1 })),
+  ];
+}
+
+/** Fewer validators than a quorum cannot make progress, and any two quorums share this many validators (A15). */
+function describePower({ validators, quorum }: Log): Child {
+  const all = validators.length;
+  const [halt, split] = [all - quorum + 1, 2 * quorum - all];
+  const places = [...new Set(validators.map((one) => one.jurisdiction))];
+  const seats = places.map((place) => validators.filter((one) => one.jurisdiction === place).length);
+  const power = (count: number) => (count >= split ? "forge" : count >= halt ? "halt" : "neither");
+  const rows = places.map((place, row) => {
+    const count = seats[row] ?? 0;
+    const dots = element(
+      "span",
+      { class: "seats", "aria-hidden": "true" },
+      plain("●".repeat(count) + "○".repeat(all - count)),
+    );
+    return [
+      { place },
+      joined([dots, say("site.record.seats", { count, all })]),
+      say(`site.record.could.${power(count)}`),
+    ];
+  });
+  return [
+    element("p", { class: "says" }, say(`site.record.alone.${power(Math.max(...seats))}`)),
+    paragraph(say("site.record.takes", { all, halt, split, quorum })),
+    table([say("site.record.place"), say("site.record.institutes"), say("site.record.could")], rows),
+  ];
+}
+
+async function describeCopies(log: Log): Promise<Child> {
+  const compared = await compareWith(log, listOtherCopies());
+  return list(compared.map((one) => describeCompared(one, log.size))) ?? paragraph(say("limits.alone"));
+}
+
+async function describeWitnesses(log: Log): Promise<Child> {
+  const witnessed = await log.witnesses();
+  if (!witnessed?.names.length) return paragraph(say("site.record.unwitnessed"));
+  return paragraph(say("site.record.witnessed", { count: witnessed.names.length, size: witnessed.size }));
+}
+
+/** A page cannot vouch for itself: its reader compares it with that of another institute. */
+function describePage(screen: Screen, log: Log): Child {
+  const others = NETWORK.copies.map(({ name, address }) =>
+    element("a", { href: `${address}index.html${href("record")}`, rel: "noreferrer" }, name),
+  );
+  return [
+    paragraph(say("site.record.page.about")),
+    paragraph(say("site.record.page.policy"), code(toHex(sha256(utf8(log.policy))))),
+    others.length > 0 && [paragraph(say("site.record.page.others")), list(others)],
+    offerPolicy(screen, log),
+    paragraph(say("site.record.page.check")),
+    command("audit", log.source.name, "--policy", POLICY_FILE),
+    command("log", "mirror", "check", log.source.name, "--policy", POLICY_FILE),
+  ];
+}

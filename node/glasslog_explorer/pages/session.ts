@@ -1,0 +1,114 @@
+/**
+ * A session with one copy of the log: its verified checkpoint, compared with the last visit's and with other copies.
+ */
+
+import { openFinder } from "../search/index.ts";
+import type { Finder } from "../search/types.ts";
+import { fromHex, toHex } from "../verifier/bytes.ts";
+import { Log } from "../verifier/log.ts";
+import { Refusal } from "../verifier/refusal.ts";
+import { webSource } from "../verifier/sources.ts";
+import type { Source } from "../verifier/types.ts";
+import { type Copy, HERE, NETWORK } from "./network.ts";
+import { recall, remember } from "./storage.ts";
+
+export interface Visit {
+  log: Log;
+  finder: Finder;
+  /** The relation to the checkpoint that this browser saw before. "older": the reader chose to read it anyway. */
+  history: "first" | "continued" | "unkept" | "older";
+}
+
+export type Compared = { copy: Copy } & (Awaited<ReturnType<Log["compare"]>> | { relation: "unknown"; why: Refusal });
+
+const SEEN = `seen/${NETWORK.genesis}`;
+const COMPARED = 2;
+/** Another copy that hangs must not hold up the live page. */
+const OTHERS_LIMITS = { silence: 4_000 };
+
+let source: Source | null = location.protocol === "file:" ? null : webSource(HERE);
+let mayBeOlder = false;
+let opened: Promise<Visit> | undefined;
+let fork: Refusal | undefined;
+const comparisons = new WeakMap<Log, Promise<Compared[]>>();
+
+/** Thrown where the page is a file on a disk, whose neighbours a browser does not let it read. */
+export class NoSource extends Error {}
+
+/** Return the session that all pages share. After a fork was seen, there is no session. */
+export function visit(): Promise<Visit> {
+  if (fork) return Promise.reject(fork);
+  opened ??= open();
+  return opened;
+}
+
+/** Start again at the next `visit`, with another copy or with the same copy, optionally accepting an older one. */
+export function readAgain(choice: { source?: Source; mayBeOlder?: boolean } = {}): void {
+  source = choice.source ?? source;
+  mayBeOlder = choice.mayBeOlder ?? false;
+  opened = undefined;
+}
+
+export function nameSource(): string {
+  return source?.name ?? HERE;
+}
+
+/** Go on to the copy's newest checkpoint. */
+export async function renew(): Promise<Visit> {
+  const before = await visit();
+  const log = await before.log.refresh().catch(keepFork);
+  const finder = log.size === before.log.size ? before.finder : await openFinder(log);
+  if (before.history !== "older") keep(log);
+  opened = Promise.resolve({ ...before, log, finder });
+  return opened;
+}
+
+async function open(): Promise<Visit> {
+  if (!source) throw new NoSource();
+  const seen = mayBeOlder ? undefined : recallSeen()?.note;
+  const trust = { policy: NETWORK.policy, genesis: fromHex(NETWORK.genesis) };
+  const log = await Log.open(source, trust, seen).catch(keepFork);
+  const history = mayBeOlder ? "older" : !keep(log) ? "unkept" : seen ? "continued" : "first";
+  return { log, finder: await openFinder(log), history };
+}
+
+function recallSeen(): { size: number; note: Uint8Array } | undefined {
+  const [, size, note] = recall(SEEN)?.match(/^(\d+) ((?:[0-9a-f]{2})+)$/) ?? [];
+  return note ? { size: Number(size), note: fromHex(note) } : undefined;
+}
+
+/** Remember a checkpoint, unless another tab has come further. Return whether the browser keeps such things. */
+function keep(log: Log): boolean {
+  return (recallSeen()?.size ?? 0) > log.size || remember(SEEN, `${log.size} ${toHex(log.note)}`);
+}
+
+function keepFork(error: unknown): never {
+  if (error instanceof Refusal && error.reason === "fork") fork = error;
+  throw error;
+}
+
+export function listOtherCopies(): Copy[] {
+  return NETWORK.copies.filter((copy) => copy.address !== nameSource());
+}
+
+/** Compare with a random sample of other copies, once per checkpoint. */
+export function compareWithSome(log: Log): Promise<Compared[]> {
+  const drawn = listOtherCopies().map((copy) => ({ copy, lot: Math.random() }));
+  const some = drawn.sort((a, b) => a.lot - b.lot).map(({ copy }) => copy);
+  const compared = comparisons.get(log) ?? compareWith(log, some.slice(0, COMPARED));
+  comparisons.set(log, compared);
+  return compared;
+}
+
+/** Throw on a fork. Any other fault of another copy says nothing against this copy. */
+export function compareWith(log: Log, copies: Copy[]): Promise<Compared[]> {
+  const compare = async (copy: Copy): Promise<Compared> => {
+    try {
+      return { copy, ...(await log.compare(webSource(copy.address, OTHERS_LIMITS))) };
+    } catch (why) {
+      if (why instanceof Refusal && why.reason !== "fork") return { copy, relation: "unknown", why };
+      return keepFork(why);
+    }
+  };
+  return Promise.all(copies.map(compare));
+}

@@ -1,0 +1,132 @@
+/** Render the three verification states: checked, cannot be checked, and contradicts its signatures. */
+
+import type { Coverage } from "../search/types.ts";
+import { type Said, say } from "../sentences.ts";
+import { Refusal } from "../verifier/refusal.ts";
+import { filesSource, webSource } from "../verifier/sources.ts";
+import { button, command, dropZone, list, offer } from "./components.ts";
+import { type Child, element, joined, plain } from "./dom.ts";
+import { href } from "./routes.ts";
+import { type Compared, listOtherCopies, NoSource, nameSource, readAgain, type Visit } from "./session.ts";
+
+export type State = "checked" | "unable" | "contradicts";
+const SIGNS = { checked: "✓", unable: "?", contradicts: "✗" };
+
+export function signed(state: State, word: Said): HTMLElement {
+  return element("strong", {}, element("span", { "aria-hidden": "true" }, plain(`${SIGNS[state]} `)), word);
+}
+
+export function stateBox(state: State, cause: Child, ...more: Child[]): HTMLElement {
+  const line = element("p", {}, joined([signed(state, say(`site.state.${state}`)), cause]));
+  return element("div", { class: `state ${state}` }, line, more);
+}
+
+/** Say who signed what is shown. `copies` is filled when other copies have answered. */
+export function describeChecked({ log, history }: Visit, coverage: Coverage, copies: HTMLElement): HTMLElement {
+  const places = [...new Set(log.cosigners.map((one) => one.jurisdiction))].map((place) => ({ place }));
+  const counts = { count: log.cosigners.length, all: log.validators.length };
+  const signers = say("site.checked.signers", { ...counts, places: { list: places, and: true } });
+  const postQuantum = log.cosigners.filter((one) => one.isPostQuantum).length;
+  const checks = [
+    say("site.checked.quorum", { quorum: log.quorum, size: log.size }),
+    say("site.checked.post-quantum", { count: postQuantum }),
+    say("site.checked.entries"),
+    history !== "older" && say(`site.checked.history.${history}`),
+    copies,
+    joined(describeCoverage(coverage)),
+    element("a", { href: href("record") }, say("site.checked.whose")),
+  ];
+  const cautions = [history === "older" && say("site.checked.history.older"), ...doubtCoverage(coverage)];
+  return stateBox(
+    "checked",
+    joined([signers, say("site.checked.as-of", { time: { time: signedAt(log.cosigners), clock: true } })]),
+    cautions.map((caution) => caution && element("p", {}, element("b", {}, caution))),
+    element("details", {}, element("summary", {}, say("site.checked.what")), list(checks)),
+  );
+}
+
+/** Return the median of the signers' timestamps, which a single wrong clock cannot move. */
+export function signedAt(cosigners: readonly { time: number }[]): number {
+  const times = cosigners.map((one) => one.time).sort((a, b) => a - b);
+  return times[Math.floor((times.length - 1) / 2)] ?? 0;
+}
+
+/** Say how much of the log a search covers, and who vouches for the index. */
+export function describeCoverage(coverage: Coverage): Said[] {
+  const { stated, statedBy, read, size, sealed, signed } = coverage;
+  const names = { list: statedBy.map((one) => one.author), and: true };
+  return [
+    ...(stated ? [say("site.coverage.stated", { count: stated, names })] : []),
+    ...(size > read ? [say(read ? "site.coverage.rest" : "site.coverage.whole", { count: size - read })] : []),
+    ...(sealed ? [say("model.sealed", { count: sealed })] : []),
+    ...(signed ? [say("site.coverage.signed", { count: signed })] : []),
+  ];
+}
+
+function doubtCoverage({ stated, indexed, read, disputedBy }: Coverage): Said[] {
+  const names = { list: (disputedBy ?? []).map((one) => one.author), and: true };
+  return [
+    ...(disputedBy ? [say("site.coverage.disputed", { names })] : []),
+    ...(indexed > stated ? [say("site.coverage.unstated", { count: indexed - stated })] : []),
+    ...(read > indexed ? [say("site.coverage.unsearched", { count: read - indexed })] : []),
+  ];
+}
+
+export function describeCompared(one: Compared, size: number): Said {
+  const name = one.copy.name;
+  if (one.relation !== "unknown") return say(`site.copy.${one.relation}`, { name, count: Math.abs(one.size - size) });
+  return say("site.copy.unknown", { name, why: say(`site.cause.${one.why.reason}`) });
+}
+
+/** Say why nothing is shown, and what to do. `again` reloads the page. */
+export function describeFailure(error: unknown, again: () => void): HTMLElement {
+  const choose = (label: Said, choice: Parameters<typeof readAgain>[0]) =>
+    button(label, () => {
+      readAgain(choice);
+      again();
+    });
+  const others = listOtherCopies().map(({ name, address }) =>
+    choose(say("site.next.copy", { name }), { source: webSource(address) }),
+  );
+  if (error instanceof NoSource) return stateBox("unable", say("site.cause.disk"), askForFolder(again), row(others));
+  if (!(error instanceof Refusal)) return stateBox("unable", say("site.cause.bug"), describeDetail(String(error)));
+  const { reason, state, message, file } = error;
+  const choices = [
+    choose(say("site.next.again"), {}),
+    reason === "older" && choose(say("site.next.read-older"), { mayBeOlder: true }),
+    ...others,
+  ];
+  return stateBox(
+    state,
+    say(`site.cause.${reason}`),
+    element("p", {}, joined([say("site.nothing-shown"), say(`site.then.${reason}`)])),
+    reason === "fork" ? offerFork(error) : row(choices),
+    describeDetail(nameSource(), file, message),
+  );
+}
+
+function row(buttons: Child[]): HTMLElement {
+  return element("p", { class: "buttons" }, buttons);
+}
+
+function describeDetail(...facts: (string | undefined)[]): HTMLElement {
+  const lines = facts.map((fact) => fact && element("p", { lang: "en" }, element("code", {}, fact)));
+  return element("details", {}, element("summary", {}, say("site.detail")), lines);
+}
+
+function offerFork({ notes = [] }: Refusal): Child {
+  const names = notes.map((_, place) => `history-${place + 1}.note`);
+  const save = (note: Uint8Array, name: string) => button(say("site.next.save", { name }), () => offer(name, note));
+  return [row(notes.map((note, place) => save(note, names[place] ?? ""))), command("log", "compare", ...names)];
+}
+
+/** A page may read a folder only if the reader selects it. */
+function askForFolder(again: () => void): HTMLElement {
+  const take = (files: File[]) => {
+    const paths = files.map((file) => file.webkitRelativePath.split("/"));
+    const inside = new Map(files.map((file, place) => [paths[place]?.slice(1).join("/") ?? "", file]));
+    readAgain({ source: filesSource(paths[0]?.[0] ?? "", inside) });
+    again();
+  };
+  return dropZone(say("site.disk.choose"), say("site.disk.hint"), take, { webkitdirectory: true });
+}

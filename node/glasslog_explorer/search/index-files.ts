@@ -1,0 +1,148 @@
+/** Read the search index files in `index/`: head, lists and shards (specs/search.md, J1 and J5 to J9). */
+
+import { equal, toHex } from "../verifier/bytes.ts";
+import { Cache } from "../verifier/cache.ts";
+import { Fields } from "../verifier/fields.ts";
+import { HASH_BYTES, isIncluded, leafHash, splitHashes } from "../verifier/merkle.ts";
+import { about, Refusal } from "../verifier/refusal.ts";
+import { WIDTH } from "../verifier/tree.ts";
+import type { Source } from "../verifier/types.ts";
+import { keyOf, ROLES, type Role, type Wanted } from "./keys.ts";
+
+export const SMALL = 4096;
+const LARGE = 65_536;
+const SIZE_MAX = 4096 * LARGE;
+const HEAD_BYTES_MAX = 2 ** 15;
+const LIST_BYTES_MAX = 2 ** 18;
+const SHARD_BYTES_MAX = 2 ** 24;
+const SHARD_BYTES_KEPT = 2 ** 25;
+const LISTS_KEPT = 256;
+const ROW_BYTES_MIN = 14;
+
+/** The leaves from `start` up to, and without, `end`. */
+export interface Range {
+  start: number;
+  end: number;
+  root: Uint8Array;
+  sealed: number;
+  signed: number;
+}
+
+/** The content of the index head. None of it is trusted. */
+export interface Head {
+  size: number;
+  /** The positions of the validators' index attestations, those of the largest lists first. */
+  hints: { author: string; index: number; size: number }[];
+}
+
+/** So many leaves have a key in this role, in these entry bundles of the log. */
+export interface Row {
+  role: Role;
+  count: number;
+  bundles: number[];
+}
+
+export function listPath(size: number): string {
+  return `index/list/${size}`;
+}
+
+export class IndexFolder {
+  readonly #source: Source;
+  readonly #lists = new Cache<number, Uint8Array | null>(LISTS_KEPT);
+  readonly #shards = new Cache<string, Uint8Array>(SHARD_BYTES_KEPT, (rows) => rows.length + 1024);
+
+  constructor(source: Source) {
+    this.#source = source;
+  }
+
+  /** Return null if the copy has no index. */
+  async head(): Promise<Head | null> {
+    const data = await this.#source.read("index/head", HEAD_BYTES_MAX);
+    return data && about("index/head", () => readHead(data));
+  }
+
+  /** Return a list's bytes, null if the copy has none. */
+  list(size: number): Promise<Uint8Array | null> {
+    return this.#lists.get(size, async () => {
+      if (size > SIZE_MAX) throw new Refusal("limit", `an index of more than ${SIZE_MAX} leaves`, listPath(size));
+      return this.#source.read(listPath(size), LIST_BYTES_MAX);
+    });
+  }
+
+  async ranges(size: number): Promise<Range[]> {
+    const data = (await this.list(size)) ?? lacks(listPath(size));
+    return about(listPath(size), () => readList(data, size));
+  }
+
+  /** Return the rows of a range for what is wanted, of statements of one type if it is given. */
+  async rows(range: Range, { roles, value }: Wanted, type?: string): Promise<Row[]> {
+    const key = keyOf(roles[0] ?? "subject", value);
+    const tag = type === undefined ? null : keyOf("type", type).subarray(0, 4);
+    const leaves = range.end - range.start;
+    const shard = ((((key[0] ?? 0) << 8) | (key[1] ?? 0)) * (leaves / 64)) >> 16;
+    const path = `index/${leaves}/${range.start / leaves}/${shard}`;
+    const data = await this.#shards.get(`${path} ${toHex(range.root)}`, () => this.#readShard(path, shard, range));
+    const rows: Row[] = [];
+    for (let at = 0; at < data.length; ) {
+      const row = data.subarray(at, at + ROW_BYTES_MIN + (data[at + 12] ?? 0));
+      const role = ROLES[row[5] ?? -1];
+      at += ROW_BYTES_MIN + (row[12] ?? 0);
+      if (at > data.length || !role || row.subarray(13).some((place) => place * WIDTH >= leaves)) {
+        throw new Refusal("index", "a shard of the search index has an invalid row", path);
+      }
+      if (equal(row.subarray(0, 5), key.subarray(1, 6)) && roles.includes(role)) {
+        if (tag && (role === "sealer" || !equal(row.subarray(6, 10), tag))) continue;
+        const bundles = Array.from(row.subarray(13), (place) => range.start / WIDTH + place);
+        rows.push({ role, count: (row[10] ?? 0) * 256 + (row[11] ?? 0) + 1, bundles });
+      }
+    }
+    return rows;
+  }
+
+  async #readShard(path: string, shard: number, range: Range): Promise<Uint8Array> {
+    const data = (await this.#source.read(path, SHARD_BYTES_MAX)) ?? lacks(path);
+    const shards = (range.end - range.start) / 64;
+    const begins = Math.round(Math.log2(shards)) * HASH_BYTES;
+    if (data.length < begins) throw new Refusal("unreadable", "a shard of the search index is truncated", path);
+    const rows = data.subarray(begins);
+    if (!isIncluded(shard, shards, leafHash(rows), splitHashes(data.subarray(0, begins)), range.root)) {
+      throw new Refusal("index", "a shard of the search index does not match the root in its list", path);
+    }
+    return rows;
+  }
+}
+
+export function lacks(path: string): never {
+  throw new Refusal("missing", "the copy lacks a file of its search index", path);
+}
+
+function readHead(data: Uint8Array): Head {
+  return Fields.of(data, "the head of the search index", HEAD_BYTES_MAX, "glasslog/search-head/v1").all((fields) => {
+    const read = fields.uint("read");
+    for (const name of ["last-hash", "epoch", "validators"]) fields.item(name);
+    const hints = fields.list("statements", 128, (list) =>
+      list.array("statement", (one) => {
+        const hint = { author: one.name("author"), index: one.uint("index"), size: one.uint("size") };
+        one.hash("digest");
+        return hint;
+      }),
+    );
+    return { size: read - (read % SMALL), hints: hints.sort((one, other) => other.size - one.size) };
+  });
+}
+
+function readList(data: Uint8Array, size: number): Range[] {
+  return Fields.of(data, "a list of the search index", LIST_BYTES_MAX, "glasslog/search-list/v1").all((fields) => {
+    const listed = fields.uint("size");
+    let end = 0;
+    const ranges = fields.list("ranges", LIST_BYTES_MAX, (list) =>
+      list.array("range", (one) => {
+        const start = end;
+        end += size - start >= LARGE ? LARGE : SMALL;
+        return { start, end, root: one.hash("root"), sealed: one.uint("sealed"), signed: one.uint("signed") };
+      }),
+    );
+    if (listed !== size || end !== size) throw new Refusal("unreadable", `the list is not for ${size} leaves`);
+    return ranges;
+  });
+}

@@ -1,0 +1,111 @@
+/** Locate the header of an entry's block, and the end markers around its height (specs/log.md, L7 and L13). */
+
+import { BLOCK_ENTRIES_MAX, type Header, readHeader } from "./header.ts";
+import { type Kind, kindOf, type LeafOf, readLeaf, readLeafOf } from "./leaves.ts";
+import { asRefusal, attempt, exact, Refusal } from "./refusal.ts";
+import { bundleOf, type Tree, WIDTH } from "./tree.ts";
+import type { Signposts } from "./types.ts";
+
+/** Of one height: its entries, a header for each, and its end (L8). */
+const HEIGHT_LEAVES_MAX = 2 * 65_536 + 1;
+const AT_ONCE_MAX = 16;
+
+export const NEIGHBOURS: Signposts = { nearest: async (_kind, bundle, step) => bundle + step };
+
+export interface Placed {
+  index: number;
+  leaf: Uint8Array;
+}
+
+/** `before` is the end of the height before, null in the first one. */
+export interface Height {
+  ending: Placed & LeafOf<"ending">;
+  before: Placed | null;
+}
+
+/** Return the first leaf of one of these kinds from `from` to `to`, in the bundles that `next` leads through. */
+export async function seek(
+  tree: Tree,
+  kinds: readonly Kind[],
+  [from, to]: readonly [number, number],
+  next = async (bundle: number): Promise<number> => bundle + Math.sign(to - from),
+): Promise<Placed | null> {
+  const [low, high] = [Math.max(0, Math.min(from, to)), Math.min(tree.size - 1, Math.max(from, to))];
+  const fits = (index: number, leaf: Uint8Array) =>
+    low <= index && index <= high && kinds.some((kind) => kind === kindOf(leaf));
+  const last = bundleOf(to < from ? low : high);
+  const look = async (bundle: number) => {
+    const placed = (await tree.leaves(bundle)).map((leaf, at) => ({ index: bundle * WIDTH + at, leaf }));
+    return (to < from ? placed.reverse() : placed).find(({ index, leaf }) => fits(index, leaf));
+  };
+  let bundle = bundleOf(from);
+  let found = await look(bundle);
+  // The longer nothing is found, the more bundles are asked for at once.
+  for (let seen = 0; found === undefined && bundle !== last; ) {
+    const looks: ReturnType<typeof look>[] = [];
+    while (looks.length < Math.min(Math.ceil(seen / 2) || 1, AT_ONCE_MAX) && bundle !== last) {
+      const [hinted, step] = [await next(bundle), Math.sign(last - bundle)];
+      const leadsOn = Number.isInteger(hinted) && (hinted - bundle) * step > 0;
+      bundle = leadsOn ? bundle + step * Math.min(Math.abs(hinted - bundle), Math.abs(last - bundle)) : bundle + step;
+      looks.push(look(bundle));
+      looks.at(-1)?.catch(() => {}); // one behind the hit is not waited for
+    }
+    seen += looks.length;
+    for (const one of looks) found ??= await one;
+  }
+  return found ?? null;
+}
+
+/** A signpost that cannot be read says nothing. */
+function follow(signposts: Signposts, kind: "header" | "ending", step: 1 | -1): (bundle: number) => Promise<number> {
+  return (bundle) => signposts.nearest(kind, bundle, step).catch((error) => asRefusal(error) && bundle + step);
+}
+
+/** Return the header whose block has the entry at `index`. Its count says so, wherever the signposts led. */
+export async function findHeader(tree: Tree, index: number, signposts: Signposts): Promise<Placed & Header> {
+  const next = signposts === NEIGHBOURS ? halve(tree, index) : follow(signposts, "header", 1);
+  for (const way of [next, undefined]) {
+    const found = await seek(tree, ["header"], [index, index + BLOCK_ENTRIES_MAX], way);
+    const header = found && readHeader(found.leaf);
+    if (found && header && header.count <= found.index && found.index - header.count <= index) {
+      return { ...header, ...found };
+    }
+  }
+  throw new Refusal("altered", `no block header of the log covers the entry at ${index}`);
+}
+
+/**
+ * Find the block without signposts. Within a block, an entry's log index minus its sequence number is constant, and no
+ * later entry of the author has the same difference. So binary search finds the last bundle that starts in the block.
+ */
+function halve(tree: Tree, index: number): (bundle: number) => Promise<number> {
+  const mark = async (at: number) => {
+    const bytes = await tree.leaf(at);
+    const leaf = attempt(() => readLeaf(bytes));
+    return "number" in leaf ? `${leaf.author} ${at - leaf.number}` : null;
+  };
+  return async (bundle) => {
+    const own = await mark(index);
+    if (bundle !== bundleOf(index) || own === null) return bundle + 1;
+    let [within, behind] = [bundle, bundleOf(Math.min(tree.size - 1, index + BLOCK_ENTRIES_MAX)) + 1];
+    for (let tried = within + 1; behind - within > 1; tried = Math.floor((within + behind) / 2)) {
+      [within, behind] = (await mark(tried * WIDTH)) === own ? [tried, behind] : [within, tried];
+    }
+    return within;
+  };
+}
+
+/** Return the ends on either side of a leaf. They are of neighbouring heights, so no signpost led past one. */
+export async function findHeight(tree: Tree, index: number, signposts: Signposts): Promise<Height> {
+  for (const way of new Set([signposts, NEIGHBOURS])) {
+    const [after, before] = await Promise.all([
+      seek(tree, ["ending"], [index, index + HEIGHT_LEAVES_MAX], follow(way, "ending", 1)),
+      index ? seek(tree, ["ending"], [index - 1, index - 1 - HEIGHT_LEAVES_MAX], follow(way, "ending", -1)) : null,
+    ]);
+    const ending = after && { ...readLeafOf("ending", after.leaf), ...after };
+    if (ending && exact(ending.height) === 1 + (before ? readLeafOf("ending", before.leaf).height : 0)) {
+      return { ending, before };
+    }
+  }
+  throw new Refusal("unreadable", `leaf ${index} is not between the ends of two consecutive heights`);
+}
