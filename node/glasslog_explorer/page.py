@@ -59,7 +59,7 @@ def make_page(policy: str, genesis: bytes, origin: str, copies: Iterable[Copy] =
         ValueError: if ``normalize_address`` rejects the address of a copy.
         OperatingError: FILE-01 if the release's page is not installed.
     """
-    listed = sorted({Copy(name, spell_address(address)) for name, address in copies})
+    listed = sorted({Copy(name, normalize_address(address)) for name, address in copies})
     network = {
         "origin": origin,
         "genesis": genesis.hex(),
@@ -80,7 +80,7 @@ def find_network(page: bytes) -> Network | None:
     found = _FILLED.search(page) if len(page) <= PAGE_BYTES_MAX else None
     try:
         settings = json.loads(found[1] if found else b"")
-        copies = tuple([Copy(copy["name"], spell_address(copy["address"])) for copy in settings["copies"]])
+        copies = tuple([Copy(copy["name"], normalize_address(copy["address"])) for copy in settings["copies"]])
         if len(copies) > COPIES_MAX or not all(is_name(name) for name, _ in copies) or not settings["policy"].isascii():
             return None
         return Network(settings["policy"], bytes.fromhex(settings["genesis"]), settings["origin"], copies)
@@ -88,7 +88,7 @@ def find_network(page: bytes) -> Network | None:
         return None
 
 
-def spell_address(text: str) -> str:
+def normalize_address(text: str) -> str:
     """Return a copy's URL in canonical form, which is safe in both JSON and a Content-Security-Policy.
 
     Raises:
@@ -158,6 +158,6 @@ def _read_line(words: list[str], where: str) -> Copy:
     if not is_name(name):
         refuse("SITE-01", f"{where}: the name {quote(name)} is not 1 to 63 of a-z, 0-9, '.' and '-'")
     try:
-        return Copy(name, spell_address(address))
+        return Copy(name, normalize_address(address))
     except ValueError as error:
         refuse("SITE-01", f"{where}: the address {quote(address)} {error}")

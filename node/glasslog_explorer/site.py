@@ -13,24 +13,24 @@ from glasslog.note import Note
 from glasslog.policy import make_policy
 from glasslog.predicates.base import Subject
 from glasslog.statement import Statement, decode_statement
-from glasslog_explorer.index import Indexed, state_index
 from glasslog_explorer.page import Copy, make_page
+from glasslog_explorer.search_index import IndexState, attest_index
 
 PAGE = "index.html"
 POLICY = "policy"
 
 
-class Front(NamedTuple):
+class SiteFiles(NamedTuple):
     """The explorer page and trust policy file. They depend only on the release, the epoch and the list of copies."""
 
     page: bytes
     policy: bytes
 
 
-def make_front(genesis: Genesis, tenure: Tenure, copies: Iterable[Copy]) -> Front:
+def make_site_files(genesis: Genesis, tenure: Tenure, copies: Iterable[Copy]) -> SiteFiles:
     """Return the explorer page and the trust policy file for an epoch."""
     policy = format_policy(genesis, tenure)
-    return Front(make_page(policy.decode(), tenure.members.genesis_hash, genesis.origin, copies), policy)
+    return SiteFiles(make_page(policy.decode(), tenure.members.genesis_hash, genesis.origin, copies), policy)
 
 
 def format_policy(genesis: Genesis, tenure: Tenure) -> bytes:
@@ -38,12 +38,12 @@ def format_policy(genesis: Genesis, tenure: Tenure) -> bytes:
     return make_policy(genesis.origin, genesis.network, tenure.members).format()
 
 
-def state_site(indexed: Indexed, page: bytes) -> Statement:
+def attest_site(indexed: IndexState, page: bytes) -> Statement:
     """Return a validator's attestation of a search index and of the page that it serves (P16)."""
-    return state_index(indexed, Subject(PAGE, {"sha256": sha256(page).digest()}))
+    return attest_index(indexed, Subject(PAGE, {"sha256": sha256(page).digest()}))
 
 
-def names_page(statement: bytes, digest: bytes) -> bool:
+def attests_page(statement: bytes, digest: bytes) -> bool:
     """Return whether an index attestation also covers the page with this SHA-256."""
     match decode_statement(statement):
         case {"subject": [_, {"name": name, "digest": {"sha256": stated}}, *_]}:
@@ -52,7 +52,7 @@ def names_page(statement: bytes, digest: bytes) -> bool:
             return False
 
 
-def choose_tenure(genesis: Genesis, tenures: Tenures, size: int, note: bytes) -> Tenure:
+def choose_epoch(genesis: Genesis, tenures: Tenures, size: int, note: bytes) -> Tenure:
     """Return the epoch whose trust policy verifies the published checkpoint ``note``.
 
     At an epoch boundary this is the new epoch only once its validators have signed, because a page with the new policy

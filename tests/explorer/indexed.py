@@ -13,7 +13,7 @@ from glasslog.ledger import Tip
 from glasslog.limits import BLOCK_ENTRIES_MAX
 from glasslog.searching.shards import SMALL
 from glasslog.statement import encode_statement
-from glasslog_explorer.index import Indexed, ReadBundle, state_index, update_index
+from glasslog_explorer.search_index import IndexState, ReadBundle, attest_index, update_index
 from glasslog_lab.weights.measuring import measure
 from glasslog_lab.weights.statement import make_model, state_model
 from glasslog_trials.bench.replica import ENTRY_BYTES, StatementMaker
@@ -47,9 +47,9 @@ def grow(world: World, size: int, author: str, make_entry: MakeEntry) -> None:
         world.records.clear()
 
 
-def vouch(world: World, indexed: Indexed, *authors: str) -> None:
+def vouch(world: World, indexed: IndexState, *authors: str) -> None:
     """Add a height in which these members state a list."""
-    world.add_height([world.say(author, state_index(indexed)) for author in authors])
+    world.add_height([world.say(author, attest_index(indexed)) for author in authors])
 
 
 def export(world: World, folder: Path) -> dict[str, str]:

@@ -6,8 +6,8 @@ from collections.abc import Iterable
 from pathlib import Path
 
 from explorer.mirrors import write_mirror
-from glasslog_explorer.index import Indexed, state_index, update_index
 from glasslog_explorer.page import Copy, make_page
+from glasslog_explorer.search_index import IndexState, attest_index, update_index
 from support.audit_ledger import OTHER_LAB, World
 from support.claims_ledger import Story, root
 
@@ -24,7 +24,7 @@ def tell(story: Story | None = None) -> Story:
     return story
 
 
-def index(world: World, folder: Path) -> Indexed:
+def index(world: World, folder: Path) -> IndexState:
     return update_index(folder, len(world.leaves), lambda bundle: world.leaves[256 * bundle : 256 * (bundle + 1)])
 
 
@@ -32,7 +32,7 @@ def lengthen(world: World, folder: Path) -> None:
     """Add entries that nobody looks for, and two validators' attestations of the index."""
     world.add_height(world.make_blocks(OTHER_LAB, [FILLING // 2] * 2))
     folder.mkdir(parents=True, exist_ok=True)
-    attested = state_index(index(world, folder))
+    attested = attest_index(index(world, folder))
     world.add_height([world.say(validator.name, attested) for validator in world.membership.validators[:2]])
     world.publish()
 

@@ -6,9 +6,9 @@ from functools import cache
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from glasslog_explorer.index import Indexed, update_index
 from glasslog_explorer.page import Copy
-from glasslog_explorer.site import state_site
+from glasslog_explorer.search_index import IndexState, update_index
+from glasslog_explorer.site import attest_site
 from support.audit_ledger import LAB, World
 
 COPIES = (Copy("a.example", "https://a.example/"), Copy("b.example", "https://b.example/log/"))
@@ -24,16 +24,16 @@ def make_indexed_world() -> World:
 
 
 @cache
-def find_indexed() -> Indexed:
+def find_indexed() -> IndexState:
     leaves = make_indexed_world().leaves
     with TemporaryDirectory() as folder:
         return update_index(Path(folder), len(leaves), lambda bundle: leaves[bundle * 256 : bundle * 256 + 256])
 
 
-def state(world: World, validators: range, page: bytes = b"", indexed: Indexed | None = None) -> list[str]:
+def state(world: World, validators: range, page: bytes = b"", indexed: IndexState | None = None) -> list[str]:
     """Let validators state an index, the true one unless another is given; return their names."""
     names = [world.membership.validators[each].name for each in validators]
-    world.add_height([world.say(name, state_site(indexed or find_indexed(), page)) for name in names])
+    world.add_height([world.say(name, attest_site(indexed or find_indexed(), page)) for name in names])
     world.publish()
     return names
 

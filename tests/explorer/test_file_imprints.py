@@ -16,7 +16,7 @@ from explorer.indexed import bundles_of, export, grow, vouch
 from explorer.javascript import ask
 from glasslog.entry import number_entry
 from glasslog.statement import Statement, encode_statement
-from glasslog_explorer.index import update_index
+from glasslog_explorer.search_index import update_index
 from glasslog_lab.imprints.comparing import compare_weights
 from glasslog_lab.imprints.findings import Searched, Suspect, tell_outcome, tell_reasons
 from glasslog_lab.imprints.formulas import FORMULAS, name_formula

@@ -18,7 +18,7 @@ from glasslog import codec, merkle
 from glasslog.searching.keys import list_marks
 from glasslog.searching.lists import Head
 from glasslog.searching.shards import LARGE, SMALL, make_paths
-from glasslog_explorer.index import Indexed, update_index
+from glasslog_explorer.search_index import IndexState, update_index
 from glasslog_lab.weights.measuring import measure
 from support.audit_ledger import LAB, OTHER_LAB, World
 
@@ -53,7 +53,7 @@ def publish(world: World, folder: Path) -> Mirror:
     return Mirror(export(world, folder), list(world.leaves))
 
 
-def index_of(world: World, folder: Path) -> Indexed:
+def index_of(world: World, folder: Path) -> IndexState:
     return update_index(folder, len(world.leaves), bundles_of(world.leaves))
 
 

@@ -18,17 +18,17 @@ from explorer.searched import INSTITUTES, fill
 from glasslog.searching.lists import Head
 from glasslog.searching.shards import LARGE, SMALL, Range, cut_ranges
 from glasslog.searching.words import list_words
-from glasslog_explorer import index
-from glasslog_explorer.index import Checked, Indexed, check_index, judge_path, update_index
+from glasslog_explorer import search_index
+from glasslog_explorer.search_index import IndexCheck, IndexState, check_index, classify_index_path, update_index
 from glasslog_host.errors import StoreError
 from support.audit_ledger import LAB, World, make_validator
 
 
-def update(folder: Path, leaves: list[bytes], size: int | None = None) -> Indexed:
+def update(folder: Path, leaves: list[bytes], size: int | None = None) -> IndexState:
     return update_index(folder, len(leaves) if size is None else size, bundles_of(leaves))
 
 
-def check(folder: Path, leaves: list[bytes]) -> Checked:
+def check(folder: Path, leaves: list[bytes]) -> IndexCheck:
     return check_index(folder, len(leaves), bundles_of(leaves))
 
 
@@ -162,7 +162,7 @@ def test_a_later_run_reads_only_what_is_new(leaves: list[bytes], whole: Path, tm
 
 
 def test_little_memory_gives_the_same(leaves: list[bytes], tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(index, "_MEMORY_BYTES", 1_000)
+    monkeypatch.setattr(search_index, "_MEMORY_BYTES", 1_000)
     assert update(tmp_path, leaves, SMALL).digest == Head().take(leaves)[0].digest
 
 
@@ -216,12 +216,14 @@ def test_a_head_may_be_behind_or_ahead(leaves: list[bytes], whole: Path) -> None
 
 
 def test_paths(whole: Path) -> None:
-    kinds = {name: judge_path(name) for name in read_all(whole)}
+    kinds = {name: classify_index_path(name) for name in read_all(whole)}
     assert {name for name, kind in kinds.items() if kind != "immutable"} == {
         "index/head", *(f"index/4096/{number}/summary" for number in range(3))
     }  # fmt: skip
     assert kinds["index/head"] == "changing"
-    assert not any(map(judge_path, ["index/4096/../1", "index/list/01", "index/list/1\n", "index/.unfinished/1"]))
+    assert not any(
+        map(classify_index_path, ["index/4096/../1", "index/list/01", "index/list/1\n", "index/.unfinished/1"])
+    )
 
 
 def test_a_short_bundle_or_a_bad_folder_is_refused(leaves: list[bytes], tmp_path: Path) -> None:

@@ -15,8 +15,8 @@ from explorer.mirrors import write_mirror
 from explorer.stated_log import COPIES, LISTED, list_files, make_indexed_world, state
 from glasslog.policy import write_addresses
 from glasslog_cli.__main__ import run
-from glasslog_explorer.index import Indexed
 from glasslog_explorer.page import find_network, make_page
+from glasslog_explorer.search_index import IndexState
 from glasslog_host.log_folder import LogFolder
 from glasslog_reader.mirror.site import SiteWish
 from glasslog_reader.mirror.syncing import sync_mirror
@@ -230,7 +230,7 @@ def test_validator_that_stated_a_false_index_is_named(glasslog: Glasslog, site: 
     world = make_indexed_world()
     state(world, range(2), page_of(world))
     at = len(world.leaves)
-    (liar,) = state(world, range(3, 4), indexed=Indexed(4096, bytes(32)))
+    (liar,) = state(world, range(3, 4), indexed=IndexState(4096, bytes(32)))
     write_mirror(world, tmp_path / "source")
     status, said = glasslog("mirror", "sync", tmp_path / "source", site)
     assert (status, f"SITE-05      {liar} stated another index" in said) == (0, True)

@@ -18,9 +18,9 @@ from glasslog.entry import StatementEntry, decode_leaf
 from glasslog.membership import read_genesis
 from glasslog.searching.lists import Head
 from glasslog.statement import encode_statement
-from glasslog_explorer.index import Indexed
 from glasslog_explorer.page import find_network
-from glasslog_explorer.site import state_site
+from glasslog_explorer.search_index import IndexState
+from glasslog_explorer.site import attest_site
 from glasslog_node.api.app import public_app
 from glasslog_node.api.site import site_routes
 from glasslog_node.batches import batch_of
@@ -162,8 +162,8 @@ class Validator:
         return [entry.statement for entry in entries if isinstance(entry, StatementEntry)]
 
     def make_statement(self, size: int) -> bytes:
-        indexed = Indexed(size, sha256(self.site.read(f"index/list/{size}") or b"").digest())
-        return encode_statement(state_site(indexed, self.site.front().page))
+        indexed = IndexState(size, sha256(self.site.read(f"index/list/{size}") or b"").digest())
+        return encode_statement(attest_site(indexed, self.site.front().page))
 
 
 @pytest.mark.processes

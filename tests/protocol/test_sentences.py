@@ -10,7 +10,7 @@ from fnmatch import fnmatchcase, translate
 
 import pytest
 
-from glasslog.sentences import say, show_places
+from glasslog.sentences import format_log_indices, say
 from support.paths import ROOT
 
 FILE = ROOT / "protocol" / "glasslog" / "sentences" / "en.json"
@@ -104,4 +104,4 @@ def test_number_chooses_the_form(count: int, text: str) -> None:
 
 def test_what_others_wrote_is_filled_in_and_not_read() -> None:
     assert say("said.called", name="{by} {0} %s {name}") == "Called {by} {0} %s {name}."
-    assert (show_places(()), show_places((3, 5))) == ("", " (log index 3, 5)")
+    assert (format_log_indices(()), format_log_indices((3, 5))) == ("", " (log index 3, 5)")

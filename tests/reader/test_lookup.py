@@ -28,7 +28,7 @@ from glasslog.searching.shards import SMALL, Range
 from glasslog.statement import Statement, encode_statement
 from glasslog.tiles import entries_path, join_entries
 from glasslog_cli.__main__ import run
-from glasslog_explorer.index import update_index
+from glasslog_explorer.search_index import update_index
 from glasslog_host.errors import OperatingError
 from glasslog_reader import lookup as lookup_module
 from glasslog_reader.lookup import Lookup, open_lookup

@@ -19,7 +19,7 @@ from glasslog.dating import DateOf
 from glasslog.detection.telling import cut
 from glasslog.predicates.values import TENSORS
 from glasslog.report.attribution import show_claims
-from glasslog.sentences import say, show_places
+from glasslog.sentences import format_log_indices, say
 from glasslog_api.assessing import AssessDetails, assess
 from glasslog_api.proving import Proof, describe_proofs
 from glasslog_cli.lab.lookup import LogOption, PolicyOption, Publisher
@@ -100,7 +100,7 @@ def describe_lineage(
     return [
         *draw_text(lineage, terms, date),
         *describe_releases(lineage, date),
-        *(f"{describe_link(link)}{show_places([link.index])}" for link in list_links(lineage, examinations)),
+        *(f"{describe_link(link)}{format_log_indices([link.index])}" for link in list_links(lineage, examinations)),
         *describe_withdrawn(lineage),
         *(f"missing: {fact}" for fact, _ in lineage.missing),
     ]
@@ -114,7 +114,7 @@ def _describe_tests(examinations: Iterable[Examination]) -> list[str]:
         names = {"suspect": first.suspect_called, "examiner": first.examiner, "author": first.author}
         lines.append(say("finding.group", **names))
         for examination in group:
-            lines.append(f"  {examination.brief}{show_places([examination.index])}")
+            lines.append(f"  {examination.brief}{format_log_indices([examination.index])}")
             lines += [f"    {fact}" for fact in examination.facts]
             lines.append(f"    {say('finding.says')} “{examination.says}”")
             lines.append(f"    {say('finding.does-not-show')} “{examination.does_not_show}”")
@@ -137,7 +137,7 @@ def _describe_documented(assessment: Assessment) -> list[str]:
     unasked: dict[str, list[str]] = {}
     for requirement, answer in assessment.documented:
         asked = f"{requirement.name}: {requirement.asks} [{requirement.cites}]"
-        note = f"{f': {answer.note}' if answer.note else ''}{show_places(answer.indices)}"
+        note = f"{f': {answer.note}' if answer.note else ''}{format_log_indices(answer.indices)}"
         if answer.coverage is Coverage.NOT_ASSESSED:
             beyond.append(f"  {asked}{note}")
         elif answer.coverage is Coverage.NOT_ASKED:
@@ -171,7 +171,7 @@ def _label(edge: Derivation, source: Node, *, is_shared: bool) -> str:
     called = f", which {edge.author} calls “{cut(edge.called)}”" if is_other else ""
     matched = ", matched by digest" if edge.basis is Basis.DIGEST else ""
     author = f", says {edge.author}" if is_shared else ""
-    return f"{edge.relation}{author}{show_places([edge.index])}{called}{matched}: "
+    return f"{edge.relation}{author}{format_log_indices([edge.index])}{called}{matched}: "
 
 
 def draw_text(lineage: Lineage, terms: Mapping[bytes, Terms], date: DateOf) -> list[str]:
@@ -181,7 +181,7 @@ def draw_text(lineage: Lineage, terms: Mapping[bytes, Terms], date: DateOf) -> l
         source, is_shared = lineage.find_source(edge), len(lineage.views.get(edge.target, ())) > 1
         above.setdefault(edge.target, []).append((_label(edge, source, is_shared=is_shared), source))
     for named in lineage.named:
-        above.setdefault(named.target, []).append((describe_named(named) + show_places([named.index]), None))
+        above.setdefault(named.target, []).append((describe_named(named) + format_log_indices([named.index]), None))
     lines: list[str] = []
     shown, described = set[bytes](), set[tuple[bytes, str]]()
     waiting: list[tuple[int, str, Node | None]] = [(0, "", lineage.nodes[lineage.root])]
@@ -196,7 +196,7 @@ def draw_text(lineage: Lineage, terms: Mapping[bytes, Terms], date: DateOf) -> l
         described.add((digest, node.author))
         suffix = f": {terms[digest]}" if is_new and digest in terms and node is lineage.nodes[digest] else ""
         for claim in node.withdrawals[:1] if is_new else ():
-            suffix += f"; WITHDRAWN since {claim.predicate.since}, reason: {claim.predicate.reason}{show_places([claim.index])}"
+            suffix += f"; WITHDRAWN since {claim.predicate.since}, reason: {claim.predicate.reason}{format_log_indices([claim.index])}"
         lines.append(f"{'  ' * depth}{label}{_title(node, date)}{' (see above)' if is_repeated else ''}{suffix}")
         if not is_repeated:
             shown.add(digest)

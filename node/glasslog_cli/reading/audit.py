@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from glasslog.sentences import say, show_places
+from glasslog.sentences import format_log_indices, say
 from glasslog_cli.lab.lookup import Against, EvidenceOut, PolicyOption
 from glasslog_cli.options import JsonFlag
 from glasslog_cli.output import (
@@ -254,7 +254,7 @@ def describe_answers(answers: Sequence[Answer]) -> list[str]:
     lines: list[str] = []
     for answer in answers:
         lines += [
-            f"{answer.question} {answer.says}{show_places(answer.indices)}",
+            f"{answer.question} {answer.says}{format_log_indices(answer.indices)}",
             *(f"  {more}" for more in answer.more),
         ]
     return lines
@@ -280,7 +280,7 @@ def describe_judgement(judgement: Judgement, dates: Mapping[int, Date]) -> list[
                 lines += _describe_result(result, dates)
     for result in judgement.results:
         notes = result.notes[:_SHOWN]
-        lines += [f"  note   {result.rule.name}: {note.line}{show_places(note.indices)}" for note in notes]
+        lines += [f"  note   {result.rule.name}: {note.line}{format_log_indices(note.indices)}" for note in notes]
         if more := len(result.notes) - len(notes):
             lines.append(f"         and {more} more in --json")
     return lines
@@ -301,5 +301,5 @@ def _describe_result(result: Result, dates: Mapping[int, Date]) -> list[str]:
 def _show_dated(dates: Mapping[int, Date], indices: Sequence[int]) -> str:
     """Format log indices, with their dates if there are only a few."""
     if len(indices) > _DATED:
-        return show_places(indices)
+        return format_log_indices(indices)
     return "".join(f" (log index {index}: {dates[index]})" for index in indices)

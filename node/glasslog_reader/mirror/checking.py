@@ -15,9 +15,9 @@ from glasslog.policy import POLICY_BYTES_MAX, Policy, make_policy, select_valida
 from glasslog.searching.lists import HEAD_BYTES_MAX, HEAD_PATH, Head, Stated
 from glasslog.searching.shards import SMALL
 from glasslog.tiles import TILE_WIDTH
-from glasslog_explorer.index import Checked, Progress, check_index
 from glasslog_explorer.page import PAGE_BYTES_MAX, Copy, find_network
-from glasslog_explorer.site import PAGE, POLICY, choose_tenure, make_front, names_page
+from glasslog_explorer.search_index import IndexCheck, Progress, check_index
+from glasslog_explorer.site import PAGE, POLICY, attests_page, choose_epoch, make_site_files
 from glasslog_host.errors import refuse
 from glasslog_host.texts import plain_lines
 from glasslog_reader.mirror.epochs import Epochs
@@ -46,7 +46,7 @@ class CheckedSite:
     page_stated_by: tuple[str, ...]
     is_this_release: bool
     copies: tuple[Copy, ...]
-    index: Checked
+    index: IndexCheck
     faults: tuple[Fault, ...]
 
     @property
@@ -103,7 +103,7 @@ def _check(
     is_confirmed: bool,
 ) -> CheckedSite:
     genesis, tenures = copy.read_epochs()
-    tenure = choose_tenure(genesis, tenures, copy.size, copy.note)
+    tenure = choose_epoch(genesis, tenures, copy.size, copy.note)
     make_policy(genesis.origin, genesis.network, tenure.members).check(copy.parsed)
     page, policy = copy.read(PAGE, size_max=PAGE_BYTES_MAX), copy.read(POLICY, size_max=POLICY_BYTES_MAX)
     network = None if page is None else find_network(page)
@@ -117,7 +117,7 @@ def _check(
     index = check_index(read, copy.size, votes.leaves, progress)
     digest = None if page is None or network is None else sha256(page).digest()
     stated_by = () if digest is None else _list_vouching(copy, index.true_statements, digest, tenure)
-    is_this_release = page == make_front(genesis, tenure, copies).page
+    is_this_release = page == make_site_files(genesis, tenure, copies).page
     faults = [*_check_index(index, head, copy.size), *_check_policy(POLICY, policy, genesis, tenures, tenure)]
     faults += [*check_dates(copy, epochs, dates, votes.finish()), *check_epochs(copy, epochs), *check_witnessed(copy)]
     if network is None:
@@ -147,12 +147,12 @@ def _list_vouching(copy: VerifiedCopy, statements: Sequence[Stated], page: bytes
         bundle, at = divmod(last[name], TILE_WIDTH)
         entry = decode_leaf(copy.leaves(bundle)[at])
         assert isinstance(entry, StatementEntry), "the entry is a search index attestation"
-        if names_page(entry.statement, page):
+        if attests_page(entry.statement, page):
             names.append(name)
     return tuple(names)
 
 
-def _check_index(index: Checked, head: bytes | None, size: int) -> Iterator[Fault]:
+def _check_index(index: IndexCheck, head: bytes | None, size: int) -> Iterator[Fault]:
     for attested in index.false_statements:
         yield Fault(
             "SITE-05",

@@ -9,9 +9,9 @@ from pathlib import Path
 from glasslog.policy import POLICY_BYTES_MAX
 from glasslog.searching.lists import Stated, list_path
 from glasslog.searching.shards import SMALL
-from glasslog_explorer.index import Progress, update_index
 from glasslog_explorer.page import PAGE_BYTES_MAX, Copy, find_network
-from glasslog_explorer.site import PAGE, POLICY, choose_tenure, format_policy, make_front
+from glasslog_explorer.search_index import Progress, update_index
+from glasslog_explorer.site import PAGE, POLICY, choose_epoch, format_policy, make_site_files
 from glasslog_host.errors import StoreError
 from glasslog_host.log_folder import LogFolder
 from glasslog_reader.mirror.verified import VerifiedCopy
@@ -90,7 +90,7 @@ def update_site(folder: LogFolder, copies: tuple[Copy, ...], trusted: Path | Non
     """
     copy = VerifiedCopy(TilesFolder(folder.path))
     genesis, tenures = copy.read_epochs()
-    front = make_front(genesis, choose_tenure(genesis, tenures, copy.size, copy.note), copies)
+    front = make_site_files(genesis, choose_epoch(genesis, tenures, copy.size, copy.note), copies)
     if folder.read(PAGE, len(front.page)) != front.page:
         folder.put(PAGE, front.page)
     policy, is_own = folder.read(POLICY, POLICY_BYTES_MAX), False

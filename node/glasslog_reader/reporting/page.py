@@ -14,7 +14,7 @@ from markupsafe import Markup
 
 from glasslog.claims.lineage import PartKind
 from glasslog.report import ReportDocument
-from glasslog.sentences import say, show_places
+from glasslog.sentences import format_log_indices, say
 from glasslog_reader.lineage.svg import draw_svg
 from glasslog_reader.reporting import words
 from glasslog_reader.reporting.legible import SHOWN_MAX, show, show_lines
@@ -32,7 +32,7 @@ def render_page(document: ReportDocument, signature: bytes | None = None) -> byt
         loader=FunctionLoader(_load), autoescape=True, undefined=StrictUndefined, trim_blocks=True, lstrip_blocks=True
     )
     filters: dict[str, Any] = {
-        "show": _show, "plain": show, "lines": show_lines, "say": say, "places": show_places,
+        "show": _show, "plain": show, "lines": show_lines, "say": say, "places": format_log_indices,
         "heading": words.title_section, "read": words.read_dates, "date": words.show_date,
         "dated": words.describe_date, "newest": words.describe_newest,
         "describe": words.RESULTS.__getitem__, "about": words.describe_about, "compared": words.COMPARED.__getitem__,

@@ -16,7 +16,7 @@ from fpdf.enums import XPos, YPos
 from glasslog.claims.lineage import PartKind
 from glasslog.report import ReportDocument
 from glasslog.report.document import Notice, ShownClaims, VerdictAnswer
-from glasslog.sentences import say, show_places
+from glasslog.sentences import format_log_indices, say
 from glasslog_reader.lineage.layout import BOX_WIDTH, Layout, describe_lineage, lay_out
 from glasslog_reader.lineage.svg import FILLS
 from glasslog_reader.reporting import words
@@ -221,7 +221,7 @@ def _model(out: _ReportPdf, document: ReportDocument) -> None:
     out.set_y(top + _PADDING)
     out.put(say("model.heading"), 11.5, _INK, "B", gap=1.5)
     for answer in document.summary.model:
-        out.put(answer.question + show_places(answer.indices), 8, _SOFT, gap=0)
+        out.put(answer.question + format_log_indices(answer.indices), 8, _SOFT, gap=0)
         out.put(show(answer.says, 1200), 9.5, _INK, "B", gap=0)
         if answer.more:
             out.put(" ".join(show(words.read_dates(sentence), 1200) for sentence in answer.more), 8.5, _INK, gap=0)
@@ -288,7 +288,7 @@ def _tested(out: _ReportPdf, document: ReportDocument) -> None:
     for group in document.examined:
         out.paragraph(words.title_tests(group), 10, style="B")
         for test in group.tests:
-            out.paragraph(f"{show(test.sentence, 1200)}{show_places([test.index])}", 9, style="B")
+            out.paragraph(f"{show(test.sentence, 1200)}{format_log_indices([test.index])}", 9, style="B")
             out.paragraph(f"{words.show_date(test.date)}, {test.date_basis}", 8, _SOFT)
             out.points(show(fact, 1200) for fact in test.facts)
             out.paragraph(f"{say('finding.says')} “{show(test.says, 1000)}”", 9)
@@ -356,7 +356,7 @@ def _rules(out: _ReportPdf, document: ReportDocument) -> None:
         out.paragraph(f"Requirement: {rule.must_hold}. Source: {rule.cites}.", 8.5, _SOFT)
         for instance in rule.instances[:_SHOWN]:
             out.paragraph(
-                f"•  {words.RESULTS[instance.result]}: {show(instance.line)}{show_places(instance.indices)}", 9
+                f"•  {words.RESULTS[instance.result]}: {show(instance.line)}{format_log_indices(instance.indices)}", 9
             )
         if rule.result == "fail":
             out.paragraph(f"This shows: {rule.shows} It does not show: {rule.does_not_show}", 9)

@@ -16,7 +16,7 @@ from glasslog.report.document import (
     Stated,
     VerdictAnswer,
 )
-from glasslog.sentences import say, show_places
+from glasslog.sentences import format_log_indices, say
 from glasslog_reader.reporting.legible import show
 
 SECTIONS = ("stated", "tested", "log", "rules", "lineage", "record", "keys", "not", "reply", "again")
@@ -87,7 +87,7 @@ def tabulate_claims(claims: ShownClaims) -> list[tuple[str, ...]]:
     heads = [say(f"model.claims.{head}") for head in ("author", "name", "licence", "date", "origin", "withdrawal")]
     rows = [tuple(heads)]
     for row in claims.rows:
-        entered = f"{show_date(row.date)}, {row.date_basis}{show_places([row.index])}"
+        entered = f"{show_date(row.date)}, {row.date_basis}{format_log_indices([row.index])}"
         rows.append((row.author, row.name, row.licence, entered, row.origin, row.withdrawal))
     return rows
 

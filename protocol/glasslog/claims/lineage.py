@@ -35,7 +35,7 @@ from glasslog.predicates.release import Release
 from glasslog.predicates.training_run import TrainingRun
 from glasslog.predicates.values import HEAD, RECORDS, STATEMENT, TENSORS, Resource
 from glasslog.predicates.withdrawal import Withdrawal
-from glasslog.sentences import say, show_places
+from glasslog.sentences import format_log_indices, say
 
 _Work: TypeAlias = Model | Dataset | TrainingRun
 
@@ -280,10 +280,10 @@ def describe_releases(lineage: Lineage, date: DateOf) -> list[str]:
     for attested in lineage.releases:
         claim, withdrawal = attested.claim, attested.withdrawal
         line = f"release {claim.predicate.purl}, attested by {claim.author} on {date(claim.index, claim.time)}"
-        line += f"{show_places([claim.index])}: {claim.predicate.license}"
+        line += f"{format_log_indices([claim.index])}: {claim.predicate.license}"
         if withdrawal is not None:
             said = withdrawal.predicate
-            line += f"; WITHDRAWN since {said.since}, reason: {said.reason}{show_places([withdrawal.index])}"
+            line += f"; WITHDRAWN since {said.since}, reason: {said.reason}{format_log_indices([withdrawal.index])}"
         lines.append(line)
     return lines
 
@@ -294,8 +294,8 @@ def describe_withdrawn(lineage: Lineage) -> list[str]:
     for attested in lineage.withdrawn:
         claim, by = attested.claim, [] if attested.withdrawal is None else [attested.withdrawal.index]
         name = claim.predicate.purl if isinstance(claim.predicate, Release) else claim.subjects[0].called
-        what = f"{claim.predicate.NAME} {name}{show_places([claim.index])}"
-        lines.append(f"withdrawn: {what}, as an error by {claim.author}{show_places(by)}")
+        what = f"{claim.predicate.NAME} {name}{format_log_indices([claim.index])}"
+        lines.append(f"withdrawn: {what}, as an error by {claim.author}{format_log_indices(by)}")
     return lines
 
 

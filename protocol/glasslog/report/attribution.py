@@ -11,7 +11,7 @@ from glasslog.claims.lineage import Lineage
 from glasslog.dating import DateOf
 from glasslog.detection.telling import cut
 from glasslog.report.document import ShownClaim, ShownClaims
-from glasslog.sentences import say, show_places
+from glasslog.sentences import format_log_indices, say
 
 CLAIMS_MAX = 10  # shown besides the publisher's claim
 _LISTED = 3  # items in a cell
@@ -39,7 +39,7 @@ def _show(claimant: Claimant, date: DateOf) -> ShownClaim:
     origins += [describe_base(relation, base) for relation, base in claimant.bases]
     withdrawals = [
         say("model.claims.withdrawn", since=claim.predicate.since, reason=claim.predicate.reason)
-        + show_places([claim.index])
+        + format_log_indices([claim.index])
         for claim in claimant.withdrawals
     ]
     first, unstated = claimant.first, say("model.claims.unstated")

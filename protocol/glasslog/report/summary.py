@@ -18,7 +18,7 @@ from glasslog.predicates.values import TENSORS
 from glasslog.report.attribution import show_claims
 from glasslog.report.document import Stated, Summary, VerdictAnswer
 from glasslog.report.saying import say_claim
-from glasslog.sentences import say, show_places
+from glasslog.sentences import format_log_indices, say
 
 STATED_MAX = 100
 FAILED_MAX = 6  # on the first page; the table has all
@@ -160,7 +160,9 @@ def _claims_answer(judgement: Judgement, assessment: Assessment | None) -> Verdi
     points = [_point(rule) for rule in failed[:FAILED_MAX]]
     points += [say("claims.more", count=len(failed) - FAILED_MAX)] if len(failed) > FAILED_MAX else []
     missing = [] if assessment is None else assessment.lineage.missing
-    gaps = [say("claims.gap", fact=fact + show_places([at] if at >= 0 else [])) for fact, at in missing[:_GAPS_MAX]]
+    gaps = [
+        say("claims.gap", fact=fact + format_log_indices([at] if at >= 0 else [])) for fact, at in missing[:_GAPS_MAX]
+    ]
     gaps += _describe_undecided(judgement)
     points += [" ".join(gaps)] if gaps else []
     roots = [f"{root.hex()[:16]}…" for root in judgement.contested[:FAILED_MAX]] if assessment is None else []
@@ -187,4 +189,4 @@ def _point(result: Result) -> str:
     first = next(instance for instance in result.kept if instance.outcome is Outcome.FAIL)
     others = result.counts[Outcome.FAIL] - 1
     more = f" {say('claims.more-places', count=others)}" if others else ""
-    return f"{result.rule.shows} {say('claims.here', fact=first.line + show_places(first.indices[:5]))}{more}"
+    return f"{result.rule.shows} {say('claims.here', fact=first.line + format_log_indices(first.indices[:5]))}{more}"

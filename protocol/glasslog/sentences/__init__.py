@@ -30,6 +30,6 @@ def say(name: str, /, **values: object) -> str:
     return sentence.format_map({key: str(value) for key, value in values.items()})
 
 
-def show_places(indices: Sequence[int]) -> str:
+def format_log_indices(indices: Sequence[int]) -> str:
     """Format log indices as a parenthesised suffix for a sentence; empty if there are none."""
     return f" ({say('what.place', indices=', '.join(map(str, indices)))})" if indices else ""

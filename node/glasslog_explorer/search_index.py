@@ -45,7 +45,7 @@ _IMMUTABLE = re.compile(f"index/(?:list/{_NUMBER}|(?:{SMALL}|{LARGE})/{_NUMBER}/
 
 
 @dataclass(frozen=True, slots=True)
-class Indexed:
+class IndexState:
     """The size and SHA-256 of the newest index list, with each validator's latest index attestation in ``stated``."""
 
     size: int
@@ -53,13 +53,13 @@ class Indexed:
     stated: tuple[Stated, ...] = ()
 
 
-def state_index(indexed: Indexed, *further: Subject) -> Statement:
+def attest_index(indexed: IndexState, *further: Subject) -> Statement:
     """Return a validator's attestation of a search index (J8). ``further`` adds subjects, such as the page."""
     listed = Subject(list_path(indexed.size), {"sha256": indexed.digest})
     return SearchIndex(size=indexed.size).statement(listed, *further)
 
 
-def judge_path(path: str) -> Literal["immutable", "changing"] | None:
+def classify_index_path(path: str) -> Literal["immutable", "changing"] | None:
     """Return the cache policy for an index file's path, which starts with ``index/``; None for other paths."""
     return "changing" if path == HEAD_PATH else "immutable" if _IMMUTABLE.fullmatch(path) else None
 
@@ -165,7 +165,7 @@ def _list_ranges(head: Head, make_list: Callable[[int], bytes]) -> set[Range]:
 # --- writing --------------------------------------------------------------------------------------
 
 
-def update_index(folder: Path, size: int, read_bundle: ReadBundle, progress: Progress | None = None) -> Indexed:
+def update_index(folder: Path, size: int, read_bundle: ReadBundle, progress: Progress | None = None) -> IndexState:
     """Update ``folder / "index"`` to a log of ``size`` leaves (J10). The caller must exclude other writers.
 
     Call this whenever the log has grown, even by less than a range, because the head locates the newest attestations.
@@ -190,7 +190,7 @@ class _Writer:
         self._listed: dict[Range, Listed] = {}
         self._lists: dict[int, bytes] = {}
 
-    def update(self, progress: Progress | None) -> Indexed:
+    def update(self, progress: Progress | None) -> IndexState:
         head = Head.parse(self._before.encode())
         _advance(head, self._size, self._read_bundle)
         for span in cut_ranges(head.size):
@@ -208,7 +208,7 @@ class _Writer:
         earlier = _list_sizes(self._before), _list_ranges(self._before, self._read_list)
         if earlier != (sizes, ranges):
             self._sweep(sizes | earlier[0], ranges | earlier[1])
-        return Indexed(head.size, sha256(self._lists[head.size]).digest(), tuple(head.stated))
+        return IndexState(head.size, sha256(self._lists[head.size]).digest(), tuple(head.stated))
 
     def _find_head(self) -> Head:
         """Return the folder's index head if it belongs to this log, otherwise an empty head."""
@@ -315,7 +315,7 @@ def _sync_file(path: Path) -> None:
 
 
 @dataclass(frozen=True, slots=True)
-class Checked:
+class IndexCheck:
     """The result of ``check_index``: ``size`` is the number of leaves covered, ``files`` the number compared."""
 
     size: int
@@ -333,7 +333,7 @@ class Checked:
 
 def check_index(
     served: Path | ReadFile, size: int, read_bundle: ReadBundle, progress: Progress | None = None
-) -> Checked:
+) -> IndexCheck:
     """Rebuild the index from the leaves, and compare it with the served files and all attestations (J11).
 
     A head that is ahead of ``size`` is not checked, nor is anything else above ``size``.
@@ -354,7 +354,7 @@ class _Comparer:
         self._missing: list[str] = []
         self._differing: list[str] = []
 
-    def check(self, size: int, progress: Progress | None) -> Checked:
+    def check(self, size: int, progress: Progress | None) -> IndexCheck:
         served = self._read(HEAD_PATH, HEAD_BYTES_MAX)
         served_head = _read_head(lambda _path, _most: served)
         head = Head()
@@ -377,7 +377,7 @@ class _Comparer:
         sizes = {claim.size for claim in statements if claim.is_possible}
         digests = {list_size: sha256(self._make_list(list_size)).digest() for list_size in sizes}
         correct = {claim for claim in statements if claim.is_possible and digests[claim.size] == claim.digest}
-        return Checked(
+        return IndexCheck(
             ranges[-1].end if ranges else 0, self._files, tuple(self._missing), tuple(self._differing),
             tuple(claim for claim in statements if claim in correct),
             tuple(claim for claim in statements if claim not in correct),
