@@ -12,7 +12,7 @@ from pathlib import Path
 from glasslog.bundle.verifying import read_policy
 from glasslog.dating import show_time
 from glasslog.note import NOTE_BYTES_MAX
-from glasslog.report import Order, ReportDocument
+from glasslog.report import ReportDocument, ReportInputs
 from glasslog.report.document import Software
 from glasslog_api.assessing import read_claims
 from glasslog_api.comparing import require_distinct
@@ -47,7 +47,7 @@ def make_order(
     examiners: Sequence[str],
     reply: Path | None,
     keys: ExaminerKeys | None,
-) -> Order:
+) -> ReportInputs:
     """Validate the examiner's inputs, and return them as the request for a report."""
     texts = (policy_source, question, scope, *examiners)
     if max(map(len, texts)) > TEXT_MAX:
@@ -65,7 +65,7 @@ def make_order(
     data = read_policy_file(policy)
     with about_file(policy):
         read_policy(data)
-    return Order(
+    return ReportInputs(
         question=question,
         scope=scope or "the whole log at this size; nothing outside it",
         policy=data,
@@ -88,7 +88,7 @@ def find_logged_root(model: str | None, target: str, policy: Path) -> bytes | No
         return read_claims(auditor, target, policy, roots, None, None)[2]
 
 
-def create_report(target: str, order: Order, bundle: Path | None, against: Sequence[str]) -> ReportDocument:
+def create_report(target: str, order: ReportInputs, bundle: Path | None, against: Sequence[str]) -> ReportDocument:
     """Audit the log at ``target`` and return the report, also writing a report bundle if a path is given."""
     require_distinct([target, *against])
     if len(against) > COPIES_MAX:

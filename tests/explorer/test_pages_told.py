@@ -18,7 +18,7 @@ from glasslog.predicates.keys import Author, CompromiseNotice
 from glasslog.predicates.model import Model
 from glasslog.predicates.training_segment import TrainingSegment
 from glasslog.predicates.values import RECORDS, TENSORS, File, Organisation, Resource
-from glasslog.report.saying import say_claim
+from glasslog.report.summary import describe_claim
 from glasslog.statement import Statement, decode_statement, encode_statement
 from support.audit_ledger import LAB, OTHER_LAB, World, make_author, make_statement
 from support.claims_ledger import (
@@ -339,8 +339,8 @@ def test_every_kind_of_entry_has_its_sentence(
 def test_entries_are_told_as_a_report_tells_them(told: dict[str, Told]) -> None:
     claims: Claims = make_files().tell().claims
     compared = [
-        one for one in claims.all() if say_claim(one.predicate) and not isinstance(one.predicate, TrainingSegment)
+        one for one in claims.all() if describe_claim(one.predicate) and not isinstance(one.predicate, TrainingSegment)
     ]
     assert len({type(one.predicate) for one in compared}) == 8
     for one in compared:
-        assert told["files"]("entry", one.index)["said"].startswith(say_claim(one.predicate))
+        assert told["files"]("entry", one.index)["said"].startswith(describe_claim(one.predicate))

@@ -18,7 +18,7 @@ from glasslog.predicates.rights import Rule as Term
 from glasslog.predicates.values import HEAD, RECORDS, STATEMENT, TENSORS, Resource
 from glasslog.predicates.withdrawal import Withdrawal
 from glasslog.predicates.withdrawing import withdrawal_applies
-from glasslog.report.lineage import cut_lineage
+from glasslog.report.builder import truncate_lineage
 from glasslog.statement import Statement
 from glasslog_reader.reporting.page import render_page
 from support import claims_ledger as told
@@ -74,7 +74,7 @@ def test_lineage_shows_release_model_run_base_and_dataset(published: Assessment)
     ]
     base = value["nodes"][-1]
     assert (base["author"], base["pin"]["commit"], base["pin"]["cited_by"]) == (None, COMMIT, LAB)
-    assert f"pinned to {REPOSITORY}@{COMMIT} by {LAB}" in [part.pin for part in cut_lineage(lineage, date).parts]
+    assert f"pinned to {REPOSITORY}@{COMMIT} by {LAB}" in [part.pin for part in truncate_lineage(lineage, date).parts]
 
 
 def test_assessment_rests_on_every_step_of_both_derivations() -> None:

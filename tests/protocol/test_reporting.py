@@ -15,8 +15,8 @@ from glasslog.predicates.base import Subject, list_subjects
 from glasslog.predicates.examining import AuditReport
 from glasslog.predicates.keys import CompromiseNotice
 from glasslog.predicates.values import RECORDS, TENSORS, Commitment
-from glasslog.report import lineage, make_statement
-from glasslog.report.saying import SAID_MAX
+from glasslog.report import builder, make_statement
+from glasslog.report.summary import DESCRIPTION_MAX
 from glasslog.statement import from_json, to_json
 from support.audit_ledger import LAB, OTHER_LAB, flip
 from support.claims_ledger import Step, Story, dataset, names, root
@@ -85,7 +85,7 @@ def test_statement_about_the_model_is_told_in_words() -> None:
 def test_long_statement_is_cut() -> None:
     bases = tuple(names(TENSORS, f"{number}-{'x' * 200}") for number in range(20))
     stated = report_story(Story().change("tuned", base_model=bases)).standing.stated
-    assert max(len(one.said) for one in stated) == SAID_MAX
+    assert max(len(one.said) for one in stated) == DESCRIPTION_MAX
 
 
 @pytest.mark.parametrize(
@@ -214,9 +214,9 @@ def test_long_lists_are_cut_and_counted() -> None:
     story.change("corpus", derived_from=tuple(_parts(260)))
     document = report_story(story)
     assert document.lineage is not None
-    assert len(document.lineage.parts) == lineage.PARTS_MAX
+    assert len(document.lineage.parts) == builder.PARTS_MAX
     assert document.lineage.parts_count == 265
-    assert len(document.lineage.missing) == lineage.MISSING_MAX
+    assert len(document.lineage.missing) == builder.MISSING_MAX
     assert document.lineage.missing_count == 256
 
 

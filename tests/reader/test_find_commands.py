@@ -21,7 +21,7 @@ from glasslog.bundle.verifying import read_policy, verify_bundle
 from glasslog.claims import Lineage
 from glasslog.claims.lineage import Derivation, Node, PartKind
 from glasslog.predicates.values import TENSORS
-from glasslog.report.lineage import PARTS_MAX, cut_lineage
+from glasslog.report.builder import PARTS_MAX, truncate_lineage
 from glasslog_cli.reading.assess import draw_text
 from glasslog_lab.weights.measuring import measure
 from glasslog_lab.weights.sides import list_digests
@@ -329,7 +329,7 @@ def test_report_is_about_weights_that_are_measured(place: Path) -> None:
 def test_hostile_names_are_harmless_in_drawings_and_text() -> None:
     asked = Node(PartKind.MODEL, root("asked"), f"<script>alert(1)</script>{RTL}\x1b[2J" + "x" * 5_000, "lab\n2")
     lineage = Lineage(asked.digest, {asked.digest: asked})
-    drawing = draw_svg(cut_lineage(lineage, Report("").date), parts_max=PARTS_MAX)
+    drawing = draw_svg(truncate_lineage(lineage, Report("").date), parts_max=PARTS_MAX)
     assert "<script" not in drawing
     assert RTL not in drawing
     assert "\x1b" not in drawing
@@ -344,7 +344,7 @@ def test_drawing_of_circles_and_of_hundreds_of_things_is_bounded() -> None:
         lineage.nodes[root(number)] = Node(PartKind.DATASET, root(number), f"set {number}")
         lineage.edges.append(Derivation(root(number), root("asked"), "made from", number))
         lineage.edges.append(Derivation(root(number), root((number + 1) % 600), "made from", number))
-    drawing = ET.fromstring(draw_svg(cut_lineage(lineage, Report("").date), parts_max=PARTS_MAX))
+    drawing = ET.fromstring(draw_svg(truncate_lineage(lineage, Report("").date), parts_max=PARTS_MAX))
     told = drawing.findtext("{http://www.w3.org/2000/svg}desc")
     assert told is not None
     assert told.endswith(f" {601 - PARTS_MAX} more things are left out.")

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from glasslog.audit import Side, Source
-from glasslog.report import Order, ReportDocument, Software
+from glasslog.report import ReportDocument, ReportInputs, Software
 from glasslog_reader.reporting.bundle import PublishedLog, add_report, examine, open_bundle, write_bundle
 from support.audit_ledger import MemorySource
 from support.claims_ledger import Story, root
@@ -17,16 +17,16 @@ HOSTILE = (
 )
 
 
-def make_order(policy: bytes, **members: object) -> Order:
+def make_order(policy: bytes, **members: object) -> ReportInputs:
     said: dict[str, object] = {
         "question": "Was it trained as stated?", "scope": "the whole log", "policy": policy, "policy_source": "by hand",
         "model": root("tuned"), "examiners": ("Authority",), "keys": (), "finished": "2027-04-01T12:00:00Z",
         "software": SOFTWARE, "reply": b"We contest this.\nAll of it.", **members,
     }  # fmt: skip
-    return Order(**said)  # type: ignore[arg-type]  # any members
+    return ReportInputs(**said)  # type: ignore[arg-type]  # any members
 
 
-def report_on(source: Source, order: Order, others: Sequence[Side] = ()) -> ReportDocument:
+def report_on(source: Source, order: ReportInputs, others: Sequence[Side] = ()) -> ReportDocument:
     return examine(PublishedLog(source), order, others)
 
 
@@ -35,7 +35,9 @@ def report_story(story: Story, **members: object) -> ReportDocument:
     return report_on(world.source(), make_order(world.policy.format(), **members))
 
 
-def save_bundle(path: Path, source: MemorySource | Source, order: Order, others: Sequence[Side] = ()) -> ReportDocument:
+def save_bundle(
+    path: Path, source: MemorySource | Source, order: ReportInputs, others: Sequence[Side] = ()
+) -> ReportDocument:
     with path.open("w+b") as file:
         write_bundle(file, order, source, others)
     document = replay(path)

@@ -18,7 +18,7 @@ from glasslog.claims.terms import Terms
 from glasslog.dating import DateOf
 from glasslog.detection.telling import cut
 from glasslog.predicates.values import TENSORS
-from glasslog.report.attribution import show_claims
+from glasslog.report.summary import show_claims
 from glasslog.sentences import format_log_indices, say
 from glasslog_api.assessing import AssessDetails, assess
 from glasslog_api.proving import Proof, describe_proofs

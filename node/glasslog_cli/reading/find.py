@@ -14,7 +14,7 @@ from glasslog.dating import show_time
 from glasslog.predicates.model import Model
 from glasslog.predicates.release import Release
 from glasslog.predicates.values import TENSORS
-from glasslog.report.attribution import show_claims
+from glasslog.report.summary import show_claims
 from glasslog_api.auditing import run_audit
 from glasslog_api.calling import OnProgress
 from glasslog_api.identifying import Digests, read_sought

@@ -12,8 +12,8 @@ import typer
 from glasslog.audit import Report, Verdict
 from glasslog.claims import Claims, Lineage, list_terms, trace
 from glasslog.claims.findings import list_examinations, list_links
-from glasslog.report.attribution import show_claims
-from glasslog.report.lineage import PARTS_MAX, cut_lineage
+from glasslog.report.builder import PARTS_MAX, truncate_lineage
+from glasslog.report.summary import show_claims
 from glasslog_api.assessing import read_claims
 from glasslog_api.identifying import read_roots
 from glasslog_cli.lab.lookup import LogOption, PolicyOption, Publisher
@@ -95,7 +95,7 @@ def _render(form: Format, lineage: Lineage, report: Report, claims: Claims, poli
             from glasslog_reader.lineage.svg import draw_svg
 
             return draw_svg(
-                cut_lineage(lineage, report.date, tested), parts_max=PARTS_MAX, terms=terms, claims=competing
+                truncate_lineage(lineage, report.date, tested), parts_max=PARTS_MAX, terms=terms, claims=competing
             )
         case Format.PROV_JSON:
             from glasslog_reader.lineage.prov_json import write_prov_json

@@ -27,7 +27,7 @@ from glasslog.errors import ProtocolError
 from glasslog.merkle import HASH_BYTES
 from glasslog.note import NOTE_BYTES_MAX, Note
 from glasslog.policy import POLICY_BYTES_MAX
-from glasslog.report.building import Order, build_report
+from glasslog.report.builder import ReportInputs, build_report
 from glasslog.report.document import ReportDocument, SigningKey, Software
 from glasslog.tiles import TILE_WIDTH, entries_path, join_entries, split_entries, tile_path, tile_width
 from glasslog_host.errors import OperatingError
@@ -61,7 +61,7 @@ class ReportBundle:
     ``others`` are the copies that the log is compared with.
     """
 
-    order: Order
+    order: ReportInputs
     log: Source
     others: tuple[Side, ...]
     report: bytes | None
@@ -85,7 +85,7 @@ def name_copies(copies: Sequence[tuple[bytes | None, Source | None]]) -> tuple[S
     )
 
 
-def examine(log: Source, order: Order, others: Sequence[Side] = ()) -> ReportDocument:
+def examine(log: Source, order: ReportInputs, others: Sequence[Side] = ()) -> ReportDocument:
     """Audit a published log, compare it with other copies, and return the report.
 
     Read errors of ``log`` propagate.
@@ -180,7 +180,7 @@ def _stated_size(note: bytes | None, size: int) -> int:
 # --- writing ----------------------------------------------------------------------------------------
 
 
-def write_bundle(file: BinaryIO, order: Order, source: Source, others: Sequence[Side] = ()) -> None:
+def write_bundle(file: BinaryIO, order: ReportInputs, source: Source, others: Sequence[Side] = ()) -> None:
     """Write a bundle with a report's inputs, the published log, and the parts of ``others`` that a comparison reads.
 
     ``add_report`` completes the bundle. Read errors of the sources propagate.
@@ -207,7 +207,7 @@ def write_bundle(file: BinaryIO, order: Order, source: Source, others: Sequence[
         _write_others(out, order, log, others)
 
 
-def _write_others(out: zipfile.ZipFile, order: Order, log: Source, others: Sequence[Side]) -> None:
+def _write_others(out: zipfile.ZipFile, order: ReportInputs, log: Source, others: Sequence[Side]) -> None:
     """Add the other copies' checkpoints, and only those tiles and entries that the comparison reads."""
     read: list[Side] = []
     for number, side in enumerate(others, 1):
@@ -266,7 +266,7 @@ def _digest_of(data: bytes | None) -> str | None:
     return None if data is None else sha256(data).hexdigest()
 
 
-def _encode_manifest(order: Order, others: Sequence[str | None]) -> bytes:
+def _encode_manifest(order: ReportInputs, others: Sequence[str | None]) -> bytes:
     value: dict[str, object] = {
         "format": FORMAT,
         "question": order.question,
@@ -380,14 +380,14 @@ def _read(path: Path, members: zipfile.ZipFile) -> ReportBundle:
     return ReportBundle(order, log, name_copies(copies), read("report.json", REPORT_BYTES_MAX))
 
 
-def _decode_manifest(manifest: bytes, policy: bytes, reply: bytes | None) -> tuple[Order, list[str | None]]:
+def _decode_manifest(manifest: bytes, policy: bytes, reply: bytes | None) -> tuple[ReportInputs, list[str | None]]:
     """Return the report's inputs, and the SHA-256 of each other copy's signed checkpoint (None if it has none)."""
     value = json.loads(manifest)
     if not isinstance(value, dict):
         raise TypeError("not an object")
     fields = cast("dict[str, object]", value)
     model = fields["model"]
-    order = Order(
+    order = ReportInputs(
         question=_text(fields["question"]),
         scope=_text(fields["scope"]),
         policy=policy,

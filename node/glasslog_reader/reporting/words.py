@@ -8,12 +8,12 @@ from datetime import UTC, datetime
 
 from glasslog.dating import CLAIMED
 from glasslog.report.document import (
-    Examined,
+    CustodyRuleResult,
     ExaminedLog,
-    JudgedRule,
     ReportDocument,
+    ShownAttestation,
     ShownClaims,
-    Stated,
+    TestGroup,
     VerdictAnswer,
 )
 from glasslog.sentences import format_log_indices, say
@@ -43,13 +43,13 @@ def title_section(name: str) -> str:
     return f"{SECTIONS.index(name) + 1} {say(f'section.{name}')}"
 
 
-def describe_about(rule: JudgedRule) -> str:
+def describe_about(rule: CustodyRuleResult) -> str:
     """Return the verdict that a rule contributes to, with the rule's severity if it failed."""
     about = say(f"verdict.{rule.verdict}").lower()
     return f"{rule.severity}, {about}" if rule.result == "fail" else about
 
 
-def order_rules(rules: Sequence[JudgedRule]) -> list[JudgedRule]:
+def order_rules(rules: Sequence[CustodyRuleResult]) -> list[CustodyRuleResult]:
     """Sort rules by result (failed first, then undetermined), then by severity."""
     return sorted(rules, key=lambda rule: (_ORDER[rule.result], _WEIGHT[rule.severity], rule.rule))
 
@@ -59,7 +59,7 @@ def grade(answer: VerdictAnswer) -> str:
     return _GRADES.get(answer.result or answer.word, "open")
 
 
-def title_tests(examined: Examined) -> str:
+def title_tests(examined: TestGroup) -> str:
     """Return the heading of one examiner's tests of one suspect."""
     suspect = show(examined.suspect, 80) or f"{(examined.digest or '')[:16]}…"
     return say("finding.group", suspect=suspect, examiner=show(examined.examiner, 80), author=show(examined.author, 80))
@@ -92,7 +92,7 @@ def tabulate_claims(claims: ShownClaims) -> list[tuple[str, ...]]:
     return rows
 
 
-def describe_date(stated: Stated) -> str:
+def describe_date(stated: ShownAttestation) -> str:
     """Format an attestation's date and its basis, adding the proven upper bound if only the leader claims the date."""
     by = stated.no_later_than if stated.date_basis == CLAIMED else None
     return f"{show_date(stated.date)}, {stated.date_basis}{'' if by is None else f'; logged by {show_date(by)}'}"

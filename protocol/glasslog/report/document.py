@@ -45,7 +45,7 @@ class Examiner:
 
 
 @dataclass(frozen=True, slots=True)
-class Asked:
+class ReportQuestion:
     """The question in the examiner's words; ``model`` is the content root that it is about.
 
     ``publisher`` is the author whose claim on those weights the examiner selected, if any.
@@ -141,7 +141,7 @@ class ExaminedLog:
 
 
 @dataclass(frozen=True, slots=True)
-class Trusted:
+class PolicySummary:
     """The trust policy: ``digest`` is SHA-256 of its file, ``source`` how the examiner says it was obtained."""
 
     digest: str
@@ -152,7 +152,7 @@ class Trusted:
 
 
 @dataclass(frozen=True, slots=True)
-class SignedBoth:
+class Equivocation:
     """Proof of equivocation: a validator's signatures on two conflicting checkpoints.
 
     For an author, ``first`` and ``second`` are the hexadecimal headers of two blocks with the same number.
@@ -167,7 +167,7 @@ class SignedBoth:
 
 
 @dataclass(frozen=True, slots=True)
-class Compared:
+class CopyComparison:
     """A comparison of two copies of the log: *same*, *prefix* (one extends the other), *fork* or *undecided*.
 
     The digests are SHA-256 of their signed checkpoints, None for a copy without one.
@@ -214,7 +214,7 @@ class Verdicts:
 
 
 @dataclass(frozen=True, slots=True)
-class Stated:
+class ShownAttestation:
     """An attestation about the requested model; ``sentence`` says what the log proves of it (Q4), if anything.
 
     ``said`` summarises its content, and may be empty. ``date`` is its height's time and ``date_basis`` how reliable
@@ -232,11 +232,11 @@ class Stated:
 
 
 @dataclass(frozen=True, slots=True)
-class Standing:
+class ProvenFacts:
     """The facts that the log proves: ``general`` for all attestations, ``stated`` for the requested model's."""
 
     general: str
-    stated: tuple[Stated, ...]
+    stated: tuple[ShownAttestation, ...]
     stated_count: int
 
 
@@ -276,7 +276,7 @@ class Instance:
 
 
 @dataclass(frozen=True, slots=True)
-class JudgedRule:
+class CustodyRuleResult:
     """The result of one custody rule, with what a failure does and does not prove."""
 
     rule: str
@@ -372,7 +372,7 @@ class NamedLink:
 
 
 @dataclass(frozen=True, slots=True)
-class Missing:
+class MissingInput:
     """A lineage input without an attestation; ``index`` is the attestation that names it, None for the model itself."""
 
     fact: str
@@ -399,7 +399,7 @@ class ShownLineage:
     parts_count: int
     links: tuple[ShownLink, ...]
     links_count: int
-    missing: tuple[Missing, ...]
+    missing: tuple[MissingInput, ...]
     missing_count: int
     tested: tuple[TestedLink, ...] = ()
     named_only: tuple[NamedLink, ...] = ()
@@ -426,7 +426,7 @@ class ShownTest:
 
 
 @dataclass(frozen=True, slots=True)
-class Examined:
+class TestGroup:
     """One examiner's tests of one suspect, in log order; ``author`` logged them."""
 
     suspect: str
@@ -442,16 +442,16 @@ class ReportDocument:
     """A complete audit report."""
 
     format: str
-    asked: Asked
+    asked: ReportQuestion
     examiner: Examiner
     summary: Summary
     verdicts: Verdicts
     result: str
-    standing: Standing
+    standing: ProvenFacts
     log: ExaminedLog
-    policy: Trusted
-    comparisons: tuple[Compared, ...]
-    signed_both: tuple[SignedBoth, ...]
+    policy: PolicySummary
+    comparisons: tuple[CopyComparison, ...]
+    signed_both: tuple[Equivocation, ...]
     keys: tuple[ReliedKey, ...]
     key_validity: tuple[str, ...]
     ledger_rules: tuple[LedgerRule, ...]
@@ -460,9 +460,9 @@ class ReportDocument:
     clock_findings: tuple[ClockFinding, ...]
     notices: tuple[str, ...]
     rule_set: str
-    custody_rules: tuple[JudgedRule, ...]
+    custody_rules: tuple[CustodyRuleResult, ...]
     lineage: ShownLineage | None
-    examined: tuple[Examined, ...]
+    examined: tuple[TestGroup, ...]
     tests_count: int
     seals: tuple[Seals, ...]
     not_checked: tuple[NotChecked, ...]

@@ -1,29 +1,162 @@
-"""Write the report's summary in plain sentences: verdicts, competing claims, attestations and limitations."""
+"""Write the report's summary in plain sentences: verdicts, competing claims, attestations and limitations.
+
+Several authors' claims on the same weights, as reports, drawings and commands show them (Q6, G1).
+
+What a statement about a model says, in a plain sentence or two: the terms that a reader asks for first.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from dataclasses import replace
 
 from glasslog.audit.author_forks import AUTHOR_FORK
 from glasslog.audit.report import NO_TRUTH, Report, Verdict
 from glasslog.bundle.verifying import Finalizer, name_finalizers
 from glasslog.claims import Judgement, Outcome, Question, Result, SignerVerdict, standing_sentence
+from glasslog.claims.answers import describe_base
 from glasslog.claims.assessment import Assessment
+from glasslog.claims.attribution import Claimant
 from glasslog.claims.claim import Claim
 from glasslog.claims.findings import Examination
-from glasslog.dating import show_time
+from glasslog.claims.lineage import Lineage
+from glasslog.dating import DateOf, show_time
+from glasslog.detection.telling import cut
 from glasslog.predicates.base import Predicate
-from glasslog.predicates.values import TENSORS
-from glasslog.report.attribution import show_claims
-from glasslog.report.document import Stated, Summary, VerdictAnswer
-from glasslog.report.saying import say_claim
+from glasslog.predicates.evaluation import Evaluation
+from glasslog.predicates.examining import Finding
+from glasslog.predicates.keys import ValidatorRules
+from glasslog.predicates.model import Model
+from glasslog.predicates.release import ContentSummary, Release
+from glasslog.predicates.rights import ApiUsage, Rights, Rule
+from glasslog.predicates.training_segment import TrainingSegment
+from glasslog.predicates.values import TENSORS, Period, Resource
+from glasslog.predicates.withdrawal import Withdrawal
+from glasslog.report.document import ShownAttestation, ShownClaim, ShownClaims, Summary, VerdictAnswer
 from glasslog.sentences import format_log_indices, say
 
+DESCRIPTION_MAX = 1_000  # characters; the log has all
+CLAIMS_MAX = 10  # shown besides the publisher's claim
+_LISTED = 3  # items in a cell
 STATED_MAX = 100
 FAILED_MAX = 6  # on the first page; the table has all
 _GAPS_MAX = 2
 _SIGNATURE_RULES = {"AUDIT-13", "AUDIT-16"}  # these fail if the checkpoint's signatures do not satisfy the trust policy
+
+
+def describe_claim(said: Predicate) -> str:
+    """Summarise a predicate in a sentence or two; empty if its type name says enough."""
+    return cut(" ".join(filter(None, _describe_parts(said))), DESCRIPTION_MAX)
+
+
+def _describe_parts(predicate: Predicate) -> tuple[str, ...]:  # noqa: PLR0911 - one for each predicate
+    match predicate:
+        case Model():
+            relation = f" ({predicate.base_model_relation})" if predicate.base_model_relation else ""
+            origin = (
+                say("said.made-from", names=_name_resources(predicate.base_model) + relation)
+                if predicate.base_model
+                else ""
+            )
+            return say("said.called", name=predicate.name), origin, _licence(predicate.license)
+        case Release():
+            values = {"placed": predicate.placed, "purl": predicate.purl, "version": predicate.version}
+            return say("said.released", **values), _licence(predicate.license)
+        case Rights():
+            whom = say("said.everybody") if predicate.assignee is None else predicate.assignee.name
+            allowed, forbidden = _actions(predicate.permissions), _actions(predicate.prohibitions)
+            return (
+                say("said.allows", by=predicate.assigner.name, whom=whom, what=allowed or say("said.nothing")),
+                say("said.forbids", what=forbidden) if forbidden else "",
+                _licence(predicate.license),
+                "" if predicate.valid is None else say("said.valid", days=_days(predicate.valid)),
+            )
+        case ApiUsage():
+            volumes = ", ".join(f"{volume.amount} {volume.unit}" for volume in predicate.volumes)
+            return (say("said.usage", days=_days(predicate.period), side=predicate.side, volumes=volumes),)
+        case Finding():
+            pair = {
+                "suspect": _name_resources([predicate.suspect]),
+                "reference": _name_resources([predicate.reference]),
+            }
+            return (say("said.examined", examiner=predicate.examiner.name, outcome=predicate.outcome, **pair),)
+        case Evaluation():
+            bar = "" if predicate.passed is None else say("said.bar-met" if predicate.passed else "said.bar-missed")
+            return say("said.measured", metric=predicate.metric, value=predicate.value), bar
+        case ContentSummary():
+            sources = ", ".join(dict.fromkeys(source.category for source in predicate.sources))
+            return (say("said.summary", provider=predicate.provider.name, sources=sources),)
+        case TrainingSegment():
+            return (say("said.weights-after", step=predicate.last_step),)
+        case ValidatorRules():
+            return (say("said.votes", rule=predicate.times),)
+        case Withdrawal():
+            return (say("said.withdrawn", since=predicate.since, reason=predicate.reason),)
+        case _:
+            return ()
+
+
+def _actions(rules: Iterable[Rule]) -> str:
+    conditional = say("said.on-conditions")
+    return ", ".join(f"{rule.action}{f' ({conditional})' if rule.constraints or rule.duties else ''}" for rule in rules)
+
+
+def _licence(expression: str | None) -> str:
+    return "" if expression is None else say("said.licence", licence=expression)
+
+
+def _days(period: Period) -> str:
+    if period.end is None:
+        return say("said.days-on", start=period.start)
+    return say("said.days", start=period.start, end=period.end)
+
+
+def _name_resources(resources: Iterable[Resource]) -> str:
+    return ", ".join(resource.name or resource.uri or _digest(resource) for resource in resources)
+
+
+def _digest(resource: Resource) -> str:
+    found = next(iter((resource.digest or {}).values()), b"")
+    return f"{(found.hex() if isinstance(found, bytes) else found)[:16]}…"
+
+
+def show_claims(lineage: Lineage, report: Report) -> ShownClaims | None:
+    """Return competing claims on the weights in log order (Q6, G1); None if there are none or the log is unusable."""
+    claimants, publisher, conflicts = lineage.claimants, lineage.publisher, lineage.conflicts
+    if report.verdict is Verdict.BROKEN or report.is_partial or all(c.author == publisher for c in claimants):
+        return None
+    notes = [say("model.claims.order")]
+    notes += [say("model.claims.contested.licence")] if "licences" in conflicts else []
+    notes += [say("model.claims.contested.run")] if "runs" in conflicts else []
+    rows = [
+        _show_claimant(claimant, report.date)
+        for place, claimant in enumerate(claimants)
+        if place < CLAIMS_MAX or claimant.author == publisher
+    ]
+    heading, shown = say("model.claims.heading", count=len(claimants)), say("model.claims.shown", author=publisher)
+    return ShownClaims(heading, tuple(notes), tuple(rows), shown, bool(conflicts))
+
+
+def _show_claimant(claimant: Claimant, date: DateOf) -> ShownClaim:
+    origins = [say("model.origin.run", name=cut(run.predicate.name)) for run in claimant.runs]
+    origins += [describe_base(relation, base) for relation, base in claimant.bases]
+    withdrawals = [
+        say("model.claims.withdrawn", since=claim.predicate.since, reason=claim.predicate.reason)
+        + format_log_indices([claim.index])
+        for claim in claimant.withdrawals
+    ]
+    first, unstated = claimant.first, say("model.claims.unstated")
+    entered = date(first.index, first.time)
+    return ShownClaim(
+        claimant.author, cut(claimant.name), _join([cut(licence) for licence in claimant.licences]) or unstated,
+        _join(origins) or unstated, _join(withdrawals) or say("model.claims.standing"), first.index, entered.moment,
+        entered.basis,
+    )  # fmt: skip
+
+
+def _join(items: Sequence[str]) -> str:
+    distinct = list(dict.fromkeys(items))
+    return "; ".join([*distinct[:_LISTED], *(["…"] if len(distinct) > _LISTED else [])])
 
 
 def count_others(report: Report) -> str:
@@ -34,7 +167,7 @@ def count_others(report: Report) -> str:
 
 def list_stated(
     judgement: Judgement, model: bytes | None, examinations: Iterable[Examination]
-) -> tuple[tuple[Stated, ...], int]:
+) -> tuple[tuple[ShownAttestation, ...], int]:
     """Return the first attestations about a model, prepared for display, and their total number."""
     if model is None:
         return (), 0
@@ -43,24 +176,24 @@ def list_stated(
     return tuple([_stated(judgement, claim, briefs.get(claim.index)) for claim in found[:STATED_MAX]]), len(found)
 
 
-def _stated(judgement: Judgement, claim: Claim[Predicate], told: str | None) -> Stated:
+def _stated(judgement: Judgement, claim: Claim[Predicate], told: str | None) -> ShownAttestation:
     what, report, at = claim.predicate.NAME, judgement.report, claim.index
     date, sentence = report.date(at, claim.time), None
     by = report.no_later_than(at, date)
     if judgement.ledger is Verdict.INTACT and at < report.published:
         named = say("what.predicate", predicate=what, index=at)
         sentence = standing_sentence(report, leaf=at, time=claim.time, author=claim.author, said=named)
-    content = say_claim(claim.predicate) if told is None else told
+    content = describe_claim(claim.predicate) if told is None else told
     for withdrawal in judgement.claims.withdrawing(claim)[:1] if told is None else ():
         since, reason = withdrawal.predicate.since, withdrawal.predicate.reason
         content = say("model.withdrawn", author=claim.author, since=since, reason=reason, told=content or what)
-    return Stated(
+    return ShownAttestation(
         at, claim.author, what, content if sentence else "", date.moment, date.basis,
         None if by is None else show_time(by), sentence,
     )  # fmt: skip
 
 
-def tell_standing(judgement: Judgement) -> str:
+def describe_standing(judgement: Judgement) -> str:
     """Return the sentence on what the log proves about all its attestations (Q4)."""
     report = judgement.report
     if judgement.ledger is not Verdict.INTACT or report.cosigned is None:

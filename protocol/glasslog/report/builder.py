@@ -1,11 +1,19 @@
 """Build the report document from an audit and the custody rules' results (specs/report.md).
 
 Long lists are truncated (G3).
+
+The graded findings of a report, by suspect and examiner, cut where there are many (specs/report.md, G3 and G12).
+
+That the numbers are the suspect's stays the examiner's word, and a report says so (specs/findings.md, Z6).
+
+The lineage of the asked model as it stands in a report: cut where it is long, with its depth for a drawing (G3).
 """
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from collections import deque
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
 from hashlib import sha256
 
 from glasslog.audit.comparison import Comparison
@@ -15,41 +23,56 @@ from glasslog.audit.rules import RULES
 from glasslog.change.tenure import Tenures
 from glasslog.claims import RULE_SET, Claims, Judgement, Outcome, Result, assess, check_claims
 from glasslog.claims.attestations import count_unrevealed
+from glasslog.claims.attribution import Basis
 from glasslog.claims.claim import Claim, digest_of
-from glasslog.claims.findings import list_examinations
+from glasslog.claims.findings import Examination, group_examinations, list_examinations, list_links
+from glasslog.claims.lineage import Lineage, Node
 from glasslog.claims.verdicts import WORLD
-from glasslog.dating import DATE_WITHIN_SECONDS, show_time
+from glasslog.dating import DATE_WITHIN_SECONDS, DateOf, show_time
 from glasslog.policy import Bft, Policy
 from glasslog.predicates.keys import CompromiseNotice
 from glasslog.report.document import (
     FORMAT,
-    Asked,
     Clock,
-    Compared,
+    CopyComparison,
+    CustodyRuleResult,
+    Equivocation,
     ExaminedLog,
     Examiner,
     Finalizer,
     Instance,
-    JudgedRule,
     LedgerRule,
+    MissingInput,
+    NamedLink,
     NotChecked,
     Notice,
+    PolicySummary,
+    ProvenFacts,
     ReliedKey,
     Reply,
     ReportDocument,
+    ReportQuestion,
     RuleFinding,
     Seals,
-    SignedBoth,
+    ShownLineage,
+    ShownLink,
+    ShownPart,
+    ShownTest,
     SigningKey,
     Software,
-    Standing,
-    Trusted,
+    TestedLink,
+    TestGroup,
     Verdicts,
 )
-from glasslog.report.examined import group_tests
-from glasslog.report.lineage import cut_lineage
-from glasslog.report.summary import count_others, list_stated, summarize, tell_standing
+from glasslog.report.summary import count_others, describe_standing, list_stated, summarize
+from glasslog.sentences import say
 
+PARTS_MAX = 200
+LINKS_MAX = 400
+MISSING_MAX = 100
+TESTED_MAX = 20
+NAMED_MAX = 20
+TESTS_MAX = 100
 INDICES_MAX = 50  # of one instance
 NOTICES_MAX = 100
 KEY_NOTICES_MAX = 20  # about one key
@@ -76,8 +99,87 @@ _CLOCKS = (
 )  # fmt: skip
 
 
+def truncate_lineage(traced: Lineage, date: DateOf, examinations: Sequence[Examination] = ()) -> ShownLineage:
+    """Truncate a lineage for reports and drawings, adding node depths and the links that tests found."""
+    depths = _depths(traced)
+    ordered = sorted(traced.nodes.values(), key=lambda node: (depths[node.digest], node.digest))
+    parts = [_part(node, depths[node.digest], date) for node in ordered[:PARTS_MAX]]
+    shown = {part.digest for part in parts}
+    links = [
+        ShownLink(
+            edge.source.hex(), edge.target.hex(), edge.relation, edge.index, edge.basis is Basis.DIGEST,
+            traced.describe_other_source(edge),
+        )
+        for edge in traced.edges
+    ]  # fmt: skip
+    links = list(dict.fromkeys(links))
+    kept = [link for link in links if link.source in shown and link.target in shown][:LINKS_MAX]
+    missing = [MissingInput(fact, None if index < 0 else index) for fact, index in traced.missing]
+    root, named = traced.root.hex(), tuple(missing[:MISSING_MAX])
+    tested = [
+        TestedLink(test.suspect.digest.hex(), _part(test.reference, 0, date), test.test, test.grade, test.index)
+        for test in list_links(traced, examinations)
+        if test.suspect.digest.hex() in shown
+    ]
+    by_name = [
+        NamedLink(link.kind.value, link.name, link.target.hex(), say(f"lineage.relation.{link.key}"), link.index)
+        for link in traced.named
+        if link.target.hex() in shown
+    ]
+    return ShownLineage(
+        root, tuple(parts), len(traced.nodes), tuple(kept), len(links), named, len(missing), tuple(tested[:TESTED_MAX]),
+        tuple(by_name[:NAMED_MAX]),
+    )  # fmt: skip
+
+
+def _part(node: Node, depth: int, date: DateOf) -> ShownPart:
+    pin = None if node.pin is None else str(node.pin)
+    part = ShownPart(node.kind.value, node.digest.hex(), node.name, node.author, depth, pin=pin)
+    if node.leaf is None:
+        return part
+    dated = date(node.leaf, node.time)
+    return replace(part, date=dated.moment, date_basis=dated.basis)
+
+
+def _depths(traced: Lineage) -> dict[bytes, int]:
+    """Return each node's shortest distance from the model."""
+    above: dict[bytes, list[bytes]] = {}
+    for edge in traced.edges:
+        above.setdefault(edge.target, []).append(edge.source)
+    depths, waiting = {traced.root: 0}, deque([traced.root])
+    while waiting:
+        here = waiting.popleft()
+        for source in above.get(here, ()):
+            if source not in depths:
+                depths[source] = depths[here] + 1
+                waiting.append(source)
+    return depths
+
+
+def group_tests(examinations: Sequence[Examination], date: DateOf) -> tuple[TestGroup, ...]:
+    """Group the first graded findings by suspect and examiner (G12).
+
+    That the measurements really are the suspect's is self-reported, and the report says so (specs/findings.md, Z6).
+    """
+    return tuple([_show_group(found, date) for found in group_examinations(examinations[:TESTS_MAX])])
+
+
+def _show_group(found: Sequence[Examination], date: DateOf) -> TestGroup:
+    suspect, tests = found[0].suspect, tuple([_show_test(test, date) for test in found])
+    digest = suspect.digest.hex() or None
+    return TestGroup(found[0].suspect_called, suspect.kind.value, digest, found[0].examiner, found[0].author, tests)
+
+
+def _show_test(test: Examination, date: DateOf) -> ShownTest:
+    dated = date(test.index, test.time)
+    return ShownTest(
+        test.index, dated.moment, dated.basis, test.test, test.outcome, test.grade, test.stated_grade, test.brief,
+        test.facts, test.says, test.does_not_show,
+    )  # fmt: skip
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Order:
+class ReportInputs:
     """The inputs of a report other than the log. The same inputs and log give the same document (G2).
 
     ``policy`` and ``reply`` are file contents, ``model`` is a content root, and ``finished`` is RFC 3339 in UTC.
@@ -96,7 +198,7 @@ class Order:
     publisher: str | None = None
 
 
-def build_report(claims: Claims, report: Report, order: Order) -> ReportDocument:
+def build_report(claims: Claims, report: Report, order: ReportInputs) -> ReportDocument:
     """Build the report. The log must have been audited under ``order.policy``, without a node's archive.
 
     If the report is about one model, the rules run only on its lineage, as in ``assess``.
@@ -112,21 +214,23 @@ def build_report(claims: Claims, report: Report, order: Order) -> ReportDocument
     rules = tuple([_custody_rule(result) for result in judgement.results])
     examinations = list_examinations(claims, None) if assessment is None else assessment.examinations
     stated, stated_count = list_stated(judgement, order.model, examinations)
-    lineage = None if assessment is None else cut_lineage(assessment.lineage, report.date, examinations)
+    lineage = None if assessment is None else truncate_lineage(assessment.lineage, report.date, examinations)
     reply = None if order.reply is None else Reply(sha256(order.reply).hexdigest(), order.reply.decode())
     verdicts = Verdicts(judgement.ledger.value, judgement.signer.value, judgement.consistency.value, WORLD)
     is_linked = any(test.links for test in examinations)
     summary = summarize(judgement, assessment, is_linked=is_linked)
     return ReportDocument(
         format=FORMAT,
-        asked=Asked(order.question, order.scope, None if order.model is None else order.model.hex(), order.publisher),
+        asked=ReportQuestion(
+            order.question, order.scope, None if order.model is None else order.model.hex(), order.publisher
+        ),
         examiner=Examiner(order.examiners, order.finished, order.keys),
         summary=summary,
         verdicts=verdicts,
         result=judgement.result.value,
-        standing=Standing(tell_standing(judgement), stated, stated_count),
+        standing=ProvenFacts(describe_standing(judgement), stated, stated_count),
         log=_log(judgement),
-        policy=Trusted(
+        policy=PolicySummary(
             sha256(order.policy).hexdigest(), order.policy_source, len(bft.members), bft.quorum, report.policy_confirms
         ),
         comparisons=tuple([_compared(comparison) for comparison in report.comparisons]),
@@ -166,31 +270,31 @@ def _log(judgement: Judgement) -> ExaminedLog:
     )  # fmt: skip
 
 
-def _compared(comparison: Comparison) -> Compared:
+def _compared(comparison: Comparison) -> CopyComparison:
     first, second = comparison.first, comparison.second
     result = "fork" if comparison.contradicts else "undecided" if comparison.undecided else comparison.relation.value
-    return Compared(
+    return CopyComparison(
         first.label, _digest(first.note), second.label, _digest(second.note), result,
         comparison.undecided or comparison.fact,
     )  # fmt: skip
 
 
-def _signed_both(culprit: Culprit) -> SignedBoth:
+def _signed_both(culprit: Culprit) -> Equivocation:
     lines = [str(signed.get("line") or signed["header"]) for signed in (culprit.first, culprit.second)]
-    return SignedBoth(culprit.name, culprit.jurisdiction, culprit.place, culprit.key, *lines)
+    return Equivocation(culprit.name, culprit.jurisdiction, culprit.place, culprit.key, *lines)
 
 
 def _digest(data: bytes | None) -> str | None:
     return None if data is None else sha256(data).hexdigest()
 
 
-def _custody_rule(result: Result) -> JudgedRule:
+def _custody_rule(result: Result) -> CustodyRuleResult:
     value, rule = {outcome.value: count for outcome, count in result.counts.items()}, result.rule
     instances = [
         Instance(found.outcome.value, found.indices[:INDICES_MAX], found.fact, found.author, found.model, found.line)
         for found in result.kept
     ]
-    return JudgedRule(
+    return CustodyRuleResult(
         rule.name, rule.severity.value, rule.question.value, result.outcome.value, rule.holds, rule.cites, rule.shows,
         rule.does_not_show, value["pass"], value["fail"], value["unable"], tuple(instances),
     )  # fmt: skip

@@ -8,7 +8,7 @@ from glasslog.detection.telling import cut
 from glasslog.predicates.base import Subject
 from glasslog.predicates.examining import AuditReport, RuleResult
 from glasslog.predicates.values import TENSORS, Commitment, Organisation, Resource
-from glasslog.report.document import JudgedRule, ReportDocument
+from glasslog.report.document import CustodyRuleResult, ReportDocument
 from glasslog.statement import Statement
 
 _Ledger: TypeAlias = Literal["intact", "broken", "unable"]
@@ -59,7 +59,7 @@ def make_statement(document: ReportDocument) -> Statement:
     return report.statement(*subjects)
 
 
-def _rule(rule: JudgedRule) -> RuleResult:
+def _rule(rule: CustodyRuleResult) -> RuleResult:
     indices = dict.fromkeys(index for instance in rule.instances for index in instance.indices)
     notes = "; ".join(instance.line for instance in rule.instances)
     severity, result = cast("_Severity", rule.severity), cast("_Result", rule.result)
