@@ -9,6 +9,7 @@ from collections.abc import Iterable
 from typing import Any
 
 from glasslog.codec import INT_MAX
+from glasslog.predicates.registry import PREDICATES
 from glasslog.predicates.schema import (
     LIST_ITEMS_MAX,
     BoolKind,
@@ -24,7 +25,6 @@ from glasslog.predicates.schema import (
     list_members,
     list_records,
 )
-from glasslog.predicates.vocabulary import PREDICATES
 
 _OPEN_SLASH = re.compile(r"/(?![^\[]*\])")  # outside brackets, where it would end a literal
 _ESCAPED_SLASH = r"\\/"

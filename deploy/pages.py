@@ -17,7 +17,7 @@ from grammars import to_cddl, to_json_schema, to_record_table, to_table
 from glasslog.audit.rules import RULES
 from glasslog.claims import CUSTODY_RULES, Severity
 from glasslog.predicates import values
-from glasslog.predicates.vocabulary import PREDICATES
+from glasslog.predicates.registry import PREDICATES
 from glasslog_cli.help_topics import list_all
 
 SPECS = Path(__file__).resolve().parents[1] / "specs"

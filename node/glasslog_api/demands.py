@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 
-from glasslog.predicates.examining import Replay
+from glasslog.predicates.examination import Replay
 from glasslog.predicates.values import HEAD, TENSORS
 from glasslog_api.releases import Released, find_withdrawals, list_subject_digests, read_digest, select
 from glasslog_api.verdict import Reason
@@ -76,9 +76,9 @@ class Demands:
 
 
 def _check_license(text: str) -> str:
-    from glasslog.predicates.licences import judge_licence
+    from glasslog.predicates.licences import check_licence
 
-    if (objection := judge_licence(text)) is not None:
+    if (objection := check_licence(text)) is not None:
         refuse("VERIFY-06", f"{quote(text)} is not an SPDX licence expression: {objection}", "correct --license")
     return text
 

@@ -240,7 +240,7 @@ def _list_bases(model: Weights, link: Link, sources: Sequence[Weights]) -> list[
 
 
 def _cite(source: Weights) -> Resource:
-    from glasslog.predicates.pinning import pin_base
+    from glasslog.predicates.model import pin_base
 
     if (pin := source.location.pin) is not None and pin.kind == "model":
         return pin_base(pin.repository, pin.commit, source.listed.root)

@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from glasslog.predicates.pinning import pin_base
+from glasslog.predicates.model import pin_base
 from glasslog.predicates.values import TENSORS, Resource
 from glasslog.statement import Statement
 from glasslog_api.calling import OnNote

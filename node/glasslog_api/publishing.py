@@ -16,9 +16,9 @@ from glasslog.gate.faults import Waive, read_waivers
 from glasslog.gate.holding import GATE
 from glasslog.predicates.base import list_subjects
 from glasslog.predicates.evaluation import Evaluation
-from glasslog.predicates.licences import judge_licence
+from glasslog.predicates.licences import check_licence
+from glasslog.predicates.registry import read_statement
 from glasslog.predicates.release import Release
-from glasslog.predicates.vocabulary import read_statement
 from glasslog.rules import NEWEST
 from glasslog.statement import Statement, encode_statement, to_json
 from glasslog_api.calling import (
@@ -285,7 +285,7 @@ def _check_facts(project: Project, name: str | None, licence: str | None, descri
     if not licence:
         step = f"add --license with an SPDX expression such as Apache-2.0, or set model.license in {PROJECT_NAME}"
         refuse("PUBLISH-01", "the model has no licence", step)
-    if (objection := judge_licence(licence)) is not None:
+    if (objection := check_licence(licence)) is not None:
         refuse("PUBLISH-01", f"{quote(licence)} is not an SPDX licence expression: {objection}", "correct --license")
     description = description or project.model.get("description")
     facts = {"name": short, "version": version, "license": licence, "description": description}

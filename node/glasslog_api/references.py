@@ -16,9 +16,9 @@ from typing import TYPE_CHECKING, Any, TypeAlias, cast
 from glasslog.errors import ProtocolError
 from glasslog.predicates import values
 from glasslog.predicates.base import Subject, list_subjects
+from glasslog.predicates.registry import BY_TYPE, PredicateType, read_statement
 from glasslog.predicates.schema import ListKind, RecordKind, RecordMember, list_members
 from glasslog.predicates.values import HEAD, RECORDS, STATEMENT, Commitment, Organisation, Resource
-from glasslog.predicates.vocabulary import BY_TYPE, PredicateType, read_statement
 from glasslog.statement import Statement
 from glasslog_api.statement_lookup import Places, find_in_default_log, find_statements, is_id
 from glasslog_host.commands import spell_command
@@ -29,7 +29,7 @@ from glasslog_lab.locations import as_location, mask_credentials
 from glasslog_lab.unfetched import POINTER_BYTES_MAX, recognise_pointer
 
 if TYPE_CHECKING:
-    from glasslog.predicates.referring import Wanted
+    from glasslog.predicates.references import ReferenceTarget
 
 Facts: TypeAlias = dict[str, Any]  # a record's fields as JSON values, by their names in a statement
 
@@ -91,7 +91,7 @@ class References:
             OperatingError: FILE-01 for a missing file; ATTEST-05 for an entry that cannot be found; ATTEST-06 for an
                 attestation of the wrong type, or several; ATTEST-07 for ambiguous digits.
         """
-        from glasslog.predicates.referring import REFERENCES
+        from glasslog.predicates.references import REFERENCES
 
         accepted = REFERENCES.get((record, field))
         if accepted is None:
@@ -113,7 +113,7 @@ class References:
         Raises:
             OperatingError: ATTEST-03 if an argument is not an attestation; FILE-01 for a missing file; as ``refer``.
         """
-        from glasslog.predicates.referring import ABOUT, Wanted
+        from glasslog.predicates.references import ABOUT, ReferenceTarget
 
         subjects, facts = list[Subject](), Facts()
         for word in words:
@@ -123,7 +123,7 @@ class References:
             if found is None:
                 raise _refuse_about(word)
             if len(found) > 1:
-                found = _pick(word, found, Wanted(ABOUT.get(predicate, ())), "about", many=predicate in ABOUT)
+                found = _pick(word, found, ReferenceTarget(ABOUT.get(predicate, ())), "about", many=predicate in ABOUT)
             for statement in found:
                 subjects += [
                     replace(subject, name=subject.called) for subject in list_subjects(statement)
@@ -179,7 +179,7 @@ def _find_id(word: str, places: Places) -> Sequence[Statement] | None:
     return None
 
 
-def _resolve_resource(word: str, accepted: Wanted, field: str, places: Places) -> Resource:
+def _resolve_resource(word: str, accepted: ReferenceTarget, field: str, places: Places) -> Resource:
     """Resolve a reference that is not an attestation: weights, a dataset index, a digest, a URI or a name."""
     from glasslog.predicates.dataset import Dataset
     from glasslog.predicates.model import Model
@@ -216,7 +216,7 @@ def _resolve_resource(word: str, accepted: Wanted, field: str, places: Places) -
 
 def _cite_model(word: str, field: str, places: Places) -> Resource:
     """Read the model at a location and cite it by its digests; a base model from the Hub is pinned (Q13)."""
-    from glasslog.predicates.pinning import pin_base
+    from glasslog.predicates.model import pin_base
     from glasslog_api.identifying import read_digests
 
     location = as_location(word, weights_only=True)
@@ -259,7 +259,9 @@ def _read_index(path: Path) -> bytes | None:
         return index.exact.roots.records
 
 
-def _pick(word: str, found: Sequence[Statement], accepted: Wanted, field: str, *, many: bool) -> Sequence[Statement]:
+def _pick(
+    word: str, found: Sequence[Statement], accepted: ReferenceTarget, field: str, *, many: bool
+) -> Sequence[Statement]:
     """Select the attestations of the types that a field accepts."""
     types = {kind.type_uri() for kind in accepted.kinds}
     fitting = [statement for statement in found if not types or statement["predicateType"] in types]
@@ -280,8 +282,8 @@ def _name_kind(statement: Statement) -> str:
     return BY_TYPE[kind].NAME if kind in BY_TYPE else kind
 
 
-def _refer_to(statement: Statement, accepted: Wanted) -> Resource:
-    from glasslog.predicates.referring import refer_to
+def _refer_to(statement: Statement, accepted: ReferenceTarget) -> Resource:
+    from glasslog.predicates.references import refer_to
 
     try:
         return refer_to(statement, accepted)
@@ -315,12 +317,12 @@ def _refuse_about(word: str) -> OperatingError:
 def _inherit_fields(predicate: PredicateType, statement: Statement) -> Facts:
     """Return the fields that a new attestation inherits from the one that it is about."""
     from glasslog.predicates.model import Model
-    from glasslog.predicates.referring import REFERENCES, REPEATED, Wanted
+    from glasslog.predicates.references import REFERENCES, REPEATED, ReferenceTarget
     from glasslog.predicates.release import Release
 
     inherited = Facts()
     field = REPEATED.get(predicate)
-    accepted = Wanted() if field is None else REFERENCES[predicate, field]
+    accepted = ReferenceTarget() if field is None else REFERENCES[predicate, field]
     cited = read_statement(statement)
     if field is not None and (not accepted.kinds or type(cited) in accepted.kinds):
         member = next(candidate for candidate in list_members(predicate) if candidate.field == field)
@@ -337,7 +339,7 @@ def _inherit_fields(predicate: PredicateType, statement: Statement) -> Facts:
 
 def may_be_taken(predicate: PredicateType, field: str) -> bool:
     """Return whether a field can be inherited from the attestation given with ``--about``."""
-    from glasslog.predicates.referring import REPEATED
+    from glasslog.predicates.references import REPEATED
     from glasslog.predicates.release import Release
 
     return field == REPEATED.get(predicate) or (predicate is Release and field in _INHERITED_FROM_MODEL)

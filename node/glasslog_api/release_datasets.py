@@ -9,7 +9,7 @@ from tempfile import TemporaryDirectory
 from typing import TypeAlias, get_args
 
 from glasslog.predicates.dataset import Dataset, SourceCategory
-from glasslog.predicates.licences import judge_licence
+from glasslog.predicates.licences import check_licence
 from glasslog.predicates.values import RECORDS, Resource
 from glasslog.predicates.withdrawal import Withdrawal
 from glasslog.statement import Statement
@@ -38,7 +38,7 @@ def check_source(text: str) -> str | None:
 
 def check_license(text: str) -> str | None:
     """Return why a dataset's licence is invalid, or None."""
-    objection = None if text == UNKNOWN_LICENSE else judge_licence(text)
+    objection = None if text == UNKNOWN_LICENSE else check_licence(text)
     return objection and f"{quote(text)} is neither an SPDX expression nor {UNKNOWN_LICENSE!r}: {objection}"
 
 

@@ -16,10 +16,9 @@ from urllib.parse import quote as quote_url
 
 from glasslog.predicates.base import Predicate, Subject, list_subjects, statement_id
 from glasslog.predicates.evaluation import Evaluation
-from glasslog.predicates.model import Model
-from glasslog.predicates.pinning import read_pin
+from glasslog.predicates.model import Model, read_pin
 from glasslog.predicates.release import Release
-from glasslog.predicates.training_run import TrainingRun
+from glasslog.predicates.training import TrainingRun
 from glasslog.predicates.values import HEAD, RECORDS, STATEMENT, TENSORS, Resource
 from glasslog.predicates.withdrawal import Withdrawal
 from glasslog.statement import Statement

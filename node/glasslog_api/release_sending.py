@@ -17,7 +17,7 @@ from glasslog.bundle.model_proof import BUNDLES_MAX, ModelProof
 from glasslog.predicates.base import statement_id
 from glasslog.predicates.model import Model
 from glasslog.predicates.release import Release
-from glasslog.predicates.training_segment import TrainingSegment
+from glasslog.predicates.training import TrainingSegment
 from glasslog.predicates.values import HEAD
 from glasslog.statement import Statement
 from glasslog.tensors import encode_list

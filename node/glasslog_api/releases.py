@@ -9,13 +9,11 @@ from typing import TypeVar
 from glasslog.predicates.base import Predicate, read_subjects
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.evaluation import Evaluation
-from glasslog.predicates.model import Model
-from glasslog.predicates.pinning import read_pin
+from glasslog.predicates.model import Model, read_pin
 from glasslog.predicates.release import Release
-from glasslog.predicates.training_run import TrainingRun
+from glasslog.predicates.training import TrainingRun
 from glasslog.predicates.values import HEAD, RECORDS, STATEMENT, TENSORS, Commitment, Resource
-from glasslog.predicates.withdrawal import Withdrawal
-from glasslog.predicates.withdrawing import withdrawal_applies
+from glasslog.predicates.withdrawal import Withdrawal, withdrawal_applies
 from glasslog_api.verdict import ReleaseFacts, WeightsClaim
 from glasslog_host.texts import quote
 from glasslog_reader.searching.query import Entry

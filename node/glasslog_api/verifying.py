@@ -16,7 +16,7 @@ from glasslog.bundle.verifying import verify_bundles
 from glasslog.dating import show_time
 from glasslog.entry import MembershipLeaf, StatementEntry, decode_leaf
 from glasslog.errors import MissingError, ProtocolError
-from glasslog.predicates.keys import CompromiseNotice
+from glasslog.predicates.members import CompromiseNotice
 from glasslog.predicates.model import Model
 from glasslog.predicates.release import Release
 from glasslog.predicates.values import STATEMENT, TENSORS

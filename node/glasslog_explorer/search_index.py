@@ -19,7 +19,7 @@ from glasslog.codec import ArrayReader
 from glasslog.entry import SEALED_START, SIGNED_START
 from glasslog.errors import DecodeError
 from glasslog.predicates.base import Subject
-from glasslog.predicates.search_index import SearchIndex
+from glasslog.predicates.members import SearchIndex
 from glasslog.searching.lists import HEAD_BYTES_MAX, HEAD_PATH, Head, Listed, Stated, encode_list, list_path
 from glasslog.searching.shards import LARGE, SMALL, Range, cut_ranges, make_paths, make_rows, post_bundle
 from glasslog.statement import Statement

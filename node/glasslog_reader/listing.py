@@ -40,7 +40,7 @@ from glasslog.entry import (
 from glasslog.errors import DecodeError, MissingError, ProofError
 from glasslog.membership import list_validators, quorum_size
 from glasslog.predicates.base import Subject, read_subjects
-from glasslog.predicates.examining import Finding, GradedFinding
+from glasslog.predicates.examination import Finding, GradedFinding
 from glasslog.scitt.transparent import CWT_CLAIMS, SUB
 from glasslog.statement import Statement, decode_statement
 from glasslog.tiles import TILE_WIDTH, entries_path, split_entries, tile_width

@@ -11,7 +11,7 @@ from glasslog.claims import CUSTODY_RULES, Claims, ClaimsReader, Outcome, Questi
 from glasslog.claims.claim_store import Height, MemoryClaimStore
 from glasslog.claims.rule_engine import Case, CustodyRule, RuleInstance
 from glasslog.entry import STATEMENT_START, number_entry, read_prefix
-from glasslog.predicates.training_segment import TrainingSegment
+from glasslog.predicates.training import TrainingSegment
 from glasslog.rules import NEWEST
 from glasslog.statement import Statement, decode_statement, encode_statement
 from glasslog_reader.searching.query import Entry

@@ -18,7 +18,7 @@ from typing import Any, NamedTuple, TypeAlias
 
 from glasslog.entry import StatementEntry, decode_leaf
 from glasslog.errors import DecodeError
-from glasslog.predicates.keys import ValidatorRules
+from glasslog.predicates.members import ValidatorRules
 from glasslog.predicates.values import STATEMENT
 from glasslog.predicates.withdrawal import Withdrawal
 from glasslog.statement import decode_statement

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 import glasslog
-from glasslog.predicates.pinning import pin_base
+from glasslog.predicates.model import pin_base
 from glasslog_api.assessing import assess
 from glasslog_api.attesting_datasets import attest_dataset
 from glasslog_api.attesting_models import attest_model

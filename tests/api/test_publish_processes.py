@@ -25,8 +25,8 @@ from glasslog.bundle.form import Bundle
 from glasslog.bundle.model_proof import ModelProof
 from glasslog.entry import MembershipLeaf, decode_leaf
 from glasslog.predicates.base import Subject, list_subjects, statement_id
-from glasslog.predicates.examining import Replay, ReplayedSegment
-from glasslog.predicates.keys import CompromiseNotice
+from glasslog.predicates.examination import Replay, ReplayedSegment
+from glasslog.predicates.members import CompromiseNotice
 from glasslog.predicates.model import Model
 from glasslog.predicates.release import Release
 from glasslog.predicates.values import HEAD, STATEMENT, TENSORS, Commitment, Resource

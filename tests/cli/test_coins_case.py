@@ -12,7 +12,7 @@ import pytest
 from glasslog.bundle.disclosure import open_bundle
 from glasslog.bundle.making import make_dated_bundle
 from glasslog.detection.coins import derive_key, draw_coin
-from glasslog.predicates.examining import GradedFinding
+from glasslog.predicates.examination import GradedFinding
 from glasslog.sealing.openings import encode_openings
 from glasslog.statement import from_json
 from glasslog_cli.__main__ import run

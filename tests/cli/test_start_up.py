@@ -24,7 +24,7 @@ NEVER = (
     "pydantic httpx httpcore rich click trio libp2p structlog numpy pyarrow distributed torch glasslog_node.config "
     "glasslog_trials "
 )
-LOGS = "lmdb glasslog.audit glasslog.claims glasslog.agreement glasslog.predicates.examining "
+LOGS = "lmdb glasslog.audit glasslog.claims glasslog.agreement glasslog.predicates.examination "
 KEYS = "cryptography nacl glasslog.bundle "
 HELP = LOGS + KEYS + "glasslog.codec http ssl tomllib importlib.metadata"
 PROGRAM = """

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from glasslog.predicates.vocabulary import PREDICATES
+from glasslog.predicates.registry import PREDICATES
 from glasslog_cli.app import COMMANDS, Words
 
 STATED_ELSEWHERE = {

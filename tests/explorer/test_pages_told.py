@@ -14,9 +14,9 @@ from glasslog.entry import number_entry
 from glasslog.predicates.base import Predicate, Subject
 from glasslog.predicates.dataset import Consent
 from glasslog.predicates.import_record import ImportRecord
-from glasslog.predicates.keys import Author, CompromiseNotice
+from glasslog.predicates.members import Author, CompromiseNotice
 from glasslog.predicates.model import Model
-from glasslog.predicates.training_segment import TrainingSegment
+from glasslog.predicates.training import TrainingSegment
 from glasslog.predicates.values import RECORDS, TENSORS, File, Organisation, Resource
 from glasslog.report.summary import describe_claim
 from glasslog.statement import Statement, decode_statement, encode_statement

@@ -16,9 +16,9 @@ from glasslog.detection.checking import work_out
 from glasslog.detection.telling import tell_finding, tell_worth
 from glasslog.errors import DecodeError
 from glasslog.predicates.base import Predicate
-from glasslog.predicates.examining import GradedFinding, Share, Tries
+from glasslog.predicates.examination import GradedFinding, Share, Tries
+from glasslog.predicates.registry import PREDICATES
 from glasslog.predicates.schema import dump_record, load_record
-from glasslog.predicates.vocabulary import PREDICATES
 from glasslog.sentences import say
 from support.graded_findings import GRADED, NEGATIVE, OF_DATA, OF_WEIGHTS, UNABLE, UNTESTED, rule, say_bound
 from support.predicate_values import SPOILT, generate, leis, list_paths, spoil

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from glasslog.block import Block
 from glasslog.entry import LeafKind, leaf_kind
 from glasslog.predicates.base import Subject, statement_id
-from glasslog.predicates.keys import state_rules
+from glasslog.predicates.members import state_rules
 from glasslog.predicates.values import STATEMENT, Resource
 from glasslog.predicates.withdrawal import Withdrawal
 from glasslog.sealing.fields import FieldContent, WholeContent, list_fields

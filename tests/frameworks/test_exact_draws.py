@@ -14,7 +14,7 @@ from typer.testing import CliRunner, Result
 
 from glasslog.bundle.making import make_dated_bundle
 from glasslog.detection.checking import work_out
-from glasslog.predicates.examining import GradedFinding
+from glasslog.predicates.examination import GradedFinding
 from glasslog.statement import from_json
 from glasslog_cli.app import build_app
 from glasslog_lab.coins.huggingface import CoinsProcessor

@@ -12,13 +12,11 @@ import pytest
 from typer.testing import CliRunner, Result
 
 from glasslog.predicates.base import statement_id
-from glasslog.predicates.examining import Replay
-from glasslog.predicates.model import Model
-from glasslog.predicates.pinning import pin_base
-from glasslog.predicates.training_run import TrainingRun
-from glasslog.predicates.training_segment import TrainingSegment
+from glasslog.predicates.examination import Replay
+from glasslog.predicates.model import Model, pin_base
+from glasslog.predicates.registry import read_statement
+from glasslog.predicates.training import TrainingRun, TrainingSegment
 from glasslog.predicates.values import Resource
-from glasslog.predicates.vocabulary import read_statement
 from glasslog.statement import Statement, decode_statement, from_json
 from glasslog_cli.app import build_app
 from glasslog_lab.recorder import Memory, Recorder

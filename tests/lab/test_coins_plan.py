@@ -11,9 +11,9 @@ from pathlib import Path
 import pytest
 
 from glasslog.predicates.base import Subject
-from glasslog.predicates.coins import CoinsPlan
 from glasslog.predicates.model import Model
 from glasslog.predicates.values import TENSORS, Commitment
+from glasslog.predicates.watermark import WatermarkPlan
 from glasslog.statement import to_json
 from glasslog_host.errors import OperatingError
 from glasslog_lab.coins.plan import Choice, read_plan
@@ -209,7 +209,7 @@ def test_coins_new_names_the_file_that_is_missing(folder: Path, tmp_path: Path) 
 def test_the_statement_fixes_what_a_measurement_uses(folder: Path) -> None:
     (folder / "prompts.jsonl").write_text('"Once upon a time"\n')
     root = b"\1" * 32
-    stated = CoinsPlan.read(state_plan(read_plan(folder), root))
+    stated = WatermarkPlan.read(state_plan(read_plan(folder), root))
     assert list_differences(read_plan(folder), stated) == []
     (folder / "plan.toml").write_text(
         f'skipped = 4\nreferences = ["{"00" * 32}"]\nsuspects = {{list = "{"00" * 32}", count = 2}}'

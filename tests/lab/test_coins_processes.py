@@ -21,9 +21,9 @@ import pytest
 from glasslog import merkle
 from glasslog.entry import HeightEnd, SealedEntry, StatementEntry, decode_leaf
 from glasslog.predicates.base import Predicate
-from glasslog.predicates.coins import Beacon, Coins, CoinsPlan, CoinsSecret
+from glasslog.predicates.registry import read_statement
 from glasslog.predicates.values import STATEMENT
-from glasslog.predicates.vocabulary import read_statement
+from glasslog.predicates.watermark import Beacon, WatermarkCommitment, WatermarkPlan, WatermarkSecret
 from glasslog.statement import decode_statement
 from glasslog_cli.lab.own_log import list_beacons, open_own_log
 from glasslog_host.errors import OperatingError
@@ -204,7 +204,7 @@ def test_key_is_what_anybody_works_out_again_and_a_killed_command_goes_on(
     )
     kept = Vault.open(folder / "vault").read(made["secret"]).statement
     assert kept is not None
-    secret = CoinsSecret.read(kept)
+    secret = WatermarkSecret.read(kept)
     mixed = b"glasslog/coins/v1\0" + root + base64.b64decode(random)
     expected = hmac.new(base64.b64decode(secret.secret), mixed, sha256).digest()
     key = ServingKey.read(folder / "key")
@@ -248,8 +248,8 @@ def test_no_crash_enters_anything_twice(
         assert len(statuses) < 9
     assert statuses == [130, 130, 130, 130, 0]
     entered = [one for _, one in list_said(lab, lab.name)[before:]]
-    assert [type(one) for one in entered] == [CoinsPlan, type(None), Coins]
-    assert isinstance(entered[-1], Coins)
+    assert [type(one) for one in entered] == [WatermarkPlan, type(None), WatermarkCommitment]
+    assert isinstance(entered[-1], WatermarkCommitment)
     assert entered[-1].institute is None
     monkeypatch.undo()
 

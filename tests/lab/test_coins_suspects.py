@@ -20,11 +20,11 @@ from typer.testing import CliRunner, Result
 from glasslog.detection.coins import draw_coin, measure_lean
 from glasslog.detection.table import Table
 from glasslog.predicates.base import Subject
-from glasslog.predicates.examining import GradedFinding
+from glasslog.predicates.examination import GradedFinding
 from glasslog.predicates.model import Model
+from glasslog.predicates.registry import read_statement
 from glasslog.predicates.schema import dump_record
 from glasslog.predicates.values import STATEMENT, TENSORS, Commitment
-from glasslog.predicates.vocabulary import read_statement
 from glasslog.statement import from_json, to_json
 from glasslog_cli.app import build_app
 from glasslog_host.errors import OperatingError

@@ -16,8 +16,8 @@ from typer.testing import CliRunner
 
 from glasslog.errors import DecodeError
 from glasslog.predicates.base import Predicate
+from glasslog.predicates.registry import PREDICATES, read_statement
 from glasslog.predicates.schema import list_members
-from glasslog.predicates.vocabulary import PREDICATES, read_statement
 from glasslog.statement import from_json
 from glasslog_api.references import References
 from glasslog_cli.lab.attest import make_command

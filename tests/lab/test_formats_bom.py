@@ -19,8 +19,8 @@ from glasslog.predicates.base import Subject
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.evaluation import Evaluation
 from glasslog.predicates.model import Model
+from glasslog.predicates.registry import read_statement
 from glasslog.predicates.values import RECORDS, TENSORS, File
-from glasslog.predicates.vocabulary import read_statement
 from glasslog.statement import Statement
 from glasslog_host.errors import OperatingError
 from glasslog_lab.formats.bill import Bill, gather

@@ -15,8 +15,8 @@ import pytest
 
 from glasslog.detection.checking import work_out
 from glasslog.detection.telling import tell_worth
-from glasslog.predicates.examining import GradedFinding
-from glasslog.predicates.imprint import Imprint
+from glasslog.predicates.examination import GradedFinding
+from glasslog.predicates.fingerprint import WeightFingerprint
 from glasslog.statement import Statement, encode_statement
 from glasslog_host.errors import OperatingError
 from glasslog_lab.imprints.chance import MATCH, compare_signs, correct
@@ -539,7 +539,7 @@ def test_what_strangers_log_as_an_imprint_stops_nobody(log: Log) -> None:
     wrong = {"signs": "AAAA", "matrices": [{"rows": 1 << 40, "columns": 7}], "dimensions": 0, "method": "matrices-v9"}
     for member, value in wrong.items():
         changed: Any = {**said, "predicate": {**cast("dict[str, Any]", said["predicate"]), member: value}}
-        Imprint.read(changed)
+        WeightFingerprint.read(changed)
         assert read_logged(changed, 1, OTHER) is None
 
 

@@ -12,9 +12,8 @@ import pytest
 
 from glasslog.custody import EventKind, Level, Record, Segment, verify_run, verify_segments
 from glasslog.predicates.base import list_subjects
-from glasslog.predicates.training_run import TrainingRun
-from glasslog.predicates.training_segment import TrainingSegment
-from glasslog.predicates.vocabulary import read_statement
+from glasslog.predicates.registry import read_statement
+from glasslog.predicates.training import TrainingRun, TrainingSegment
 from glasslog_host.errors import OperatingError
 from glasslog_lab.recorder import Memory, Recorder
 from glasslog_lab.recorder.digests import content_root

@@ -13,8 +13,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from glasslog.custody import Level, choose_segments, detection_probability
-from glasslog.predicates.examining import Replay as ReplayPredicate
-from glasslog.predicates.vocabulary import read_statement
+from glasslog.predicates.examination import Replay as ReplayPredicate
+from glasslog.predicates.registry import read_statement
 from glasslog_host.errors import OperatingError
 from glasslog_lab.recorder import Memory, Recorder
 from glasslog_lab.recorder.digests import batch_digest, content_root

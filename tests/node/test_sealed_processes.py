@@ -12,9 +12,8 @@ from pathlib import Path
 
 import pytest
 
-from glasslog.predicates.examining import AuditReport
-from glasslog.predicates.training_run import TrainingRun
-from glasslog.predicates.training_segment import TrainingSegment
+from glasslog.predicates.examination import AuditReport
+from glasslog.predicates.training import TrainingRun, TrainingSegment
 from glasslog.predicates.values import Resource
 from glasslog.sealing.openings import encode_openings
 from glasslog.statement import Statement, decode_statement, to_json

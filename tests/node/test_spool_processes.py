@@ -16,9 +16,8 @@ import pytest
 
 from glasslog.entry import StatementEntry, decode_leaf
 from glasslog.predicates.base import statement_id
-from glasslog.predicates.training_run import TrainingRun
-from glasslog.predicates.training_segment import TrainingSegment
-from glasslog.predicates.vocabulary import read_statement
+from glasslog.predicates.registry import read_statement
+from glasslog.predicates.training import TrainingRun, TrainingSegment
 from glasslog.statement import decode_statement
 from glasslog_lab.recorder import Memory, Recorder
 from glasslog_lab.recorder.journal import read_journal

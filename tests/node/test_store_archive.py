@@ -22,7 +22,7 @@ from glasslog.agreement.messages import BlockBody, BlockRequest, VoteKind
 from glasslog.bundle.making import read_tenures
 from glasslog.entry import Member, Role
 from glasslog.ledger import Tip
-from glasslog.predicates.keys import state_rules
+from glasslog.predicates.members import state_rules
 from glasslog.statement import encode_statement
 from glasslog.tiles import join_entries
 from glasslog_host.errors import StoreError

@@ -16,11 +16,11 @@ from glasslog.claims.claim import read_entry
 from glasslog.claims.claim_store import Height, MemoryClaimStore, SealedCommitment
 from glasslog.entry import STATEMENT_START, number_entry
 from glasslog.predicates.base import Subject
-from glasslog.predicates.examining import GradedFinding, Replay
-from glasslog.predicates.pinning import pin_base
+from glasslog.predicates.examination import GradedFinding, Replay
+from glasslog.predicates.model import pin_base
+from glasslog.predicates.registry import PREDICATES
 from glasslog.predicates.rights import Rule as Term
 from glasslog.predicates.values import HEAD, RECORDS, STATEMENT, TENSORS, Quantity, Resource
-from glasslog.predicates.vocabulary import PREDICATES
 from glasslog.predicates.withdrawal import Withdrawal
 from glasslog.statement import Statement, encode_statement
 from support import claims_ledger as told

@@ -17,7 +17,7 @@ from glasslog.errors import ProofError
 from glasslog.membership import read_genesis
 from glasslog.note import Note
 from glasslog.policy import make_policy
-from glasslog.predicates.evidence import evidence_statement
+from glasslog.predicates.misbehaviour import evidence_statement
 from glasslog.statement import encode_statement
 from glasslog.tiles import join_entries
 from support.audit_ledger import (

@@ -15,7 +15,7 @@ from glasslog.audit.stretch import is_of
 from glasslog.claims import Claims, Search, check_claims
 from glasslog.claims.claim_store import MemoryClaimStore
 from glasslog.entry import number_entry
-from glasslog.predicates.evidence import EVIDENCE_TYPE
+from glasslog.predicates.misbehaviour import EVIDENCE_TYPE
 from glasslog.statement import encode_statement, from_json
 from support.audit_ledger import (
     LAB,

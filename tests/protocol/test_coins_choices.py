@@ -23,10 +23,10 @@ from glasslog.detection.tries import SUSPECTS
 from glasslog.entry import SealedEntry, encode_leaf
 from glasslog.errors import MissingError
 from glasslog.predicates.base import Subject, statement_id
-from glasslog.predicates.coins import Beacon, CoinsSecret
-from glasslog.predicates.examining import GradedFinding
+from glasslog.predicates.examination import GradedFinding
 from glasslog.predicates.model import Model
 from glasslog.predicates.values import STATEMENT, TENSORS, Commitment, Organisation, Resource
+from glasslog.predicates.watermark import Beacon, WatermarkSecret
 from glasslog.statement import Statement
 from support.audit_ledger import seed
 from support.watermark_ledger import (
@@ -308,7 +308,7 @@ def test_what_is_in_one_height_with_the_opening_is_not_before_it() -> None:
     trial, coins, key = begin()
     trial.state_model()
     table = measure(teach(key), think("base"), trial)
-    opened = CoinsSecret(secret=base64.b64encode(SECRET).decode()).statement(
+    opened = WatermarkSecret(secret=base64.b64encode(SECRET).decode()).statement(
         Subject("model", {TENSORS: seed("teacher")})
     )
     _enter_at_once(trial, (EXAMINER, trial.find(table, coins)), (OWNER, opened))

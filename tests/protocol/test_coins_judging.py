@@ -25,9 +25,9 @@ from glasslog.detection.table import Table, make_table
 from glasslog.detection.tries import KEYS, SUSPECTS
 from glasslog.errors import DecodeError, ProofError
 from glasslog.predicates.base import Subject
-from glasslog.predicates.coins import Coins, CoinsSecret
-from glasslog.predicates.examining import GradedFinding
+from glasslog.predicates.examination import GradedFinding
 from glasslog.predicates.values import STATEMENT, TENSORS, Commitment, Organisation
+from glasslog.predicates.watermark import WatermarkCommitment, WatermarkSecret
 from glasslog.sentences import say
 from support.audit_ledger import seed
 from support.watermark_ledger import (
@@ -354,7 +354,7 @@ def test_an_opened_secret_convicts_nobody_who_came_later() -> None:
 @pytest.mark.parametrize("group", [None, "whatever its finder writes beside it"])
 def test_a_secret_in_the_clear_is_open(group: str | None) -> None:
     trial, coins, key = begin()
-    said = CoinsSecret(secret=base64.b64encode(SECRET).decode(), group=group)
+    said = WatermarkSecret(secret=base64.b64encode(SECRET).decode(), group=group)
     trial.say(OWNER, said.statement(Subject("model", {TENSORS: seed("teacher")})))
     trial.state_model()
     table = measure(teach(key), think("base"), trial)
@@ -486,7 +486,7 @@ def test_a_secret_that_was_announced_under_seal_makes_no_case() -> None:
     """Of such announcements an owner could have any number, and open the one that suits it."""
     trial, coins, _ = begin()
     case = trial.make_case(coins)
-    said = next(one for one in trial.hear().every(Coins)).predicate
+    said = next(one for one in trial.hear().every(WatermarkCommitment)).predicate
     statement = said.statement(Subject("secret", dict(said.secret.digest)))
     _, opening, index = trial.seal_statement(statement, OWNER)
     trial.draw()

@@ -32,11 +32,11 @@ from glasslog.claims.rule_engine import failed, undetermined
 from glasslog.dating import day_of, show_time
 from glasslog.entry import number_entry
 from glasslog.predicates.base import Predicate, Subject
-from glasslog.predicates.keys import CompromiseNotice, ValidatorRules
+from glasslog.predicates.members import CompromiseNotice, SearchIndex, ValidatorRules
+from glasslog.predicates.registry import PREDICATES
 from glasslog.predicates.release import Source
 from glasslog.predicates.rights import Constraint
 from glasslog.predicates.rights import Rule as Term
-from glasslog.predicates.search_index import SearchIndex
 from glasslog.predicates.values import (
     HEAD,
     RECORDS,
@@ -46,7 +46,6 @@ from glasslog.predicates.values import (
     Period,
     Resource,
 )
-from glasslog.predicates.vocabulary import PREDICATES
 from glasslog.predicates.withdrawal import Withdrawal
 from glasslog.statement import Statement
 from support import claims_ledger as told

@@ -16,7 +16,7 @@ from glasslog.dating import Date
 from glasslog.entry import HeightEnd, decode_leaf
 from glasslog.errors import ProofError
 from glasslog.predicates.base import Subject, statement_id
-from glasslog.predicates.keys import state_rules
+from glasslog.predicates.members import state_rules
 from glasslog.predicates.values import STATEMENT, Resource
 from glasslog.predicates.withdrawal import Withdrawal
 from support.audit_ledger import LAB, World, make_dated_world, make_keys, make_world

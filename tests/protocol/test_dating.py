@@ -12,7 +12,7 @@ from glasslog.dating import CHANGES_MAX, Date, Followers, Said, day_of, follower
 from glasslog.entry import SealedEntry, StatementEntry, encode_leaf
 from glasslog.errors import DecodeError
 from glasslog.predicates.base import Predicate, Subject, statement_id
-from glasslog.predicates.keys import ValidatorRules, state_rules
+from glasslog.predicates.members import ValidatorRules, state_rules
 from glasslog.predicates.model import Model
 from glasslog.predicates.values import STATEMENT, Resource
 from glasslog.predicates.withdrawal import Withdrawal

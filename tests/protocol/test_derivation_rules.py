@@ -12,12 +12,10 @@ from hypothesis import strategies as st
 from glasslog.claims import PROFILES, Assessment, ClaimsVerdict, Judgement, Outcome, Result, assess
 from glasslog.claims.lineage import describe_releases, describe_withdrawn
 from glasslog.predicates.base import Subject, statement_id
-from glasslog.predicates.model import Model, Operation, RecordedState
-from glasslog.predicates.pinning import pin_base, read_pin
+from glasslog.predicates.model import Model, Operation, RecordedState, pin_base, read_pin
 from glasslog.predicates.rights import Rule as Term
 from glasslog.predicates.values import HEAD, RECORDS, STATEMENT, TENSORS, Resource
-from glasslog.predicates.withdrawal import Withdrawal
-from glasslog.predicates.withdrawing import withdrawal_applies
+from glasslog.predicates.withdrawal import Withdrawal, withdrawal_applies
 from glasslog.report.builder import truncate_lineage
 from glasslog.statement import Statement
 from glasslog_reader.reporting.page import render_page

@@ -24,7 +24,7 @@ from glasslog.detection.draws import (
     miss_day,
 )  # fmt: skip
 from glasslog.predicates.base import Subject
-from glasslog.predicates.examining import GradedFinding
+from glasslog.predicates.examination import GradedFinding
 from glasslog.predicates.rights import ApiUsage, Sketch
 from glasslog.predicates.values import TENSORS, Commitment, Organisation, Period, Resource
 

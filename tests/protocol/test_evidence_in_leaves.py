@@ -19,7 +19,7 @@ from glasslog.audit.walk import EVIDENCE_MAX
 from glasslog.block import build_block
 from glasslog.entry import number_entry
 from glasslog.identity import verify_ed25519
-from glasslog.predicates.evidence import evidence_statement
+from glasslog.predicates.misbehaviour import evidence_statement
 from glasslog.statement import encode_statement
 from support.audit_ledger import LAB, OTHER_LAB, START, World, make_keys, make_statement, seed
 from system.simulation.oracles.evidence import read_accusations

@@ -19,7 +19,7 @@ from glasslog.detection.checking import count_tries, tell_odds, work_out
 from glasslog.detection.coins import bound
 from glasslog.gate.holding import judge_statement
 from glasslog.predicates.base import Subject
-from glasslog.predicates.examining import Finding, GradedFinding, Share, Tries
+from glasslog.predicates.examination import Finding, GradedFinding, Share, Tries
 from glasslog.predicates.values import RECORDS, STATEMENT, TENSORS, Resource
 from glasslog.predicates.withdrawal import Withdrawal
 from support.audit_ledger import LAB, OTHER_LAB

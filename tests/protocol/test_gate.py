@@ -21,9 +21,9 @@ from glasslog.gate.faults import LISTED_MAX, Fault, GateError
 from glasslog.gate.holding import Gate, judge_item, judge_statement
 from glasslog.gate.searching import search, search_text
 from glasslog.predicates.base import Predicate
-from glasslog.predicates.coins import CoinsSecret
+from glasslog.predicates.registry import PREDICATES
 from glasslog.predicates.schema import dump_record
-from glasslog.predicates.vocabulary import PREDICATES
+from glasslog.predicates.watermark import WatermarkSecret
 from glasslog.statement import STATEMENT_TYPE, encode_statement
 from node.scitt_world import signed_statement
 from support.example_counts import few
@@ -176,7 +176,7 @@ def test_refusal_names_place_and_kind_and_shows_no_secret() -> None:
 @given(predicates(PREDICATES))
 def test_what_our_predicates_say_passes_but_for_made_up_digests_and_licences(predicate: Predicate) -> None:
     statement = {**make_run(), "predicateType": predicate.type_uri(), "predicate": dump_record(predicate)}
-    secret = {"GATE-05"} if isinstance(predicate, CoinsSecret) else set()  # it is for sealed entries alone
+    secret = {"GATE-05"} if isinstance(predicate, WatermarkSecret) else set()  # it is for sealed entries alone
     assert {fault.code for fault in judge_statement(statement)} <= {"GATE-02", "GATE-03"} | secret
 
 

@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 from glasslog import codec
 from glasslog.errors import DecodeError
 from glasslog.predicates.base import Subject
-from glasslog.predicates.keys import CompromiseNotice, DeclaredReceiptKey
+from glasslog.predicates.members import CompromiseNotice, DeclaredReceiptKey
 from glasslog.predicates.values import Commitment
 from glasslog.scitt.keys import (
     EdDsaSigner,

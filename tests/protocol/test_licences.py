@@ -9,8 +9,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 from packaging.licenses import InvalidLicenseExpression, canonicalize_license_expression
 
-from glasslog.predicates.licences import correct_licence, is_expression, judge_licence
-from glasslog.predicates.near import find_near
+from glasslog.predicates.licences import check_licence, correct_licence, is_expression
+from glasslog.predicates.typos import find_near
 from support.paths import ROOT
 
 WORDS = (
@@ -47,18 +47,18 @@ def test_expression_is_what_packaging_takes_and_would_not_write_otherwise(text: 
 )  # fmt: skip
 def test_other_spelling_is_understood(text: str, meant: str) -> None:
     assert correct_licence(text) == meant
-    assert judge_licence(text) == f"did you mean {meant}?"
+    assert check_licence(text) == f"did you mean {meant}?"
 
 
 @pytest.mark.parametrize("text", ["BSD", "llama3.1", "openrail", "other", "MIT OR", "", "proprietary", "CC-BY-5.0"])
 def test_what_cannot_be_known_is_not_guessed(text: str) -> None:
     assert correct_licence(text) is None
-    assert "did you mean" not in (judge_licence(text) or "")
+    assert "did you mean" not in (check_licence(text) or "")
 
 
 @pytest.mark.parametrize("text", ["MIT", "LicenseRef-ours", "DocumentRef-a:LicenseRef-b", "GPL-3.0+", "((MIT))"])
 def test_expression_has_nothing_against_it(text: str) -> None:
-    assert (judge_licence(text), correct_licence(text)) == (None, text)
+    assert (check_licence(text), correct_licence(text)) == (None, text)
 
 
 @pytest.mark.parametrize(

@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 from glasslog.agreement.evidence import Evidence, Fault, decode_evidence
 from glasslog.errors import DecodeError
 from glasslog.limits import HEADER_LEAF_BYTES_MAX
-from glasslog.predicates.evidence import EVIDENCE_TYPE, evidence_statement, read_evidence
+from glasslog.predicates.misbehaviour import EVIDENCE_TYPE, evidence_statement, read_evidence
 from glasslog.statement import decode_statement, encode_statement
 
 

@@ -8,7 +8,7 @@ from glasslog.predicates.base import Subject, statement_id
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.evaluation import Evaluation
 from glasslog.predicates.model import Model
-from glasslog.predicates.referring import Wanted, refer_to
+from glasslog.predicates.references import ReferenceTarget, refer_to
 from glasslog.predicates.values import RECORDS, STATEMENT, TENSORS, Resource
 from glasslog.statement import STATEMENT_TYPE, Statement
 
@@ -25,21 +25,21 @@ def evaluation() -> Statement:
 @pytest.mark.parametrize(
     ("statement", "wanted", "digest"),
     [
-        (Model(name="m", format="files").statement(ONE), Wanted((Model,)), {TENSORS: b"\1" * 32}),
-        (Model(name="m", format="files").statement(ONE), Wanted((Model,), by_id=True), None),
-        (Model(name="m", format="files").statement(Subject("m", {"sha256": b"\2" * 32})), Wanted((Model,)), None),
+        (Model(name="m", format="files").statement(ONE), ReferenceTarget((Model,)), {TENSORS: b"\1" * 32}),
+        (Model(name="m", format="files").statement(ONE), ReferenceTarget((Model,), by_id=True), None),
+        (Model(name="m", format="files").statement(Subject("m", {"sha256": b"\2" * 32})), ReferenceTarget((Model,)), None),
         (
             Dataset(name="d", source_category=("other",)).statement(Subject("d", {RECORDS: b"\3" * 32})),
-            Wanted(), {RECORDS: b"\3" * 32},
+            ReferenceTarget(), {RECORDS: b"\3" * 32},
         ),
-        (evaluation(), Wanted((Evaluation,)), None),
+        (evaluation(), ReferenceTarget((Evaluation,)), None),
         (
             {"_type": STATEMENT_TYPE, "subject": [ONE.to_value()], "predicateType": "https://slsa.dev/provenance/v1"},
-            Wanted(), None,
+            ReferenceTarget(), None,
         ),
     ],
 )  # fmt: skip
 def test_content_names_what_has_one_and_the_id_everything_else(
-    statement: Statement, wanted: Wanted, digest: dict[str, bytes] | None
+    statement: Statement, wanted: ReferenceTarget, digest: dict[str, bytes] | None
 ) -> None:
     assert refer_to(statement, wanted).digest == (digest or {STATEMENT: statement_id(statement)})

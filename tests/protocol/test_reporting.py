@@ -12,8 +12,8 @@ from glasslog.audit.rules import RULES
 from glasslog.claims import CUSTODY_RULES
 from glasslog.dating import show_time
 from glasslog.predicates.base import Subject, list_subjects
-from glasslog.predicates.examining import AuditReport
-from glasslog.predicates.keys import CompromiseNotice
+from glasslog.predicates.examination import AuditReport
+from glasslog.predicates.members import CompromiseNotice
 from glasslog.predicates.values import RECORDS, TENSORS, Commitment
 from glasslog.report import builder, make_statement
 from glasslog.report.summary import DESCRIPTION_MAX

@@ -19,7 +19,7 @@ from glasslog.errors import AdmissionError, ProtocolError
 from glasslog.identity import Ed25519Key, verify_ed25519
 from glasslog.membership import Membership
 from glasslog.predicates.base import Subject, list_subjects, statement_id
-from glasslog.predicates.keys import state_rules
+from glasslog.predicates.members import state_rules
 from glasslog.rules import FIRST_TERM, KNOWN, NEWEST, Rules, Term
 from glasslog.statement import STATEMENT_TYPE, Statement, encode_statement
 from glasslog.tiles import split_entries

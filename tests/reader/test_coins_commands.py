@@ -13,7 +13,7 @@ from glasslog.detection.case import Case
 from glasslog.detection.coins import derive_key
 from glasslog.detection.table import Table, make_table
 from glasslog.entry import HeightEnd, decode_leaf
-from glasslog.predicates.examining import GradedFinding
+from glasslog.predicates.examination import GradedFinding
 from glasslog.sealing.openings import encode_openings
 from glasslog.statement import from_json
 from glasslog_cli.__main__ import run

@@ -28,7 +28,7 @@ PURE = {
 }  # fmt: skip
 # The tables of codes and of sentences are files beside their modules, and read as these are.
 OWN_FILES = {f"protocol/glasslog/{name}/__init__.py": ["import importlib.resources"] for name in ("codes", "sentences")}
-OWN_FILES["protocol/glasslog/predicates/vocabulary.py"] = ["import importlib"]  # its own modules, when they are needed
+OWN_FILES["protocol/glasslog/predicates/registry.py"] = ["import importlib"]  # its own modules, when they are needed
 # The Python API: a lazy table of names from the layers above. One of them is also the name of a subpackage.
 OWN_FILES["protocol/glasslog/audit/__init__.py"] = ["import sys"]
 API_TABLE = "protocol/glasslog/__init__.py"

@@ -20,8 +20,7 @@ from glasslog.entry import SealedEntry, encode_leaf, number_entry
 from glasslog.predicates.base import Predicate, Subject, statement_id
 from glasslog.predicates.dataset import Dataset, Reservation, SizeBand
 from glasslog.predicates.evaluation import Evaluation, EvaluationBar
-from glasslog.predicates.evidence import evidence_statement
-from glasslog.predicates.examining import (
+from glasslog.predicates.examination import (
     Finding,
     GradedFinding,
     Method,
@@ -32,13 +31,13 @@ from glasslog.predicates.examining import (
     TestedRule,
     Tries,
 )
-from glasslog.predicates.keys import CompromiseNotice
+from glasslog.predicates.members import CompromiseNotice
+from glasslog.predicates.misbehaviour import evidence_statement
 from glasslog.predicates.model import Model
 from glasslog.predicates.release import ContentSummary, Release, Source
 from glasslog.predicates.rights import ApiUsage, Constraint, Rights
 from glasslog.predicates.rights import Rule as Term
-from glasslog.predicates.training_run import BuildDefinition, TrainingRun
-from glasslog.predicates.training_segment import TrainingSegment
+from glasslog.predicates.training import BuildDefinition, TrainingRun, TrainingSegment
 from glasslog.predicates.values import (
     HEAD,
     ORDER,

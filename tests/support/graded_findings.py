@@ -7,9 +7,9 @@ from dataclasses import replace
 
 from glasslog.detection.coins import bound
 from glasslog.predicates.base import Predicate, Subject
-from glasslog.predicates.coins import Coins, CoinsPlan
-from glasslog.predicates.examining import GradedFinding, Method, NullCalibration, Share, TestedRule, Tries
+from glasslog.predicates.examination import GradedFinding, Method, NullCalibration, Share, TestedRule, Tries
 from glasslog.predicates.values import RECORDS, SEALED, TENSORS, Organisation, Resource
+from glasslog.predicates.watermark import WatermarkCommitment, WatermarkPlan
 from support.audit_ledger import LAB, OTHER_LAB, World, make_author
 from support.claims_ledger import BUILD, Said, Step, Story, dataset, fixes, model, names, run, segment, subject
 
@@ -46,14 +46,14 @@ GRADED = GradedFinding(
 
 
 def plan(_: Story) -> Said:
-    said = CoinsPlan(
+    said = WatermarkPlan(
         texts=fixes("sha256", "texts"), program=Resource(name="glasslog 1"), window=1, layers=6, weighting="expected"
     )
     return said, subject(TENSORS, "tuned")
 
 
 def coins(story: Story) -> Said:
-    said = Coins(secret=fixes(SEALED, "secret"), plan=story.ref("plan"), institute=EXAMINER, use="text")
+    said = WatermarkCommitment(secret=fixes(SEALED, "secret"), plan=story.ref("plan"), institute=EXAMINER, use="text")
     return said, subject(SEALED, "secret")
 
 

@@ -13,8 +13,8 @@ from typer.testing import CliRunner
 
 from glasslog.bundle.making import make_dated_bundle
 from glasslog.predicates.base import Subject, statement_id
-from glasslog.predicates.coins import Beacon
 from glasslog.predicates.values import STATEMENT, Commitment
+from glasslog.predicates.watermark import Beacon
 from glasslog.statement import Statement, from_json
 from glasslog_cli.app import build_app
 from glasslog_host.errors import OperatingError

@@ -13,6 +13,7 @@ from glasslog.codec import INT_MAX, Map, Value
 from glasslog.gate.credentials import names_secret
 from glasslog.predicates.base import Predicate, Subject
 from glasslog.predicates.evaluation import EvaluationBar, SealedBar
+from glasslog.predicates.registry import PREDICATES
 from glasslog.predicates.schema import (
     BoolKind,
     ChoiceKind,
@@ -26,7 +27,6 @@ from glasslog.predicates.schema import (
     list_members,
 )
 from glasslog.predicates.values import Period, Resource, is_date, is_lei
-from glasslog.predicates.vocabulary import PREDICATES
 
 texts = st.text(st.characters(codec="utf-8"), min_size=1, max_size=12)
 digest_sets = st.dictionaries(

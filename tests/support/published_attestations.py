@@ -4,8 +4,7 @@ from __future__ import annotations
 
 from typing import Literal
 
-from glasslog.predicates.model import Derivation, RecordedState
-from glasslog.predicates.pinning import pin_base
+from glasslog.predicates.model import Derivation, RecordedState, pin_base
 from glasslog.predicates.values import HEAD, TENSORS
 from support.audit_ledger import LAB
 from support.claims_ledger import Step, Story, fixes, model, names, root, segment, withdrawal_of

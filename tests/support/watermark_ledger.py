@@ -30,11 +30,11 @@ from glasslog.detection.table import Table, make_table
 from glasslog.detection.tries import Counted
 from glasslog.entry import SealedEntry, encode_leaf
 from glasslog.predicates.base import Subject, statement_id
-from glasslog.predicates.coins import Beacon, Coins, CoinsPlan, CoinsSecret, NamedSuspects
-from glasslog.predicates.examining import GradedFinding, Method
-from glasslog.predicates.keys import Author, Key
+from glasslog.predicates.examination import GradedFinding, Method
+from glasslog.predicates.members import Author, Key
 from glasslog.predicates.model import Model
 from glasslog.predicates.values import SEALED, STATEMENT, TENSORS, Commitment, Organisation, Resource
+from glasslog.predicates.watermark import Beacon, NamedSuspects, WatermarkCommitment, WatermarkPlan, WatermarkSecret
 from glasslog.sealing.fields import WholeContent
 from glasslog.sealing.sealed import Opening, seal_item
 from glasslog.statement import Statement, encode_statement, to_json
@@ -60,7 +60,7 @@ class Trial:
         authors = [make_author(name) for name in (OWNER, "lab-1b.example", MAKER, EXAMINER)]
         self.world = World(authors=authors, speak=True)
         self.institute, self.use = institute, use
-        self.plan = CoinsPlan(
+        self.plan = WatermarkPlan(
             texts=fix(b"texts"), tokenizer=fix(b"tokenizer"), references=(Resource(digest={TENSORS: BASE}),),
             program=Resource(name="glasslog 1"), window=1, layers=1 if use == "labels" else LAYERS,
             weighting="reference-v1",
@@ -93,7 +93,7 @@ class Trial:
 
     def seal(self, secret: bytes, group: str | None = None) -> bytes:
         """Seal a secret whole, and return its commitment."""
-        said = CoinsSecret(secret=base64.b64encode(secret).decode(), group=group)
+        said = WatermarkSecret(secret=base64.b64encode(secret).decode(), group=group)
         commitment, opening, _ = self.seal_statement(
             said.statement(Subject("model", {TENSORS: seed("teacher")})), OWNER
         )
@@ -113,7 +113,7 @@ class Trial:
         """State the plan and then the coins of a sealed secret, and return the id of that statement."""
         plan = self.plan.statement(Subject("model", {TENSORS: seed("teacher")}))
         self.say(author, plan)
-        coins = Coins(
+        coins = WatermarkCommitment(
             secret=Commitment(digest={SEALED: commitment}), plan=Resource(digest={STATEMENT: statement_id(plan)}),
             institute=self.institute, use=self.use,
         ).statement(Subject("secret", {SEALED: commitment}))  # fmt: skip
@@ -124,7 +124,7 @@ class Trial:
     def announce_many(self, count: int, author: str) -> int:
         """State the coins of so many secrets that nobody else needs to know."""
         plan = Resource(digest={STATEMENT: seed("a plan")})
-        said = [(seed("another", number), Coins(secret=Commitment(digest={SEALED: seed("another", number)}), plan=plan,
+        said = [(seed("another", number), WatermarkCommitment(secret=Commitment(digest={SEALED: seed("another", number)}), plan=plan,
                                                 use="text")) for number in range(count)]  # fmt: skip
         return self.say(author, *[one.statement(Subject("secret", {SEALED: digest})) for digest, one in said])
 
@@ -170,7 +170,9 @@ class Trial:
         """Make the owner's case out of the log."""
         claims = claims or self.hear()
         reader = self.world.reader()
-        commitment = next(one.predicate.secret.digest[SEALED] for one in claims.every(Coins) if one.id == coins)
+        commitment = next(
+            one.predicate.secret.digest[SEALED] for one in claims.every(WatermarkCommitment) if one.id == coins
+        )
         assert isinstance(commitment, bytes)
         opening = self.secrets[commitment]
         places = find_case(claims, coins, lambda at: fits(make_dated_bundle(reader, at), opening))

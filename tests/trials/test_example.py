@@ -24,8 +24,7 @@ from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.evaluation import Evaluation, EvaluationBar
 from glasslog.predicates.model import Model
 from glasslog.predicates.release import Release
-from glasslog.predicates.training_run import TrainingRun
-from glasslog.predicates.training_segment import TrainingSegment
+from glasslog.predicates.training import TrainingRun, TrainingSegment
 from glasslog.predicates.values import HEAD, TENSORS
 from glasslog.statement import from_json
 from glasslog_host.errors import OperatingError

@@ -14,7 +14,8 @@ from typing import Annotated, Any
 import typer
 
 from glasslog.predicates.base import Predicate, Subject
-from glasslog.predicates.referring import REFERENCES
+from glasslog.predicates.references import REFERENCES
+from glasslog.predicates.registry import PREDICATES
 from glasslog.predicates.schema import (
     BoolKind,
     ChoiceKind,
@@ -27,7 +28,6 @@ from glasslog.predicates.schema import (
     list_members,
 )
 from glasslog.predicates.values import Commitment, Organisation, Resource
-from glasslog.predicates.vocabulary import PREDICATES
 from glasslog.predicates.withdrawal import Withdrawal
 from glasslog_api.references import References, may_be_taken
 from glasslog_cli.lab.emit import Destination, emit, with_destination

@@ -32,7 +32,7 @@ from glasslog_host.texts import quote
 if TYPE_CHECKING:
     from glasslog.detection.draws import Drawn, Judged
     from glasslog.predicates.base import Subject
-    from glasslog.predicates.examining import TestedRule
+    from glasslog.predicates.examination import TestedRule
     from glasslog.statement import Statement
     from glasslog_lab.coins.draws import Served
 
@@ -183,8 +183,8 @@ def _read_day(bundle: Path, policy: Path | None) -> Callable[[Sequence[tuple[str
     from glasslog.bundle.form import BUNDLE_BYTES_MAX
     from glasslog.bundle.verifying import verify_bundle
     from glasslog.detection.draws import DAY_METHOD, check_day
+    from glasslog.predicates.registry import read_statement
     from glasslog.predicates.rights import ApiUsage
-    from glasslog.predicates.vocabulary import read_statement
     from glasslog_reader.files import about_file, load_policy
 
     if policy is None:

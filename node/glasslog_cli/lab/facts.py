@@ -17,9 +17,9 @@ from typing import Any, cast, get_args
 from glasslog.errors import DecodeError
 from glasslog.predicates import schema, values
 from glasslog.predicates.base import Predicate, Subject
-from glasslog.predicates.coins import Random
+from glasslog.predicates.registry import list_misspelt
 from glasslog.predicates.schema import ValueKind, list_members
-from glasslog.predicates.vocabulary import list_misspelt
+from glasslog.predicates.watermark import Random
 from glasslog.statement import JSON_BYTES_MAX, STATEMENT_TYPE, Statement, from_json
 from glasslog_api.references import say_resource
 from glasslog_host.errors import OperatingError

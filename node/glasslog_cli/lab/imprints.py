@@ -202,7 +202,7 @@ def _search(
     """Audit a log; return its fingerprints, its description, those of the rebuilt weights, and the audit's status."""
     from glasslog.audit import Verdict
     from glasslog.errors import ProofError
-    from glasslog.predicates.imprint import Imprint
+    from glasslog.predicates.fingerprint import WeightFingerprint
     from glasslog_cli.reading.audit import run_audit
     from glasslog_lab.imprints.findings import Searched
     from glasslog_lab.imprints.statements import list_imprints
@@ -221,7 +221,7 @@ def _search(
         report, _ = run_audit(log, policy, (), claims, auditor=auditor)
         if report.verdict is Verdict.BROKEN:
             raise ProofError("IMPRINT-02", f"{log} does not match its authors' signatures")
-        for fingerprint in claims.every(Imprint):
+        for fingerprint in claims.every(WeightFingerprint):
             shown.pop(fingerprint.index, None)  # this fingerprint was never sealed
         fingerprints, sealed = list_imprints(claims, shown.values()), claims.sealed_entries - len(shown)
         committed = set[tuple[str, bytes]]() if begun is None else list_committed(claims, *begun)
@@ -243,14 +243,14 @@ def _read_revealed(path: Path, policy: Path | None) -> LoggedImprint:
     """Verify a bundle and return the sealed fingerprint that it reveals."""
     from glasslog.bundle.form import BUNDLE_BYTES_MAX
     from glasslog.bundle.verifying import verify_bundle
-    from glasslog.predicates.imprint import Imprint
+    from glasslog.predicates.fingerprint import WeightFingerprint
     from glasslog_lab.imprints.statements import read_logged
     from glasslog_reader.files import load_policy
 
     if policy is None:
         refuse("VERIFY-02", "--revealed needs --policy to verify the bundle")
     shown = verify_bundle(read_small(path, BUNDLE_BYTES_MAX), load_policy(policy))
-    if shown.statement is None or shown.statement["predicateType"] != Imprint.type_uri():
+    if shown.statement is None or shown.statement["predicateType"] != WeightFingerprint.type_uri():
         refuse("IMPRINT-04", f"{path} does not reveal a fingerprint")
     return read_logged(shown.statement, shown.index, shown.author) or refuse(
         "IMPRINT-04", f"{path} has a fingerprint of an unsupported kind"

@@ -69,7 +69,7 @@ def _verify_any(verify: Callable[[StepProof, bytes], Record], proof: StepProof, 
 def read_steps_roots(text: str | None, statement: Path | None) -> list[bytes]:
     """Return the segment roots, given in hexadecimal or by a run's attestations."""
     from glasslog.errors import ProtocolError
-    from glasslog.predicates.training_segment import TrainingSegment
+    from glasslog.predicates.training import TrainingSegment
     from glasslog.predicates.values import STEPS
     from glasslog_api.statement_lookup import read_statements
     from glasslog_lab.weights.sides import parse_root

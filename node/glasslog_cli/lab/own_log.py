@@ -7,7 +7,7 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from glasslog.entry import StatementEntry, decode_leaf
-from glasslog.predicates.coins import Beacon
+from glasslog.predicates.watermark import Beacon
 from glasslog.statement import decode_statement
 from glasslog_host.errors import refuse
 from glasslog_host.node_address import UNIX_PREFIX

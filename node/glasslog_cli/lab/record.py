@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Annotated, Any, cast
 import typer
 
 from glasslog.errors import ProtocolError
-from glasslog.predicates.training_run import TrainingRun
+from glasslog.predicates.training import TrainingRun
 from glasslog.predicates.values import RECORDS, STATEMENT, TENSORS, Resource
 from glasslog.statement import Statement
 from glasslog_api.references import References
@@ -273,7 +273,7 @@ def attest_run(
 
 def _read_parent(word: str, places: Places) -> tuple[Resource, Weights | bytes]:
     """Return the reference to a run's base model, and the base's weights or, failing that, its content root."""
-    from glasslog.predicates.pinning import pin_base
+    from glasslog.predicates.model import pin_base
     from glasslog_api.run_inputs import measure_base
     from glasslog_api.statement_lookup import find_statements
     from glasslog_lab.derivation.weights import Weights

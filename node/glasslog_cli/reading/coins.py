@@ -28,7 +28,7 @@ from glasslog.detection.grading import EVIDENCE_BOUND, LEAD_BOUND
 from glasslog.detection.judging import Given, Judged, judge, read_digests
 from glasslog.detection.table import TABLE_BYTES_MAX, Table
 from glasslog.detection.tries import KEYS, SUSPECTS, Counted
-from glasslog.predicates.examining import GradedFinding, TestedRule
+from glasslog.predicates.examination import GradedFinding, TestedRule
 from glasslog.predicates.values import Organisation, is_date
 from glasslog.sealing.openings import OPENINGS_BYTES_MAX, decode_openings, select_opening
 from glasslog.sentences import say

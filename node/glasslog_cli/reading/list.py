@@ -23,8 +23,8 @@ from glasslog.dating import day_of
 from glasslog.detection.checking import work_out
 from glasslog.policy import Evaluation
 from glasslog.predicates.base import Subject
-from glasslog.predicates.examining import GradedFinding
-from glasslog.predicates.vocabulary import BY_TYPE
+from glasslog.predicates.examination import GradedFinding
+from glasslog.predicates.registry import BY_TYPE
 from glasslog_cli.lab.lookup import LOG_HELP, PolicyOption
 from glasslog_cli.options import JsonFlag
 from glasslog_cli.output import (

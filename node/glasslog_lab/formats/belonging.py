@@ -10,8 +10,7 @@ from collections.abc import Iterator, Mapping, Sequence
 
 from glasslog.predicates.base import Subject
 from glasslog.predicates.model import Model, RecordedState
-from glasslog.predicates.training_run import TrainingRun
-from glasslog.predicates.training_segment import TrainingSegment
+from glasslog.predicates.training import TrainingRun, TrainingSegment
 from glasslog.predicates.values import HEAD, TENSORS
 from glasslog_host.errors import OperatingError
 from glasslog_lab.formats.bill import Bill, find_dataset, hex_digests, list_tested_on, list_trained_on

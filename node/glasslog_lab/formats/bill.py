@@ -15,11 +15,10 @@ from glasslog.predicates.base import Subject, list_subjects, statement_id
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.evaluation import Evaluation
 from glasslog.predicates.model import Model
+from glasslog.predicates.registry import read_statement
 from glasslog.predicates.release import Release
-from glasslog.predicates.training_run import TrainingRun
-from glasslog.predicates.training_segment import TrainingSegment
+from glasslog.predicates.training import TrainingRun, TrainingSegment
 from glasslog.predicates.values import STATEMENT, Resource
-from glasslog.predicates.vocabulary import read_statement
 from glasslog.statement import Statement
 from glasslog_host.errors import OperatingError
 

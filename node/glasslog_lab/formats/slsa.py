@@ -11,7 +11,7 @@ from typing import cast
 
 from glasslog.errors import DecodeError
 from glasslog.predicates.base import Subject
-from glasslog.predicates.training_run import TrainingRun
+from glasslog.predicates.training import TrainingRun
 from glasslog.predicates.values import DigestSet
 from glasslog.statement import STATEMENT_TYPE, Statement, from_json
 from glasslog_host.errors import OperatingError

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 
 from glasslog.detection.grading import grade
 from glasslog.predicates.base import Subject
-from glasslog.predicates.examining import GradedFinding, Method, NullCalibration, TestedRule
+from glasslog.predicates.examination import GradedFinding, Method, NullCalibration, TestedRule
 from glasslog.predicates.values import TENSORS, Organisation, Resource
 from glasslog.sentences import say
 from glasslog.statement import Statement

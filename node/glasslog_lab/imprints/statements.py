@@ -10,7 +10,7 @@ import numpy as np
 
 from glasslog.claims import Claims
 from glasslog.predicates.base import Subject, list_subjects
-from glasslog.predicates.imprint import Imprint, MatricesLeftOut, MatrixSize
+from glasslog.predicates.fingerprint import MatricesLeftOut, MatrixSize, WeightFingerprint
 from glasslog.predicates.values import TENSORS
 from glasslog.statement import Statement
 from glasslog_host.errors import refuse
@@ -35,7 +35,7 @@ def state_imprint(taken: TakenImprint, name: str, first: TakenImprint | None = N
     said = first or taken
     sides = [np.packbits(side, bitorder="little").tobytes() for one in said.matrices for side in one.signs]
     rest = sorted(said.left_out.items(), key=lambda one: (-one[0][0] * one[0][1], one))[:_LEFT_OUT_MAX]
-    imprint = Imprint(
+    imprint = WeightFingerprint(
         method=METHOD,
         epoch=said.epoch,
         of="trained" if first is None else "initial",
@@ -50,7 +50,7 @@ def state_imprint(taken: TakenImprint, name: str, first: TakenImprint | None = N
     return imprint.statement(*subjects)
 
 
-def read_imprint(said: Imprint) -> Sequence[Imprinted] | None:
+def read_imprint(said: WeightFingerprint) -> Sequence[Imprinted] | None:
     """Return the matrices of an imprint; None where it was made in another way, or its signs are not as many."""
     if said.method != METHOD or said.epoch != EPOCH or not said.dimensions or len(said.matrices) > MATRICES_MAX:
         return None
@@ -98,7 +98,7 @@ class LoggedImprints:
 
 def list_imprints(claims: Claims, opened: Iterable[LoggedImprint] = ()) -> LoggedImprints:
     """Return the imprints that a log shows, and those sealed ones that were ``opened``."""
-    found = [read_logged(claims.statement(one), one.index, one.author) for one in claims.every(Imprint)]
+    found = [read_logged(claims.statement(one), one.index, one.author) for one in claims.every(WeightFingerprint)]
     known = sorted([*filter(None, found), *opened], key=lambda one: one.index)
     trained, initial = ([one for one in known if (one.first is None) is wanted] for wanted in (True, False))
     return LoggedImprints(trained, initial, found.count(None))
@@ -106,7 +106,7 @@ def list_imprints(claims: Claims, opened: Iterable[LoggedImprint] = ()) -> Logge
 
 def read_logged(statement: Statement, index: int, author: str) -> LoggedImprint | None:
     """Return the imprint that an entry states; None where it is none that can be compared."""
-    said = Imprint.read(statement)
+    said = WeightFingerprint.read(statement)
     matrices = read_imprint(said)
     models = [
         (one.called, root) for one in list_subjects(statement) if isinstance(root := one.digest.get(TENSORS), bytes)

@@ -9,7 +9,7 @@ from typing import TypeAlias
 
 from glasslog.claims import Claims
 from glasslog.custody import RunStart
-from glasslog.predicates.training_run import TrainingRun
+from glasslog.predicates.training import TrainingRun
 from glasslog.predicates.values import HEAD, TENSORS
 from glasslog_host.errors import refuse
 from glasslog_host.texts import quote

@@ -15,9 +15,8 @@ from typing import Any, Literal, cast
 
 from glasslog.custody import Event, EventKind, Record, RunStart, Segment
 from glasslog.predicates.base import Subject
-from glasslog.predicates.examining import Replay, ReplayedSegment
-from glasslog.predicates.training_run import BUILD_TYPE, BuildDefinition, TrainingRun
-from glasslog.predicates.training_segment import Seam, TrainingSegment
+from glasslog.predicates.examination import Replay, ReplayedSegment
+from glasslog.predicates.training import BUILD_TYPE, BuildDefinition, Seam, TrainingRun, TrainingSegment
 from glasslog.predicates.values import HEAD, RECORDS, STEPS, TENSORS, Commitment, Resource
 from glasslog.statement import Statement
 from glasslog_lab.recorder.environment import DATASETS

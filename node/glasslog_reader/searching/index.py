@@ -12,7 +12,7 @@ from typing import TypeAlias
 from glasslog.errors import ProtocolError
 from glasslog.merkle import hash_leaf
 from glasslog.policy import Bft
-from glasslog.predicates.search_index import SearchIndex
+from glasslog.predicates.members import SearchIndex
 from glasslog.searching.keys import TYPE_BYTES, Role, make_key
 from glasslog.searching.lists import HEAD_PATH, Head, Listed, Stated, list_path, read_stated
 from glasslog.searching.reading import (

@@ -12,7 +12,7 @@ from glasslog import codec
 from glasslog.entry import STATEMENT_START
 from glasslog.errors import DecodeError
 from glasslog.predicates.base import Predicate
-from glasslog.predicates.vocabulary import read_statement
+from glasslog.predicates.registry import read_statement
 from glasslog.searching.keys import Role, list_searchable, read_entry
 from glasslog.searching.words import list_words
 from glasslog.statement import Statement

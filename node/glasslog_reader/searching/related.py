@@ -12,8 +12,7 @@ from typing import Protocol
 
 from glasslog.claims.claim import list_mentions
 from glasslog.predicates.base import TYPE_PREFIX, read_subjects
-from glasslog.predicates.training_run import TrainingRun
-from glasslog.predicates.training_segment import TrainingSegment
+from glasslog.predicates.training import TrainingRun, TrainingSegment
 from glasslog.predicates.values import HEAD, RECORDS, STATEMENT, TENSORS
 from glasslog.searching.keys import Role
 from glasslog.tiles import TILE_WIDTH

@@ -21,11 +21,10 @@ from glasslog.entry import StatementEntry, decode_leaf
 from glasslog.predicates.base import Predicate, statement_id
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.evaluation import Evaluation, EvaluationBar
-from glasslog.predicates.examining import Replay
+from glasslog.predicates.examination import Replay
 from glasslog.predicates.model import Model
 from glasslog.predicates.release import Release
-from glasslog.predicates.training_run import TrainingRun
-from glasslog.predicates.training_segment import TrainingSegment
+from glasslog.predicates.training import TrainingRun, TrainingSegment
 from glasslog.predicates.values import HEAD, RECORDS, STATEMENT, TENSORS, Commitment, Resource
 from glasslog.statement import Statement, decode_statement, from_json
 from glasslog_host.errors import OperatingError

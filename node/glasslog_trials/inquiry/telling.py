@@ -13,10 +13,10 @@ from glasslog.dating import show_time
 from glasslog.detection.coins import draw_coin, tell_need
 from glasslog.detection.grading import EVIDENCE_BOUND
 from glasslog.detection.table import Table
-from glasslog.predicates.coins import Beacon, Coins, CoinsPlan
-from glasslog.predicates.examining import GradedFinding
+from glasslog.predicates.examination import GradedFinding
 from glasslog.predicates.model import Model
 from glasslog.predicates.values import TENSORS
+from glasslog.predicates.watermark import Beacon, WatermarkCommitment, WatermarkPlan
 from glasslog_lab.coins.key import ServingKey
 from glasslog_lab.coins.settings import find_root
 from glasslog_reader.listing import CheckedLog, Listed, Wanted, list_entries
@@ -24,9 +24,9 @@ from glasslog_reader.sources import open_source
 from glasslog_trials.inquiry.case import Case, Suspect
 
 _ENTERED = {
-    CoinsPlan.type_uri(): "the plan: which images, and whose models",
+    WatermarkPlan.type_uri(): "the plan: which images, and whose models",
     SEALED_ENTRY: "the secret, sealed",
-    Coins.type_uri(): "the secret's announcement, for this plan",
+    WatermarkCommitment.type_uri(): "the secret's announcement, for this plan",
     Beacon.type_uri(): "random bytes",
 }
 _OUTCOMES = {"linked": "linked", "not-linked": "not linked", "inconclusive": "undecided", "unable": "not tested"}

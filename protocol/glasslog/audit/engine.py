@@ -26,7 +26,7 @@ from glasslog.entry import StatementEntry, decode_leaf
 from glasslog.errors import ProtocolError
 from glasslog.ledger import Tip
 from glasslog.membership import read_genesis
-from glasslog.predicates.evidence import EVIDENCE_TYPE, read_evidence
+from glasslog.predicates.misbehaviour import EVIDENCE_TYPE, read_evidence
 from glasslog.statement import decode_statement
 from glasslog.tiles import join_entries
 

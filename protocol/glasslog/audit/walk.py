@@ -39,7 +39,7 @@ from glasslog.ledger import Tip
 from glasslog.limits import BLOCK_BYTES_MAX, HEIGHT_BYTES_MAX, HEIGHT_ENTRIES_MAX
 from glasslog.membership import Membership, read_genesis
 from glasslog.merkle import HASH_BYTES
-from glasslog.predicates.evidence import EVIDENCE_TYPE
+from glasslog.predicates.misbehaviour import EVIDENCE_TYPE
 from glasslog.shapes import Shapes
 from glasslog.tiles import Edge, split_entries, split_whole
 

@@ -14,7 +14,7 @@ from glasslog.codec import ArrayReader
 from glasslog.entry import LeafKind, SealedEntry, decode_leaf, leaf_kind
 from glasslog.errors import DecodeError, ProofError, ProtocolError
 from glasslog.policy import Policy
-from glasslog.predicates import disclosure as predicate
+from glasslog.predicates import members as predicate
 from glasslog.predicates.base import Subject
 from glasslog.predicates.values import Commitment
 from glasslog.sealing.envelope import ENVELOPE_BYTES_MAX, Envelope

@@ -16,7 +16,7 @@ from glasslog.detection.telling import cut
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.evaluation import Evaluation, EvaluationBar
-from glasslog.predicates.examining import AuditReport, Finding, Replay
+from glasslog.predicates.examination import AuditReport, Finding, Replay
 from glasslog.predicates.model import Model
 from glasslog.predicates.release import Release
 from glasslog.predicates.values import HEAD, STATEMENT, TENSORS, Resource

@@ -21,11 +21,11 @@ from glasslog.dating import Date, day_of
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.evaluation import Evaluation
-from glasslog.predicates.examining import Replay
+from glasslog.predicates.examination import Replay
 from glasslog.predicates.model import Model
 from glasslog.predicates.release import Release
 from glasslog.predicates.rights import Rights
-from glasslog.predicates.training_run import TrainingRun
+from glasslog.predicates.training import TrainingRun
 from glasslog.predicates.values import HEAD, STATEMENT
 
 

@@ -19,17 +19,14 @@ from glasslog.errors import ProtocolError
 from glasslog.membership import Membership
 from glasslog.predicates.base import TYPE_PREFIX, Predicate, Subject, read_subjects
 from glasslog.predicates.evaluation import EvaluationBar
-from glasslog.predicates.keys import CompromiseNotice, ValidatorRules
-from glasslog.predicates.model import Model
-from glasslog.predicates.pinning import PinnedBase, read_pin
+from glasslog.predicates.members import CompromiseNotice, SearchIndex, ValidatorRules
+from glasslog.predicates.model import Model, PinnedBase, read_pin
+from glasslog.predicates.registry import BY_TYPE
 from glasslog.predicates.rights import Rights
 from glasslog.predicates.schema import load_record
-from glasslog.predicates.search_index import SearchIndex
-from glasslog.predicates.training_run import TrainingRun
+from glasslog.predicates.training import TrainingRun
 from glasslog.predicates.values import HEAD, ORDER, RECORDS, SEALED, STATEMENT, STEPS, TENSORS, Resource
-from glasslog.predicates.vocabulary import BY_TYPE
-from glasslog.predicates.withdrawal import Withdrawal
-from glasslog.predicates.withdrawing import Key, list_keys, list_targets, reaches
+from glasslog.predicates.withdrawal import Key, Withdrawal, list_keys, list_targets, reaches
 from glasslog.statement import Statement
 
 _SOUGHT_MAX = 10_000  # ids of foreign attestations to search for: any author can cite arbitrarily many

@@ -18,11 +18,9 @@ from glasslog.dating import DateOf
 from glasslog.errors import ProtocolError
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.dataset import Dataset
-from glasslog.predicates.model import Model
-from glasslog.predicates.pinning import PinnedBase, read_pin
+from glasslog.predicates.model import Model, PinnedBase, read_pin
 from glasslog.predicates.release import Release
-from glasslog.predicates.training_run import TrainingRun
-from glasslog.predicates.training_segment import TrainingSegment
+from glasslog.predicates.training import TrainingRun, TrainingSegment
 from glasslog.predicates.values import HEAD, RECORDS, STATEMENT, TENSORS, Resource
 from glasslog.predicates.withdrawal import Withdrawal
 

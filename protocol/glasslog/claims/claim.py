@@ -18,10 +18,10 @@ from glasslog.codec import Map
 from glasslog.dating import day_of
 from glasslog.entry import LeafKind, entry_prefix
 from glasslog.predicates.base import Predicate, Subject, read_subjects
-from glasslog.predicates.pinning import read_pin
+from glasslog.predicates.model import read_pin
+from glasslog.predicates.registry import BY_TYPE
 from glasslog.predicates.schema import ListKind, RecordKind, list_members, rebuild_record
 from glasslog.predicates.values import HEAD, RECORDS, STATEMENT, TENSORS, Commitment, Resource
-from glasslog.predicates.vocabulary import BY_TYPE
 from glasslog.statement import Statement
 
 _CACHED = 4_096

@@ -13,8 +13,7 @@ from glasslog.claims.attestations import Claims
 from glasslog.claims.claim import Claim, digest_of
 from glasslog.predicates.model import Model
 from glasslog.predicates.release import Release
-from glasslog.predicates.training_run import TrainingRun
-from glasslog.predicates.training_segment import TrainingSegment
+from glasslog.predicates.training import TrainingRun, TrainingSegment
 from glasslog.predicates.values import HEAD, TENSORS
 
 

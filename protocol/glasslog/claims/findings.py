@@ -16,11 +16,11 @@ from glasslog.claims.lineage import Lineage, Node, PartKind
 from glasslog.detection.checking import work_out
 from glasslog.detection.grading import Grade
 from glasslog.detection.telling import cut, name_alone, tell_finding, tell_worth
-from glasslog.predicates.coins import Coins, CoinsPlan
 from glasslog.predicates.dataset import Dataset
-from glasslog.predicates.examining import GradedFinding
+from glasslog.predicates.examination import GradedFinding
 from glasslog.predicates.model import Model
 from glasslog.predicates.values import STATEMENT, Resource
+from glasslog.predicates.watermark import WatermarkCommitment, WatermarkPlan
 from glasslog.sentences import say
 
 _WORDS_MAX = 1_000  # characters shown of the examiner's text
@@ -149,8 +149,8 @@ def _find_side(claims: Claims, finding: Claim[GradedFinding], resource: Resource
     that is neither a model nor a dataset gets an empty digest.
     """
     named = claims.by_id(digest_of(resource, STATEMENT))
-    if named is not None and isinstance(named.predicate, Coins):
-        named = claims.stated(CoinsPlan, digest_of(named.predicate.plan, STATEMENT))
+    if named is not None and isinstance(named.predicate, WatermarkCommitment):
+        named = claims.stated(WatermarkPlan, digest_of(named.predicate.plan, STATEMENT))
     digests = [(kind, digest_of(resource, kind.algorithm)) for kind in _SUSPECTS]
     digests += [(kind, named.digest(kind.algorithm)) for kind in _SUSPECTS if named is not None]
     for kind, digest in digests:
@@ -176,8 +176,8 @@ def _list_looking_for(claims: Claims, root: bytes) -> Iterator[Claim[GradedFindi
     for finding in claims.mentioning(GradedFinding, algorithm, root):
         if digest_of(finding.predicate.reference, algorithm) == root:
             yield finding
-    for plan in claims.of(CoinsPlan, algorithm, root):
-        for commitment in claims.mentioning(Coins, STATEMENT, plan.id):
+    for plan in claims.of(WatermarkPlan, algorithm, root):
+        for commitment in claims.mentioning(WatermarkCommitment, STATEMENT, plan.id):
             yield from claims.mentioning(GradedFinding, STATEMENT, commitment.id)
 
 

@@ -29,10 +29,9 @@ from glasslog.claims.claim import Claim, P_co, digest_of
 from glasslog.dating import DateOf
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.dataset import Dataset
-from glasslog.predicates.model import Model
-from glasslog.predicates.pinning import PinnedBase
+from glasslog.predicates.model import Model, PinnedBase
 from glasslog.predicates.release import Release
-from glasslog.predicates.training_run import TrainingRun
+from glasslog.predicates.training import TrainingRun
 from glasslog.predicates.values import HEAD, RECORDS, STATEMENT, TENSORS, Resource
 from glasslog.predicates.withdrawal import Withdrawal
 from glasslog.sentences import format_log_indices, say

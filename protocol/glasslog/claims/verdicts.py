@@ -28,8 +28,7 @@ from glasslog.dating import Date, show_time
 from glasslog.detection.telling import cut
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.model import Model
-from glasslog.predicates.training_run import TrainingRun
-from glasslog.predicates.training_segment import TrainingSegment
+from glasslog.predicates.training import TrainingRun, TrainingSegment
 from glasslog.predicates.values import HEAD, TENSORS
 from glasslog.sentences import say
 

@@ -14,10 +14,10 @@ from glasslog.detection.case import LOGGED_MAX, Entry, OpenedCase
 from glasslog.detection.tries import Counted
 from glasslog.errors import MissingError
 from glasslog.predicates.base import Predicate
-from glasslog.predicates.coins import Beacon, Coins, CoinsPlan, CoinsSecret
-from glasslog.predicates.examining import GradedFinding
-from glasslog.predicates.keys import Author
+from glasslog.predicates.examination import GradedFinding
+from glasslog.predicates.members import Author
 from glasslog.predicates.values import SEALED, STATEMENT, Resource
+from glasslog.predicates.watermark import Beacon, WatermarkCommitment, WatermarkPlan, WatermarkSecret
 
 
 @dataclass(frozen=True, slots=True)
@@ -40,10 +40,10 @@ def find_case(claims: Claims, watermark_id: bytes, opens: Callable[[int], bool] 
     Raises:
         MissingError: COINS-15, an entry is not in the log.
     """
-    stated = [claim for claim in claims.every(Coins) if claim.id == watermark_id]
+    stated = [claim for claim in claims.every(WatermarkCommitment) if claim.id == watermark_id]
     if not stated:
         raise MissingError("COINS-15", f"the log has no watermark key commitment with id {watermark_id.hex()}")
-    plan = claims.stated(CoinsPlan, digest_of(stated[0].predicate.plan, STATEMENT))
+    plan = claims.stated(WatermarkPlan, digest_of(stated[0].predicate.plan, STATEMENT))
     commitment = digest_of(stated[0].predicate.secret, SEALED) or b""
     sealed = [(claim, at) for claim in stated if (at := claims.shelf.sealed(claim.author, commitment)) is not None]
     if plan is None or not sealed:
@@ -91,7 +91,7 @@ def count_attempts(
     return Counted(
         size=claims.size,
         owners=frozenset(owners),
-        statements=sum(claim.author in owners and claim.index < until for claim in claims.every(Coins)),
+        statements=sum(claim.author in owners and claim.index < until for claim in claims.every(WatermarkCommitment)),
         opened=None if shown is None else _find_height_start(claims, shown),
         drawn=drawn[0].index if drawn else None,
         suspect=tuple([entries[index] for index in sorted(entries)]),
@@ -140,7 +140,7 @@ def _list_reveals(claims: Claims, case: OpenedCase) -> Iterator[int]:
         for finding in claims.mentioning(GradedFinding, STATEMENT, case.announced.id):
             if shown in [digest_of(named, "sha256") for named in finding.predicate.evidence]:
                 yield finding.index
-    for revealed in claims.every(CoinsSecret):
+    for revealed in claims.every(WatermarkSecret):
         if revealed.predicate.secret == case.secret:
             yield revealed.index
 

@@ -10,10 +10,10 @@ from glasslog.codec import Map, Value
 from glasslog.errors import DecodeError
 from glasslog.gate.faults import Fault, Place
 from glasslog.gate.searching import search, search_text, spell_name, spell_place
-from glasslog.predicates.near import find_near
+from glasslog.predicates.registry import BY_TYPE
 from glasslog.predicates.schema import ListKind, RecordKind, TextKind, ValueKind, list_members, load_record
+from glasslog.predicates.typos import find_near
 from glasslog.predicates.values import DIGEST_BYTES
-from glasslog.predicates.vocabulary import BY_TYPE
 from glasslog.statement import Statement
 
 _OUR_TYPE = re.compile(r"(?i)urn:glass?log:(?:predicates?:)?([^:]+)(?::.*)?")

@@ -22,8 +22,8 @@ from glasslog.errors import DecodeError
 from glasslog.gate.credentials import LIKELY, names_secret
 from glasslog.gate.searching import search_text
 from glasslog.predicates.base import Predicate
+from glasslog.predicates.registry import BY_TYPE
 from glasslog.predicates.schema import ListKind, TextKind, list_members, list_records, load_record
-from glasslog.predicates.vocabulary import BY_TYPE
 
 _LEARNT_BYTES_MAX = 2_048  # larger statements are rare
 _LIKELY = re.compile(LIKELY.encode())

@@ -10,8 +10,8 @@ import re
 from functools import cache
 from itertools import pairwise
 
-from glasslog.predicates.near import find_near
 from glasslog.predicates.spdx import EXCEPTIONS, LICENCES
+from glasslog.predicates.typos import find_near
 
 _WORD = re.compile(r"[()]|[^\s()]+")
 _REFERENCE = re.compile(r"(DocumentRef-[A-Za-z0-9.-]+:)?LicenseRef-[A-Za-z0-9.-]+")
@@ -26,7 +26,7 @@ _NAME_CHARACTERS_MAX = 100
 _NOT_PLAIN = re.compile(r"[^a-z0-9+]")
 
 
-def judge_licence(text: str) -> str | None:
+def check_licence(text: str) -> str | None:
     """Return a hint on how to fix an invalid licence expression; None if it is valid."""
     if is_expression(text):
         return None

@@ -10,7 +10,7 @@ from collections.abc import Mapping
 from functools import lru_cache
 from typing import Annotated, Any, TypeAlias
 
-from glasslog.predicates.licences import judge_licence
+from glasslog.predicates.licences import check_licence
 from glasslog.predicates.schema import BoolKind, DigestSetKind, ObjectKind, TextKind, UintKind, member, record
 
 
@@ -61,7 +61,7 @@ Domain: TypeAlias = Annotated[
     ),
 ]
 SpdxExpression: TypeAlias = Annotated[
-    str, TextKind("an SPDX licence expression", 500, r"[A-Za-z0-9.+:() -]+", objection=judge_licence)
+    str, TextKind("an SPDX licence expression", 500, r"[A-Za-z0-9.+:() -]+", objection=check_licence)
 ]
 Purl: TypeAlias = Annotated[str, TextKind("a package URL", 1000, r"pkg:[a-z][a-z0-9.+-]*/[!-~]+")]
 Language: TypeAlias = Annotated[str, TextKind("a language tag (BCP 47)", 35, "[a-z]{2,3}(-[A-Za-z0-9]{1,8})*")]

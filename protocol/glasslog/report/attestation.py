@@ -6,7 +6,7 @@ from typing import Literal, TypeAlias, cast
 
 from glasslog.detection.telling import cut
 from glasslog.predicates.base import Subject
-from glasslog.predicates.examining import AuditReport, RuleResult
+from glasslog.predicates.examination import AuditReport, RuleResult
 from glasslog.predicates.values import TENSORS, Commitment, Organisation, Resource
 from glasslog.report.document import CustodyRuleResult, ReportDocument
 from glasslog.statement import Statement

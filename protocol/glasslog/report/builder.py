@@ -30,7 +30,7 @@ from glasslog.claims.lineage import Lineage, Node
 from glasslog.claims.verdicts import WORLD
 from glasslog.dating import DATE_WITHIN_SECONDS, DateOf, show_time
 from glasslog.policy import Bft, Policy
-from glasslog.predicates.keys import CompromiseNotice
+from glasslog.predicates.members import CompromiseNotice
 from glasslog.report.document import (
     FORMAT,
     Clock,

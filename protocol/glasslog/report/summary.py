@@ -24,12 +24,12 @@ from glasslog.dating import DateOf, show_time
 from glasslog.detection.telling import cut
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.evaluation import Evaluation
-from glasslog.predicates.examining import Finding
-from glasslog.predicates.keys import ValidatorRules
+from glasslog.predicates.examination import Finding
+from glasslog.predicates.members import ValidatorRules
 from glasslog.predicates.model import Model
 from glasslog.predicates.release import ContentSummary, Release
 from glasslog.predicates.rights import ApiUsage, Rights, Rule
-from glasslog.predicates.training_segment import TrainingSegment
+from glasslog.predicates.training import TrainingSegment
 from glasslog.predicates.values import TENSORS, Period, Resource
 from glasslog.predicates.withdrawal import Withdrawal
 from glasslog.report.document import ShownAttestation, ShownClaim, ShownClaims, Summary, VerdictAnswer

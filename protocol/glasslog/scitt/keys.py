@@ -32,7 +32,7 @@ from glasslog.entry import StatementEntry, decode_leaf
 from glasslog.errors import DecodeError, ProtocolError
 from glasslog.identity import ED25519_KEY_BYTES, SEED_BYTES, Ed25519Key, decode_base64, verify_ed25519
 from glasslog.predicates.base import Subject
-from glasslog.predicates.keys import CompromiseNotice, DeclaredReceiptKey
+from glasslog.predicates.members import CompromiseNotice, DeclaredReceiptKey
 from glasslog.statement import Statement, decode_statement
 
 ES256, EDDSA = -7, -8

@@ -10,7 +10,7 @@ from glasslog.codec import ArrayReader, Value
 from glasslog.entry import MEMBERSHIP_START, STATEMENT_START, MembershipLeaf, Role, decode_leaf
 from glasslog.errors import DecodeError
 from glasslog.limits import VALIDATORS_MAX
-from glasslog.predicates.search_index import SearchIndex
+from glasslog.predicates.members import SearchIndex
 from glasslog.searching.keys import read_entry
 from glasslog.searching.shards import SMALL
 

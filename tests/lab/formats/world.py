@@ -19,8 +19,7 @@ from glasslog.predicates.dataset import Dataset, SizeBand
 from glasslog.predicates.evaluation import Evaluation
 from glasslog.predicates.model import Model, RecordedState
 from glasslog.predicates.release import Release
-from glasslog.predicates.training_run import BuildDefinition, TrainingRun
-from glasslog.predicates.training_segment import TrainingSegment
+from glasslog.predicates.training import BuildDefinition, TrainingRun, TrainingSegment
 from glasslog.predicates.values import HEAD, RECORDS, STEPS, TENSORS, Commitment, File, Organisation, Period, Resource
 from glasslog.statement import Statement
 from glasslog_lab.formats.statements import enter

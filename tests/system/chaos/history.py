@@ -22,7 +22,7 @@ from glasslog.entry import StatementEntry, decode_leaf
 from glasslog.identity import verify_ed25519
 from glasslog.membership import read_genesis
 from glasslog.merkle import EMPTY_ROOT, hash_children, hash_leaf
-from glasslog.predicates.evidence import EVIDENCE_TYPE, read_evidence
+from glasslog.predicates.misbehaviour import EVIDENCE_TYPE, read_evidence
 from glasslog.statement import decode_statement
 from glasslog_store.store import Store
 from glasslog_trials.bench.gauges import anonymous_rss

@@ -16,7 +16,7 @@ from glasslog.entry import number_entry
 from glasslog.ledger import Tip
 from glasslog.merkle import hash_leaf
 from glasslog.predicates.base import Subject
-from glasslog.predicates.evidence import evidence_statement
+from glasslog.predicates.misbehaviour import evidence_statement
 from glasslog.predicates.model import Model
 from glasslog.predicates.values import Commitment, File
 from glasslog.sealing.sealed import (

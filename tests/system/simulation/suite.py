@@ -17,7 +17,7 @@ from glasslog.block import Block, build_block
 from glasslog.entry import Genesis, LeafKind, Member, MembershipLeaf, Role, encode_leaf, entry_prefix, number_entry
 from glasslog.errors import DecodeError
 from glasslog.membership import Membership, read_genesis
-from glasslog.predicates.evidence import evidence_statement
+from glasslog.predicates.misbehaviour import evidence_statement
 from glasslog.rules import FIRST_TERM, Term
 from glasslog.statement import encode_statement
 

@@ -13,7 +13,7 @@ from glasslog.bundle.verifying import read_policy, verify_bundle
 from glasslog.checkpoint import Checkpoint
 from glasslog.entry import HeightEnd, decode_leaf, encode_leaf
 from glasslog.policy import Policy
-from glasslog.predicates.keys import state_rules
+from glasslog.predicates.members import state_rules
 from glasslog.proof import TlogProof
 from glasslog.scitt.keys import Es256Signer, ReceiptKey
 from glasslog.scitt.receipt import CONSISTENCY, INCLUSION, CoseReceipt, count_signers, sign_root, with_proof

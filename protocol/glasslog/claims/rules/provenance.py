@@ -25,12 +25,11 @@ from glasslog.claims.rule_engine import (
 from glasslog.detection.checking import work_out
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.dataset import Dataset
-from glasslog.predicates.examining import Finding, GradedFinding
-from glasslog.predicates.keys import ValidatorRules
+from glasslog.predicates.examination import Finding, GradedFinding
+from glasslog.predicates.members import SearchIndex, ValidatorRules
 from glasslog.predicates.model import Model
 from glasslog.predicates.release import Release
-from glasslog.predicates.search_index import SearchIndex
-from glasslog.predicates.training_segment import TrainingSegment
+from glasslog.predicates.training import TrainingSegment
 from glasslog.predicates.values import HEAD, RECORDS, STATEMENT, TENSORS
 
 

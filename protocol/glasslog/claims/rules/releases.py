@@ -24,7 +24,7 @@ from glasslog.claims.rule_engine import (
 )
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.release import ContentSummary, Release, Source
-from glasslog.predicates.training_run import TrainingRun
+from glasslog.predicates.training import TrainingRun
 from glasslog.predicates.values import TENSORS
 
 THRESHOLDS = {

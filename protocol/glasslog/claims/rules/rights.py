@@ -26,11 +26,10 @@ from glasslog.claims.rule_engine import (
 from glasslog.claims.terms import Trait, read_traits, rights_in
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.dataset import Dataset
-from glasslog.predicates.model import Model
-from glasslog.predicates.pinning import read_pin
+from glasslog.predicates.model import Model, read_pin
 from glasslog.predicates.release import Release
 from glasslog.predicates.rights import ApiUsage, Rights, Rule
-from glasslog.predicates.training_run import TrainingRun
+from glasslog.predicates.training import TrainingRun
 from glasslog.predicates.values import TENSORS, Organisation, Resource
 
 _MODEL_ACTIONS = {

@@ -14,7 +14,7 @@ from glasslog.claims.claim import Claim, digest_of
 from glasslog.claims.rule_engine import Case, Question, RuleInstance, Severity, failed, passed, rule, undetermined
 from glasslog.dating import show_time
 from glasslog.predicates.base import Predicate
-from glasslog.predicates.keys import CompromiseNotice
+from glasslog.predicates.members import CompromiseNotice
 
 
 @rule(

@@ -21,11 +21,10 @@ from glasslog.claims.rule_engine import (
 )
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.dataset import Dataset
-from glasslog.predicates.examining import Replay
+from glasslog.predicates.examination import Replay
 from glasslog.predicates.model import Model
 from glasslog.predicates.release import Release
-from glasslog.predicates.training_run import TrainingRun
-from glasslog.predicates.training_segment import TrainingSegment
+from glasslog.predicates.training import TrainingRun, TrainingSegment
 from glasslog.predicates.values import HEAD, ORDER, RECORDS, TENSORS, Resource
 
 

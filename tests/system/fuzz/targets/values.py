@@ -29,7 +29,7 @@ from glasslog.entry import (
 )
 from glasslog.errors import ProtocolError
 from glasslog.identity import verify_ed25519
-from glasslog.predicates.evidence import read_evidence
+from glasslog.predicates.misbehaviour import read_evidence
 from glasslog.rules import FIRST, KNOWN, NEWEST, Rules
 from glasslog.shapes import Shapes
 from support.complete_blocks import verify_block

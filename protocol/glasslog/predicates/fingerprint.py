@@ -27,7 +27,7 @@ class MatricesLeftOut:
 
 
 @record
-class Imprint(Predicate):
+class WeightFingerprint(Predicate):
     """Attest a weight fingerprint that survives noise, pruning and format conversion.
 
     It consists of the signs of random projections (SimHash) of the largest matrices. To keep it private, seal the

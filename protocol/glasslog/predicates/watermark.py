@@ -44,7 +44,7 @@ class NamedSuspects:
 
 
 @record
-class CoinsPlan(Predicate):
+class WatermarkPlan(Predicate):
     """Pre-register a watermark test plan. It fixes every input except the suspect; the files stay outside the log."""
 
     NAME = "coins-plan"
@@ -74,7 +74,7 @@ class CoinsPlan(Predicate):
 
 
 @record
-class Coins(Predicate):
+class WatermarkCommitment(Predicate):
     """Commit to a watermark key. Each key has one attestation, and its secret is in a separate sealed entry."""
 
     NAME = "coins"
@@ -91,7 +91,7 @@ class Coins(Predicate):
 
 
 @record
-class CoinsSecret(Predicate):
+class WatermarkSecret(Predicate):
     """Record a watermark secret, always in a sealed entry. Once revealed, it cannot test models logged later."""
 
     NAME = "coins-secret"

@@ -8,14 +8,13 @@ from dataclasses import dataclass
 from glasslog.predicates.base import read_subjects, statement_id
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.evaluation import Evaluation, EvaluationBar
-from glasslog.predicates.examining import Finding, Replay, ReplayedSegment
+from glasslog.predicates.examination import Finding, Replay, ReplayedSegment
 from glasslog.predicates.model import Derivation, Model, RecordedState
+from glasslog.predicates.registry import PredicateType, read_statement
 from glasslog.predicates.release import ContentSummary, Release, Source
 from glasslog.predicates.rights import ApiUsage, Rights
-from glasslog.predicates.training_run import BuildDefinition, TrainingRun
-from glasslog.predicates.training_segment import TrainingSegment
+from glasslog.predicates.training import BuildDefinition, TrainingRun, TrainingSegment
 from glasslog.predicates.values import HEAD, RECORDS, STATEMENT, TENSORS, Resource
-from glasslog.predicates.vocabulary import PredicateType, read_statement
 from glasslog.predicates.withdrawal import Withdrawal
 from glasslog.statement import Statement
 
@@ -24,7 +23,7 @@ CONTENT: Mapping[PredicateType, str] = {Model: TENSORS, Dataset: RECORDS, Traini
 
 
 @dataclass(frozen=True, slots=True)
-class Wanted:
+class ReferenceTarget:
     """The attestation types (``kinds``; empty for any) that a reference field accepts.
 
     With ``by_id`` the reference is to one specific attestation, not to its content. With ``cites`` it has the id beside
@@ -41,41 +40,41 @@ class Wanted:
         return (STATEMENT,) if self.by_id else tuple(dict.fromkeys(CONTENT.get(kind, STATEMENT) for kind in self.kinds))
 
 
-_MODEL, _DATASET, _RUN = Wanted((Model,)), Wanted((Dataset,)), Wanted((TrainingRun,))
-_CITED_MODEL, _CITED_DATASET = Wanted((Model,), cites=True), Wanted((Dataset,), cites=True)
+_MODEL, _DATASET, _RUN = ReferenceTarget((Model,)), ReferenceTarget((Dataset,)), ReferenceTarget((TrainingRun,))
+_CITED_MODEL, _CITED_DATASET = ReferenceTarget((Model,), cites=True), ReferenceTarget((Dataset,), cites=True)
 
 # Keyed by record and field. Other fields refer to files, programs and documents by their own digests.
-REFERENCES: Mapping[tuple[type[object], str], Wanted] = {
-    (ApiUsage, "agreement"): Wanted((Rights,)),
-    (BuildDefinition, "resolved_dependencies"): Wanted((Dataset, Model)),
+REFERENCES: Mapping[tuple[type[object], str], ReferenceTarget] = {
+    (ApiUsage, "agreement"): ReferenceTarget((Rights,)),
+    (BuildDefinition, "resolved_dependencies"): ReferenceTarget((Dataset, Model)),
     (ContentSummary, "base_models"): _MODEL,
     (Source, "datasets"): _CITED_DATASET,
     (Source, "models"): _MODEL,
     (Dataset, "sources"): _DATASET,
     (Dataset, "generated_by"): _CITED_MODEL,
     (Dataset, "derived_from"): _CITED_DATASET,
-    (Dataset, "rights"): Wanted((Rights,)),
+    (Dataset, "rights"): ReferenceTarget((Rights,)),
     (Derivation, "sources"): _MODEL,
     (Evaluation, "dataset"): _DATASET,
-    (Evaluation, "bar"): Wanted((EvaluationBar,)),
+    (Evaluation, "bar"): ReferenceTarget((EvaluationBar,)),
     (EvaluationBar, "dataset"): _DATASET,
-    (Finding, "suspect"): Wanted((Model, Dataset)),
-    (Finding, "reference"): Wanted((Model, Dataset)),
+    (Finding, "suspect"): ReferenceTarget((Model, Dataset)),
+    (Finding, "reference"): ReferenceTarget((Model, Dataset)),
     (Model, "base_model"): _CITED_MODEL,
     (RecordedState, "run"): _RUN,
-    (Release, "model"): Wanted((Model,), by_id=True),
-    (Release, "runs"): Wanted((TrainingRun,), cites=True),
-    (Release, "evaluations"): Wanted((Evaluation,)),
-    (Release, "content_summary"): Wanted((ContentSummary,)),
+    (Release, "model"): ReferenceTarget((Model,), by_id=True),
+    (Release, "runs"): ReferenceTarget((TrainingRun,), cites=True),
+    (Release, "evaluations"): ReferenceTarget((Evaluation,)),
+    (Release, "content_summary"): ReferenceTarget((ContentSummary,)),
     (Replay, "run"): _RUN,
-    (ReplayedSegment, "segment"): Wanted((TrainingSegment,)),
-    (Rights, "target"): Wanted((Dataset, Model)),
+    (ReplayedSegment, "segment"): ReferenceTarget((TrainingSegment,)),
+    (Rights, "target"): ReferenceTarget((Dataset, Model)),
     (TrainingRun, "parent"): _CITED_MODEL,
     (TrainingRun, "datasets"): _CITED_DATASET,
     (TrainingSegment, "run"): _RUN,
     (TrainingSegment, "checkpoint"): _MODEL,
-    (Withdrawal, "target"): Wanted(by_id=True),
-    (Withdrawal, "superseded_by"): Wanted(by_id=True),
+    (Withdrawal, "target"): ReferenceTarget(by_id=True),
+    (Withdrawal, "superseded_by"): ReferenceTarget(by_id=True),
 }
 
 # The types that can be the subject of each attestation type.
@@ -91,7 +90,7 @@ REPEATED: Mapping[PredicateType, str] = {
 }  # fmt: skip
 
 
-def refer_to(statement: Statement, accepted: Wanted) -> Resource:
+def refer_to(statement: Statement, accepted: ReferenceTarget) -> Resource:
     """Return a reference to a statement: by its content digest if it has one, else by its id.
 
     Raises:

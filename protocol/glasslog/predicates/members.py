@@ -1,4 +1,9 @@
-"""Predicates about members themselves: identity, keys, compromises, voting rules, search indexes and disclosures."""
+"""Predicates about members themselves: identity, keys, compromises, voting rules, search indexes and disclosures.
+
+An institute vouches for the search index that lies beside the log (specs/search.md, J8).
+
+What was sealed has been shown to somebody.
+"""
 
 from __future__ import annotations
 
@@ -9,6 +14,48 @@ from glasslog.predicates.base import Predicate, Subject
 from glasslog.predicates.schema import UintKind, member, record
 from glasslog.predicates.values import Base64, Commitment, Count, DigestSet, Name, Organisation, Resource, Text, Time
 from glasslog.statement import Statement
+
+
+@record
+class DisclosedTo:
+    """The recipient of a disclosure, identified by the key that decrypts it."""
+
+    name: Name = member("The organisation named in the recipient's key.")
+    digest: DigestSet = member("sha256: the fingerprint of its key.")
+
+
+@record
+class Disclosure(Predicate):
+    """Record that a sealed entry was disclosed to a recipient.
+
+    The entry's author submits it, also sealed (specs/secrecy.md, X9).
+    """
+
+    NAME = "disclosure"
+    SUBJECTS = "The sealed entry, as author/number, by the sha256 of its leaf."
+    SHOWS = "That the author had made this file for this recipient no later than the checkpoint."
+    DOES_NOT_SHOW = "That the recipient received it, or that nobody else was shown the same content."
+
+    to: DisclosedTo = member("The recipient.")
+    at: Time = member("Time of the disclosure, by the author's clock.")
+    fields: tuple[Text, ...] = member("The fields that were revealed; empty if all were.", default=())
+    file: Commitment = member("sha256 of the file that was handed over.")
+
+
+@record
+class SearchIndex(Predicate):
+    """Vouch for the search index served with the log (specs/search.md, J8).
+
+    A validator attests this after building the index from the leaves. Readers ignore such attestations by other
+    authors.
+    """
+
+    NAME = "search-index"
+    SUBJECTS = "First the index's list of ranges, by sha256; then, if the author serves one, the explorer's page."
+    SHOWS = "That the author claims the leaves below this size produce an index with this list of ranges."
+    DOES_NOT_SHOW = "That they do. Anybody can rebuild the index from the leaves and compare."
+
+    size: Count = member("Number of leaves that the list covers: a multiple of 4,096.")
 
 
 @record

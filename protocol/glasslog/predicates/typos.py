@@ -35,11 +35,11 @@ def _count_typos(name: str, other: str) -> int | None:
         ends_differ = shorter > 2 and len(name) + len(other) <= 2 * shorter + 1
         return 1 if ends_differ and name[: shorter - 1] == other[: shorter - 1] else None
     most = 2 if len(other) >= 2 * _SHORT else 1
-    edits = count_slips(name, other, most)
+    edits = edit_distance(name, other, most)
     return edits if edits <= most else None
 
 
-def count_slips(one: str, other: str, most: int) -> int:
+def edit_distance(one: str, other: str, most: int) -> int:
     """Return the edit distance, counting an adjacent swap as one edit; any number above ``most`` if it exceeds that."""
     if abs(len(one) - len(other)) > most:
         return most + 1
