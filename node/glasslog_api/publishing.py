@@ -12,8 +12,8 @@ from typing import Any
 
 from glasslog.bundle.model_proof import ModelProof
 from glasslog.errors import ProtocolError
+from glasslog.gate.check import GATE
 from glasslog.gate.faults import Waive, read_waivers
-from glasslog.gate.holding import GATE
 from glasslog.predicates.base import list_subjects
 from glasslog.predicates.evaluation import Evaluation
 from glasslog.predicates.licences import check_licence

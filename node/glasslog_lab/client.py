@@ -27,8 +27,8 @@ import httpx
 import tenacity
 
 from glasslog.errors import ProtocolError
-from glasslog.gate.faults import LISTED_MAX, Fault, GateError, Waive, read_waivers, spell_query, spell_waivers
-from glasslog.gate.holding import GATE
+from glasslog.gate.check import GATE
+from glasslog.gate.faults import LISTED_MAX, Fault, GateError, Waive, format_query, format_waivers, read_waivers
 from glasslog.rules import FIRST, Rules
 from glasslog.statement import Statement, encode_statement
 from glasslog_host.commands import spell_command
@@ -371,7 +371,7 @@ class Client:
         faults = item.judge()
         if not faults or self._node.knows(item.key):
             return
-        needed = spell_waivers(item.waivers | {fault.waiver for fault in faults[:LISTED_MAX]})
+        needed = format_waivers(item.waivers | {fault.waiver for fault in faults[:LISTED_MAX]})
         waived = spell_for_node("submit", self.spool.folder, *needed)
         unchecked = spell_for_node("submit", self.spool.refused_path(item), "--as-is", key=item.key)
         step = f"attest it again, corrected; or waive these findings: {waived}; or skip every check: {unchecked}"
@@ -511,7 +511,7 @@ class _Node:
     def post(self, item: Waiting, *, as_is: bool) -> None:
         """Submit; returns once it is durably taken."""
         headers = {"content-type": item.media_type, "idempotency-key": item.key}
-        path = "/v1/submissions" + spell_query(item.waivers, as_is=as_is)
+        path = "/v1/submissions" + format_query(item.waivers, as_is=as_is)
         answer = self._ask("POST", path, content=item.body, headers=headers)
         if answer.get("submission") != item.key or (item.ids and answer.get("count") != len(item.ids)):
             raise _strange(self.name, 200)

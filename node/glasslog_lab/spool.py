@@ -30,8 +30,8 @@ from pathlib import Path
 from glasslog.codec import read_item
 from glasslog.cose import parse_signed_statement
 from glasslog.errors import DecodeError, ProtocolError
+from glasslog.gate.check import GATE
 from glasslog.gate.faults import Fault, read_waivers
-from glasslog.gate.holding import GATE
 from glasslog.rules import FIRST, NEWEST, Rules
 from glasslog.sealing.sealed import SEALED_ITEM
 from glasslog.statement import decode_statement, encode_statement, from_json

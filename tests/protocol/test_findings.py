@@ -17,7 +17,7 @@ from glasslog.claims import Answer, Judgement, Outcome, assess
 from glasslog.claims.findings import Examination, list_examinations
 from glasslog.detection.checking import count_tries, tell_odds, work_out
 from glasslog.detection.coins import bound
-from glasslog.gate.holding import judge_statement
+from glasslog.gate.check import find_statement_faults
 from glasslog.predicates.base import Subject
 from glasslog.predicates.examination import Finding, GradedFinding, Share, Tries
 from glasslog.predicates.values import RECORDS, STATEMENT, TENSORS, Resource
@@ -355,8 +355,8 @@ def test_report_has_each_finding_with_what_was_worked_out(case: Story) -> None:
 
 def test_gate_passes_graded_findings_and_names_the_version_that_is_known() -> None:
     statement = GRADED.statement(subject(TENSORS, "student"))
-    assert list(judge_statement(statement)) == []
-    (fault,) = judge_statement({**statement, "predicateType": "urn:glasslog:predicate:finding:v3"})
+    assert list(find_statement_faults(statement)) == []
+    (fault,) = find_statement_faults({**statement, "predicateType": "urn:glasslog:predicate:finding:v3"})
     assert fault.code == "GATE-04"
     assert "did you mean urn:glasslog:predicate:finding:v2?" in fault.fact
     assert Finding.type_uri() == "urn:glasslog:predicate:finding:v1"

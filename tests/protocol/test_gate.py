@@ -17,9 +17,9 @@ from hypothesis import strategies as st
 
 from glasslog import codec
 from glasslog.codes import list_families
+from glasslog.gate.check import Gate, find_item_faults, find_statement_faults
 from glasslog.gate.faults import LISTED_MAX, Fault, GateError
-from glasslog.gate.holding import Gate, judge_item, judge_statement
-from glasslog.gate.searching import search, search_text
+from glasslog.gate.secret_scan import search, search_text
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.registry import PREDICATES
 from glasslog.predicates.schema import dump_record
@@ -177,11 +177,11 @@ def test_refusal_names_place_and_kind_and_shows_no_secret() -> None:
 def test_what_our_predicates_say_passes_but_for_made_up_digests_and_licences(predicate: Predicate) -> None:
     statement = {**make_run(), "predicateType": predicate.type_uri(), "predicate": dump_record(predicate)}
     secret = {"GATE-05"} if isinstance(predicate, WatermarkSecret) else set()  # it is for sealed entries alone
-    assert {fault.code for fault in judge_statement(statement)} <= {"GATE-02", "GATE-03"} | secret
+    assert {fault.code for fault in find_statement_faults(statement)} <= {"GATE-02", "GATE-03"} | secret
 
 
 def judge(statement: Any) -> list[str]:
-    return [f"{fault.code} {fault.fact}" for fault in judge_statement(statement)]
+    return [f"{fault.code} {fault.fact}" for fault in find_statement_faults(statement)]
 
 
 @pytest.mark.parametrize(
@@ -264,12 +264,12 @@ def test_digest_has_its_algorithm_s_length_in_statements_of_any_type(
 def test_signed_statement_is_judged_by_what_it_signs() -> None:
     for code, statement in make_faulty().items():
         for payload in (encode_statement(statement), json.dumps(statement, default=bytes.hex).encode()):
-            assert [fault.code for fault in judge_item(signed_statement(payload))] == [code]
-    (found,) = judge_item(signed_statement(json.dumps({"a": TOKEN}).encode()))
+            assert [fault.code for fault in find_item_faults(signed_statement(payload))] == [code]
+    (found,) = find_item_faults(signed_statement(json.dumps({"a": TOKEN}).encode()))
     assert (found.code, found.place) == ("GATE-05", "payload.a")
-    (found,) = judge_item(signed_statement(codec.encode({"a": [TOKEN.encode()]})))
+    (found,) = find_item_faults(signed_statement(codec.encode({"a": [TOKEN.encode()]})))
     assert found.place == "payload.a[0]"
-    assert list(judge_item(signed_statement(b"\x00\x01 anything"))) == []
+    assert list(find_item_faults(signed_statement(b"\x00\x01 anything"))) == []
 
 
 # --- refusals -------------------------------------------------------------------------------------------
@@ -329,7 +329,9 @@ def statements(draw: st.DrawFn) -> bytes:
 
 @given(st.lists(statements(), max_size=8))
 def test_what_passed_before_changes_no_judgement(items: list[bytes]) -> None:
-    alone = [Fault(one.code, one.place, one.fact, at) for at, item in enumerate(items) for one in judge_item(item)]
+    alone = [
+        Fault(one.code, one.place, one.fact, at) for at, item in enumerate(items) for one in find_item_faults(item)
+    ]
     gate = Gate()
     assert gate.judge(items) == alone
     assert gate.judge(items) == alone

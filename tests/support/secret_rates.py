@@ -23,7 +23,7 @@ from typing import Any
 
 import yaml
 
-from glasslog.gate.searching import search
+from glasslog.gate.secret_scan import search
 from support.secret_cases import KEY_TYPES, place_in_contexts
 
 

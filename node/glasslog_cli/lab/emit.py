@@ -180,7 +180,7 @@ def check_items(items: Sequence[bytes], to: Destination) -> None:
     Raises:
         OperatingError: GATE-nn.
     """
-    from glasslog.gate.holding import GATE
+    from glasslog.gate.check import GATE
 
     if not to.as_is:
         with as_operating():

@@ -9,7 +9,7 @@ from typing import Annotated, Any
 
 import typer
 
-from glasslog.gate.faults import read_waivers, spell_query
+from glasslog.gate.faults import format_query, read_waivers
 from glasslog.sealing.sealed import SEALED_ITEM
 from glasslog_cli.node.client import NodeClient, connect, locate
 from glasslog_cli.options import JsonFlag, OptionalConfig, TokenOption, UrlOption
@@ -84,7 +84,7 @@ def command(  # noqa: PLR0913, PLR0917 - a command's options
     with connect(config, url, token_file, write=True) as node:
         if not as_is:
             _check_unless_known(body, media_type, file, waivers, lambda: key is not None and _is_known(node, key))
-        path = "/v1/submissions" + spell_query(waivers, as_is=as_is)
+        path = "/v1/submissions" + format_query(waivers, as_is=as_is)
         answer = node.post_json(path, body, headers)
         submission = str(answer["submission"])
         if wait:

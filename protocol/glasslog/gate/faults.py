@@ -57,12 +57,12 @@ def read_waivers(given: Waive) -> frozenset[str]:
     return waivers
 
 
-def spell_waivers(waivers: Iterable[str]) -> list[str]:
+def format_waivers(waivers: Iterable[str]) -> list[str]:
     """Return the command-line arguments that give these waivers."""
     return [word for waiver in sorted(waivers) for word in ("--waive", waiver)]
 
 
-def spell_query(waivers: Collection[str], *, as_is: bool) -> str:
+def format_query(waivers: Collection[str], *, as_is: bool) -> str:
     """Return the query string that tells a node to skip the check, or which findings are waived."""
     return "?as_is=true" if as_is else f"?waive={','.join(sorted(waivers))}" if waivers else ""
 

@@ -9,7 +9,7 @@ from typing import Any
 from glasslog.codec import Map, Value
 from glasslog.errors import DecodeError
 from glasslog.gate.faults import Fault, Place
-from glasslog.gate.searching import search, search_text, spell_name, spell_place
+from glasslog.gate.secret_scan import format_field_name, format_path, search, search_text
 from glasslog.predicates.registry import BY_TYPE
 from glasslog.predicates.schema import ListKind, RecordKind, TextKind, ValueKind, list_members, load_record
 from glasslog.predicates.typos import find_near
@@ -22,7 +22,7 @@ _MEMBERS = ("_type", "subject", "predicateType", "predicate")
 _HEX = re.compile("[0-9A-Fa-f]+")
 
 
-def judge_predicate(statement: Statement) -> Iterator[Fault]:
+def check_predicate(statement: Statement) -> Iterator[Fault]:
     """Yield the faults in a statement's predicate, if its type is one of glasslog's or a typo of one."""
     stated = str(statement["predicateType"])
     if stated in BY_TYPE:
@@ -32,11 +32,11 @@ def judge_predicate(statement: Statement) -> Iterator[Fault]:
     name = None if found is None else found[1] if found[1] in _BY_NAME else find_near(found[1], _BY_NAME)
     meant = find_near(stated, BY_TYPE) if name is None else _BY_NAME[name]
     if meant is not None and (found is None or name is not None):
-        fact = f"predicateType {spell_name(stated)} is not a glasslog type (did you mean {meant}?)"
+        fact = f"predicateType {format_field_name(stated)} is not a glasslog type (did you mean {meant}?)"
         yield Fault("GATE-04", "predicateType", fact)
 
 
-def judge_members(statement: Statement) -> Iterator[Fault]:
+def check_field_names(statement: Statement) -> Iterator[Fault]:
     """Yield a fault for each typo of a top-level field or of a subject's ``name``, since readers would ignore it."""
     yield from _check_names(statement, _MEMBERS, "")
     subjects = statement["subject"]
@@ -49,7 +49,7 @@ def _check_names(members: Map, known: tuple[str, ...], path: str) -> Iterator[Fa
     for name in members:
         near = find_near(str(name), known)
         if near is not None:
-            place = path + spell_name(str(name))
+            place = path + format_field_name(str(name))
             yield Fault("GATE-04", place, f"{place} is not declared (did you mean {near}?)")
 
 
@@ -61,7 +61,7 @@ def _check_record(record: type[Any], value: Value, path: str) -> Iterator[Fault]
     meant = {str(name): find_near(str(name), members) for name in value if name not in members}
     for name, near in meant.items():
         if near is not None:
-            place = f"{path}.{spell_name(name)}"
+            place = f"{path}.{format_field_name(name)}"
             yield Fault("GATE-04", place, f"{place} is not declared (did you mean {near}?)")
     sound = not any(meant.values())
     for name, member in members.items():
@@ -106,24 +106,24 @@ def _check_loading(load: Callable[[], object], value: Value, path: str) -> Itera
         yield Fault("GATE-01", path, f"{path} is invalid" if any(search(value)) else error.fact)
 
 
-def judge_digests(value: Value, place: Place = ()) -> Iterator[Fault]:
+def check_digests(value: Value, place: Place = ()) -> Iterator[Fault]:
     """Yield the faults in every map named ``digest``, at any depth of a value."""
     if isinstance(value, dict):
         if place and place[-1] == "digest":
-            yield from _check_digest_set(value, spell_place(place))
+            yield from _check_digest_set(value, format_path(place))
         for name, item in value.items():
             if isinstance(item, dict | list):
-                yield from judge_digests(item, (*place, str(name)))
+                yield from check_digests(item, (*place, str(name)))
     elif isinstance(value, list):
         for index, item in enumerate(value):
             if isinstance(item, dict | list):
-                yield from judge_digests(item, (*place, index))
+                yield from check_digests(item, (*place, index))
 
 
 def _check_digest_set(digests: Map, path: str) -> Iterator[Fault]:
     for name, digest in digests.items():
         lengths = DIGEST_BYTES.get(str(name))
-        place = f"{path}.{spell_name(str(name))}"
+        place = f"{path}.{format_field_name(str(name))}"
         if lengths is None:
             near = find_near(str(name), DIGEST_BYTES)
             if near is not None:

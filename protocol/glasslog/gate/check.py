@@ -13,10 +13,10 @@ import cbor2
 from glasslog.codec import Tagged, Value
 from glasslog.cose import SIGNED_START, parse_signed_statement
 from glasslog.errors import ProtocolError
-from glasslog.gate.declared import judge_digests, judge_members, judge_predicate
 from glasslog.gate.faults import Fault, GateError, Place, make_waiver
-from glasslog.gate.forms import Form, learn_form
-from glasslog.gate.searching import is_text, search, spell_place
+from glasslog.gate.schema_check import check_digests, check_field_names, check_predicate
+from glasslog.gate.secret_scan import format_path, is_text, search
+from glasslog.gate.template_cache import CachedTemplate, build_template
 from glasslog.rules import FIRST
 from glasslog.statement import Statement, check_statement, decode_statement, from_json
 from glasslog.wellformed import decode_wellformed
@@ -26,7 +26,7 @@ _TEMPLATES_PER_LENGTH_MAX = 16
 _MAP = 5  # the CBOR major type of a statement
 
 
-def judge_item(item: bytes) -> Iterator[Fault]:
+def find_item_faults(item: bytes) -> Iterator[Fault]:
     """Yield the faults in one well-formed item of a submission.
 
     A sealed item passes, because its content was checked before it was sealed (specs/secrecy.md, X2).
@@ -34,20 +34,20 @@ def judge_item(item: bytes) -> Iterator[Fault]:
     if item.startswith(SIGNED_START):
         yield from _check_signed(item)
     elif item[0] >> 5 == _MAP:
-        yield from judge_statement(cast("Statement", cbor2.loads(item)))
+        yield from find_statement_faults(cast("Statement", cbor2.loads(item)))
 
 
-def judge_statement(statement: Statement) -> Iterator[Fault]:
+def find_statement_faults(statement: Statement) -> Iterator[Fault]:
     """Yield the faults in a statement, secrets first, because a leak cannot be undone."""
     yield from _check_secrets(statement)
-    for fault in (*judge_members(statement), *judge_predicate(statement), *judge_digests(statement)):
+    for fault in (*check_field_names(statement), *check_predicate(statement), *check_digests(statement)):
         yield replace(fault, waiver=make_waiver(fault.code, fault.fact))
 
 
 def _check_secrets(value: object, place: Place = ()) -> Iterator[Fault]:
     for found_at, found in search(value, place):
         shown = f" ({found.begins}…)" if found.begins else ""
-        where = spell_place(found_at)
+        where = format_path(found_at)
         yield Fault("GATE-05", where, f"{where} looks like {found.kind}{shown}", 0, make_waiver(where, found.identity))
 
 
@@ -61,7 +61,7 @@ def _check_signed(item: bytes) -> Iterator[Fault]:
         with suppress(ProtocolError):
             statement = read(signed.payload)
             check_statement(statement, FIRST)  # statements that only later rules accept are scanned for secrets only
-            yield from judge_statement(statement)
+            yield from find_statement_faults(statement)
             return
     yield from _check_secrets(_read_payload(signed.payload), ("payload",))
 
@@ -94,7 +94,7 @@ class Gate:
     """The pre-submission check, with a cache of templates that affects its speed but never its result."""
 
     def __init__(self) -> None:
-        self._templates = dict[int, tuple[Form, ...]]()  # by the statement's length
+        self._templates = dict[int, tuple[CachedTemplate, ...]]()  # by the statement's length
         self._count = 0
         self._passed: bytes | None = (
             None  # its template is built only when another item comes: most commands submit just one
@@ -116,7 +116,7 @@ class Gate:
             return faults
         for position, item in enumerate(items, first):
             if self._find(item) is None:
-                found = [replace(fault, statement=position) for fault in judge_item(item)]
+                found = [replace(fault, statement=position) for fault in find_item_faults(item)]
                 faults += [fault for fault in found if fault.waiver not in waivers]
                 if not found:  # an item that needed a waiver must not become a template
                     self._passed = item
@@ -125,9 +125,9 @@ class Gate:
     def _are_alike(self, items: Sequence[bytes]) -> bool:
         """Return whether all items equal a cached template except for digests and numbers (the batch fast path)."""
         template = self._find(items[0]) if len(items) > 1 else None
-        return template is not None and template.is_of_all(items)
+        return template is not None and template.matches_all(items)
 
-    def _find(self, item: bytes) -> Form | None:
+    def _find(self, item: bytes) -> CachedTemplate | None:
         if (passed := self._passed) is not None:
             self._passed = None
             self._learn(passed)
@@ -137,7 +137,7 @@ class Gate:
         return None
 
     def _learn(self, item: bytes) -> None:
-        template = learn_form(item)
+        template = build_template(item)
         if template is None:
             return
         if self._count >= _TEMPLATES_MAX:

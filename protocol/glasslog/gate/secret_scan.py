@@ -132,12 +132,14 @@ def is_text(data: bytes) -> bool:
     return True
 
 
-def spell_place(place: Place) -> str:
+def format_path(place: Place) -> str:
     """Format a path like ``predicate.files[2].name``, hiding any field name that looks like a secret."""
-    return "".join(f"[{step}]" if isinstance(step, int) else f".{spell_name(step)}" for step in place).lstrip(".")
+    return "".join(f"[{step}]" if isinstance(step, int) else f".{format_field_name(step)}" for step in place).lstrip(
+        "."
+    )
 
 
-def spell_name(name: str) -> str:
+def format_field_name(name: str) -> str:
     """Format a field name for one line: truncated if it is long, hidden if it looks like a secret."""
     if len(name) > _NAME_SEARCHED_MAX or search_text(name) is not None:
         return "(a name that is not shown)"

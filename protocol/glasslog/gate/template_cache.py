@@ -20,7 +20,7 @@ import cbor2
 from glasslog.codec import read_head
 from glasslog.errors import DecodeError
 from glasslog.gate.credentials import LIKELY, names_secret
-from glasslog.gate.searching import search_text
+from glasslog.gate.secret_scan import search_text
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.registry import BY_TYPE
 from glasslog.predicates.schema import ListKind, TextKind, list_members, list_records, load_record
@@ -33,7 +33,7 @@ _TOGETHER = frozenset(("value", "Value", "kty", "api", "login"))
 
 
 @dataclass(frozen=True, slots=True)
-class Form:
+class CachedTemplate:
     """The byte layout of a statement that passed. ``layout`` splits it into ``parts``, skipping digests and numbers.
 
     The parts at the positions ``texts`` may vary, and ``choose`` returns the others. ``ours`` is its glasslog predicate
@@ -63,7 +63,7 @@ class Form:
                 return False
         return True
 
-    def is_of_all(self, items: Sequence[bytes]) -> bool:
+    def matches_all(self, items: Sequence[bytes]) -> bool:
         """Return whether all items differ from the first, which matches the template, only in digests and numbers."""
         if self.ours is not None or len(items[-1]) != len(items[0]) or len(set(map(len, items))) > 1:
             return False
@@ -89,13 +89,13 @@ def _list_exact() -> frozenset[str]:
     return frozenset(("_type", "predicateType", *objected))
 
 
-def learn_form(item: bytes) -> Form | None:
+def build_template(item: bytes) -> CachedTemplate | None:
     """Build the template of an item that passed the check; None if it is large or not a statement."""
     if len(item) > _LEARNT_BYTES_MAX or item[0] >> 5 != _MAP:
         return None
     statement: dict[str, Any] = cbor2.loads(item)
     layout, texts, count, done = list[str](), list[int](), 0, 0
-    for start, end, is_text in [*_Cutter(item, statement).free, (len(item), len(item), False)]:
+    for start, end, is_text in [*_VariableFinder(item, statement).free, (len(item), len(item), False)]:
         if start > done:
             layout.append(f"{start - done}s")
             count += 1
@@ -106,10 +106,10 @@ def learn_form(item: bytes) -> Form | None:
         done = end
     cut = struct.Struct("".join(layout))
     choose = itemgetter(*(at for at in range(count) if at not in texts))
-    return Form(cut, cut.unpack(item), tuple(texts), choose, BY_TYPE.get(statement["predicateType"]))
+    return CachedTemplate(cut, cut.unpack(item), tuple(texts), choose, BY_TYPE.get(statement["predicateType"]))
 
 
-class _Cutter:
+class _VariableFinder:
     """A CBOR walker that finds a statement's variable bytes: ``free`` has each range, and whether it is text."""
 
     def __init__(self, item: bytes, statement: dict[str, Any]) -> None:
