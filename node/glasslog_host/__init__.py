@@ -1,1 +1,1 @@
-"""The floor under node and lab: what both need of the machine they run on, with the standard library alone."""
+"""Operating system helpers shared by all glasslog packages: errors, files, keys, HTTP and processes."""

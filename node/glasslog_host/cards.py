@@ -1,6 +1,6 @@
-"""The files that institutes exchange to found a network: cards, the genesis, and signatures under it.
+"""Read and write the files that bootstrap a network: member cards, the genesis and founders' signatures.
 
-Each says what it is in its first line, so that its name does not matter. A card::
+Each file's first line identifies its type, so file names do not matter. A card looks like this::
 
     glasslog-card/v1 institute-de.example <SHA-256 of the card, hexadecimal>
     validator institute-de.example DE
@@ -10,7 +10,7 @@ Each says what it is in its first line, so that its name does not matter. A card
     card <base64>
     signature <base64>
 
-The words are for people, and cannot lie: a file is accepted only if it is what its own bytes print.
+The readable lines cannot mislead: a file is accepted only if formatting its signed bytes reproduces it exactly.
 """
 
 from __future__ import annotations
@@ -38,13 +38,13 @@ from glasslog_host.texts import plain_lines
 
 _CARD, _SIGNATURE, _GENESIS, _KEY = "glasslog-card/", "glasslog-signature/", "glasslog-genesis/", "glasslog-key/"
 _VERSION = "v1"
-_URL = re.compile(r"https?://[!\"$-~]+")  # a policy takes # for a comment
-_AGAIN = "ask whoever made it to send the file again, as an attachment"
+_URL = re.compile(r"https?://[!\"$-~]+")  # excludes #, which starts a comment in a trust policy
+_AGAIN = "ask the sender to send the file again, as an attachment"
 
 
 @dataclass(frozen=True, slots=True)
 class Signature:
-    """A founder's signature under the genesis of this hash."""
+    """A founder's signature over a genesis hash."""
 
     name: str
     genesis_hash: bytes
@@ -53,7 +53,7 @@ class Signature:
 
 @dataclass(frozen=True, slots=True)
 class Exchanged:
-    """What is in the files that somebody named."""
+    """The cards, genesis and signatures read from a set of files."""
 
     cards: dict[str, Card] = field(default_factory=dict[str, Card])
     genesis: NetworkGenesis | None = None
@@ -81,11 +81,11 @@ def print_card(card: Card, signature: bytes) -> str:
 
 
 def parse_card(text: str) -> Card:
-    """Return the card that a text is, once its keys have signed for it.
+    """Parse a member card and verify its signatures.
 
     Raises:
-        OperatingError: FOUND-01, it is no card, or was edited.
-        ProtocolError: CHANGE-02 a key did not sign, or what its bytes break.
+        OperatingError: FOUND-01, it is not a card, or was edited.
+        ProtocolError: CHANGE-02 a key did not sign, or the encoded card is invalid.
     """
     *_, line, last, _ = ["", "", *text.split("\n")]
     data, signature = _decode(line, "card "), _decode(last, "signature ")
@@ -93,12 +93,12 @@ def parse_card(text: str) -> Card:
     check_card(card, signature)
     check_addresses(card.address, card.public)
     if print_card(card, signature) != text:
-        raise OperatingError("FOUND-01", "its words are not what its own bytes say", _AGAIN)
+        raise OperatingError("FOUND-01", "its readable lines do not match its signed content", _AGAIN)
     return card
 
 
 def check_addresses(address: str | None, public: str | None) -> None:
-    """Check a member's addresses, which go into the configurations and policies of others.
+    """Validate a member's addresses, which end up in other members' configurations and trust policies.
 
     Raises:
         OperatingError: FOUND-09.
@@ -109,7 +109,7 @@ def check_addresses(address: str | None, public: str | None) -> None:
     except ValueError as error:
         raise OperatingError("FOUND-09", f"{address}: {error}", "write it as institute-de.example:7001") from error
     if public is not None and not _URL.fullmatch(public):
-        refuse("FOUND-09", f"{public} is no address of the web", "write it as https://institute-de.example")
+        refuse("FOUND-09", f"{public} is not an http or https URL", "write it as https://institute-de.example")
 
 
 # --- signatures -----------------------------------------------------------------------------------
@@ -122,7 +122,7 @@ def print_signature(signed: Signature) -> str:
 
 
 def parse_signature(text: str) -> Signature:
-    """Return the signature that a text is; whether it holds, ``check_signatures`` says.
+    """Parse a founder's signature file; ``check_signatures`` verifies it.
 
     Raises:
         OperatingError: FOUND-01.
@@ -134,7 +134,7 @@ def parse_signature(text: str) -> Signature:
     except ValueError:
         signed = None
     if signed is None or not is_name(name) or print_signature(signed) != text:
-        raise OperatingError("FOUND-01", "not a whole and unaltered signature", _AGAIN)
+        raise OperatingError("FOUND-01", "the signature file is incomplete or was altered", _AGAIN)
     return signed
 
 
@@ -142,14 +142,14 @@ def check_signatures(genesis: NetworkGenesis, signatures: Sequence[Signature]) -
     """Check that every founder has signed this genesis.
 
     Raises:
-        OperatingError: FOUND-06 one does not hold, FOUND-05 some are missing; each is named.
+        OperatingError: FOUND-06 a signature is invalid, FOUND-05 some are missing; the founders are named.
     """
     message, missing = founding_bytes(genesis.hash), list[str]()
     for founder in list_founders(genesis.membership):
         own = [signed for signed in signatures if signed.name == founder.name]
         here = [signed for signed in own if signed.genesis_hash == genesis.hash]
-        if any(not _holds(founder, message, signed) for signed in here):
-            refuse("FOUND-06", f"the signature of {founder.name} is not by its governance key")
+        if any(not _is_signed_by(founder, message, signed) for signed in here):
+            refuse("FOUND-06", f"the signature of {founder.name} was not made by its governance key")
         if not here:
             other = f" (it signed another genesis, {own[0].genesis_hash.hex()[:16]}…)" if own else ""
             missing.append(founder.name + other)
@@ -157,7 +157,7 @@ def check_signatures(genesis: NetworkGenesis, signatures: Sequence[Signature]) -
         refuse("FOUND-05", f"not all founders have signed {genesis.hash.hex()[:16]}…: missing {', '.join(missing)}")
 
 
-def _holds(founder: Member, message: bytes, signed: Signature) -> bool:
+def _is_signed_by(founder: Member, message: bytes, signed: Signature) -> bool:
     return founder.governance_key is not None and verify_ed25519(founder.governance_key, message, signed.signature)
 
 
@@ -165,29 +165,29 @@ def _holds(founder: Member, message: bytes, signed: Signature) -> bool:
 
 
 def read_exchanged(paths: Iterable[Path]) -> Exchanged:
-    """Read cards, signatures and a genesis, in any order. One that stands twice counts once.
+    """Read cards, signatures and a genesis, in any order. Duplicates count once.
 
     Raises:
-        OperatingError: FILE-01 unreadable, FOUND-01 none of these or altered, FOUND-02 two that contradict each other,
-            FOUND-08 a secret key.
+        OperatingError: FILE-01 unreadable, FOUND-01 an unknown or altered file, FOUND-02 two files conflict, FOUND-08 a
+            secret key.
     """
     cards, signatures = dict[str, Card](), list[Signature]()
     genesis: NetworkGenesis | None = None
-    whose = dict[str, Path]()
+    path_by_name = dict[str, Path]()
     for path in paths:
         if path.is_dir():
-            refuse("FILE-01", f"{path} is a folder", f"name the files in it: {quote(str(path))}/*")
+            refuse("FILE-01", f"{path} is a folder", f"pass the files in it: {quote(str(path))}/*")
         match _read(path):
             case Card() as card:
                 name = card.member.name
                 if cards.setdefault(name, card) != card:
-                    refuse("FOUND-02", f"{path} and {whose[name]} are two different cards of {name}")
-                whose.setdefault(name, path)
+                    refuse("FOUND-02", f"{path} and {path_by_name[name]} are two different cards of {name}")
+                path_by_name.setdefault(name, path)
             case Signature() as signed:
                 signatures.append(signed)
             case NetworkGenesis() as found:
                 if genesis is not None and genesis.hash != found.hash:
-                    refuse("FOUND-02", f"{path} and another file are two different geneses")
+                    refuse("FOUND-02", f"{path} and another file are two different genesis files")
                 genesis = found
     return Exchanged(cards, genesis, tuple(signatures))
 
@@ -203,18 +203,18 @@ def _read(path: Path) -> Card | Signature | NetworkGenesis:
         if text.startswith((f"{_CARD}{_VERSION} ", f"{_SIGNATURE}{_VERSION} ")):
             return parse_card(text) if text.startswith(_CARD) else parse_signature(text)
     except (ProtocolError, OperatingError) as error:
-        if text.startswith(_GENESIS):  # it may be whole, and its members break a rule
+        if text.startswith(_GENESIS):  # the file may be intact but have an invalid membership
             raise OperatingError(error.code, f"{path}: {error.fact}", _AGAIN) from error
-        raise OperatingError("FOUND-01", f"{path} was altered or cut off: {error.fact}", _AGAIN) from error
+        raise OperatingError("FOUND-01", f"{path} was altered or truncated: {error.fact}", _AGAIN) from error
     if text.startswith((_CARD, _SIGNATURE)):
-        refuse("FOUND-01", f"{path} is of a version that is not known here", "install a current glasslog")
-    fact = f"{path} is neither a card, nor a genesis, nor a signature"
-    raise OperatingError("FOUND-01", fact, "name files that were exchanged")
+        refuse("FOUND-01", f"{path} has an unsupported version", "install a current glasslog")
+    fact = f"{path} is not a card, a genesis or a signature"
+    raise OperatingError("FOUND-01", fact, "pass the files that the founders exchanged")
 
 
 def _decode(line: str, word: str) -> bytes:
-    """Return the bytes behind a word; that the word stands there is seen when the text is printed again."""
+    """Decode the base64 after a keyword. The keyword itself is checked when the file is formatted again."""
     try:
         return base64.b64decode(line[len(word) :], validate=True)
     except (binascii.Error, ValueError):
-        raise OperatingError("FOUND-01", f"its {word.strip()} is not whole", _AGAIN) from None
+        raise OperatingError("FOUND-01", f"its {word.strip()} line is incomplete", _AGAIN) from None

@@ -1,4 +1,4 @@
-"""Change files on disk: read as mail programs and editors left them, written whole."""
+"""Read and write reconfiguration files, tolerating the encodings that mail programs and editors produce."""
 
 from __future__ import annotations
 
@@ -11,14 +11,14 @@ from glasslog_host.files import read_small, write_whole
 from glasslog_host.texts import TextError, decode_text
 
 _TEXT_BYTES_MAX = 2 * FILE_BYTES_MAX
-_AGAIN = "ask whoever sent it for the file again, as an attachment"
+_AGAIN = "ask the sender to send the file again, as an attachment"
 
 
 def load_change(path: Path) -> ChangeFile:
-    """Return what a change file holds.
+    """Read a reconfiguration file.
 
     Raises:
-        OperatingError: FILE-nn it cannot be read, CHANGE-07 it holds no change, or the rule that what it holds breaks.
+        OperatingError: FILE-nn it is unreadable, CHANGE-07 it is not such a file, or the code of the rule it violates.
     """
     try:
         return ChangeFile.parse(decode_text(read_small(path, _TEXT_BYTES_MAX)))
@@ -29,7 +29,7 @@ def load_change(path: Path) -> ChangeFile:
 
 
 def write_change(path: Path, change: ChangeFile) -> None:
-    """Write a change file.
+    """Write a reconfiguration file atomically.
 
     Raises:
         OperatingError: FILE-08.

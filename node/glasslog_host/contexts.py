@@ -1,6 +1,6 @@
 """Contexts: named defaults for node, log and trust policy, stored per user (specs/contexts.md).
 
-A setting comes from an option, else from the environment, else from the selected context. The file of contexts is read
+A setting comes from an option, else from the environment, else from the selected context. The contexts file is read
 only if the first two give nothing. Nothing here reads the working directory, so a project cannot supply a trust policy.
 """
 
@@ -65,7 +65,7 @@ class Context(NamedTuple):
 
 
 class Contexts:
-    """The contents of the file of contexts."""
+    """The contents of the contexts file."""
 
     def __init__(self, current: str | None = None, named: dict[str, Context] | None = None) -> None:
         self.current = current
@@ -84,7 +84,7 @@ class Contexts:
 
     @property
     def selected(self) -> str | None:
-        """The name that GLASSLOG_CONTEXT gives, else the current one; None if no context is selected."""
+        """The context named by GLASSLOG_CONTEXT, else the current one; None if no context is selected."""
         name = os.environ.get(CONTEXT_VARIABLE) or self.current
         return None if name == NO_CONTEXT else name
 
@@ -93,7 +93,7 @@ def resolve_node(given: Given = None) -> Setting | None:
     """Return the node: an address, or the path of its configuration file.
 
     Raises:
-        OperatingError: CONTEXT-nn, the file of contexts is damaged or lacks the selected context.
+        OperatingError: CONTEXT-nn, the contexts file is damaged or lacks the selected context.
     """
     return _resolve("node", given)
 
@@ -189,7 +189,7 @@ def resolve_explicit(kind: str, given: Given) -> Setting | None:
 
 
 def is_same_node(node: str, stored: str | None) -> bool:
-    """Whether ``node`` is the address or configuration file that a context stores."""
+    """Return whether ``node`` is the address or configuration file that a context stores."""
     if stored is None or node.startswith(ADDRESS_PREFIXES) or stored.startswith(ADDRESS_PREFIXES):
         return node.rstrip("/") == stored
     return os.path.realpath(node) == os.path.realpath(stored)
@@ -204,7 +204,7 @@ class PolicyUsed(NamedTuple):
 
     @property
     def line(self) -> str:
-        """One line for people."""
+        """A one-line description for terminal output."""
         if self.path is None or self.source is None:
             return "Trust policy: none"
         source = {OPTION: "the command line", ENVIRONMENT: VARIABLES["policy"]}.get(self.source, self.source)
@@ -247,7 +247,7 @@ def using_default_policy(policy: Setting | None) -> Generator[None]:
 
 
 def find_contexts_file() -> Path | None:
-    """Return the path of the user's file of contexts; None if the user has no home folder.
+    """Return the path of the user's contexts file; None if the user has no home folder.
 
     Relative paths in the environment are ignored: they would lead into the working directory.
     """
@@ -260,7 +260,7 @@ def find_contexts_file() -> Path | None:
 
 
 def check_name(name: str) -> None:
-    """Refuse a name that a context cannot have.
+    """Validate a context name.
 
     Raises:
         OperatingError: CONTEXT-05.
@@ -284,7 +284,7 @@ def read_contexts() -> Contexts:
     try:
         return _parse(parse_table(read_small(path, _FILE_BYTES_MAX), is_json=True), path)
     except TextError as error:
-        raise OperatingError("CONTEXT-01", f"the file of contexts {path} {error.fact}") from error
+        raise OperatingError("CONTEXT-01", f"the contexts file {path} {error.fact}") from error
 
 
 @contextmanager
@@ -338,8 +338,8 @@ def _parse_context(name: str, stored: object) -> Context:
             raise _damaged(f"has the unknown field {quote(key)} in context {name}")
         prefixes = {"node": (*URL_PREFIXES, f"{UNIX_PREFIX}/"), "log": URL_PREFIXES}.get(key, ())
         if not isinstance(value, str) or "\0" in value or not (value.startswith(prefixes) or Path(value).is_absolute()):
-            wanted = "an address or an absolute path" if prefixes else "an absolute path"
-            raise _damaged(f"has a {key} in context {name} that is not {wanted}")
+            expected = "an address or an absolute path" if prefixes else "an absolute path"
+            raise _damaged(f"has a {key} in context {name} that is not {expected}")
         settings[key] = value
     return Context(**settings)
 

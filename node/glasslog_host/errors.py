@@ -1,4 +1,4 @@
-"""Operating faults: a person or a machine, not a peer and not a bug. Each is a code, a fact and what to do next."""
+"""Errors that a user or operator can fix, each with a code, a description and a next step."""
 
 from __future__ import annotations
 
@@ -14,14 +14,14 @@ from glasslog_host.texts import on_one_line, quote
 
 
 class OperatingError(PortableError):
-    """Something here has to be mended: a file, a setting, a disk. ``next_step`` is the command or action that does it.
+    """A problem with a file, setting or machine that the user can fix.
 
-    Without one, it is what the table of codes says (``codes.toml``).
+    ``next_step`` is the command or action that fixes it, by default the one listed for the code in ``codes.toml``.
     """
 
     def __init__(self, code: str, fact: str, next_step: str | None = None) -> None:
         self.code = code
-        self.fact = on_one_line(fact)  # it may quote a stranger's names
+        self.fact = on_one_line(fact)  # it may quote untrusted text
         self.next_step = on_one_line(next_step or find_next_step(code))
         super().__init__(f"{code} {self.fact}. Next: {self.next_step}")
 
@@ -33,7 +33,7 @@ def refuse(code: str, fact: str, next_step: str | None = None) -> NoReturn:
 
 @contextmanager
 def as_operating() -> Generator[None]:
-    """Let a command end as one that cannot do its work, whatever rule of the protocol refuses: it judges no log."""
+    """Convert a ``ProtocolError`` to an ``OperatingError``, for commands whose failure is not a verdict on a log."""
     try:
         yield
     except ProtocolError as error:
@@ -41,35 +41,35 @@ def as_operating() -> Generator[None]:
 
 
 def lacks_package(name: str, package: str) -> OperatingError:
-    """Return the error for a file that only an optional package reads."""
+    """Return the error for a file format that needs an optional package."""
     return OperatingError("EXTRA-01", f"{quote(name)} needs the Python package {package}", advise_packages(package))
 
 
 class StoreError(OperatingError):
-    """The store cannot be opened, read or made durable."""
+    """The store cannot be opened, read or written."""
 
 
 class ForkedError(StoreError):
-    """A log does not go on from what it showed before.
+    """A log is inconsistent with an earlier checkpoint: a fork.
 
-    ``sides`` are both histories, as ``glasslog compare`` takes them; ``proven``: keys that are trusted signed both.
+    ``sides`` are the two views, as arguments for ``glasslog log compare``. ``proven`` means that trusted keys signed
+    both.
     """
 
     def __init__(
         self, code: str, fact: str, sides: Sequence[object], *, proven: bool, policy: object | None = None
     ) -> None:
-        compare = spell_command("compare", *sides, policy=policy or "POLICY")
-        whose = "" if policy else ", where POLICY is the log's policy"
-        super().__init__(code, fact, f"tell the log's members, and see who signed both: {compare}{whose}")
+        compare = spell_command("log", "compare", *sides, policy=policy or "POLICY")
+        hint = "" if policy else ", where POLICY is the log's trust policy"
+        super().__init__(
+            code, fact, f"notify the log's members, and find out who signed both checkpoints: {compare}{hint}"
+        )
         self.sides = tuple(sides)
         self.proven = proven
 
 
 class RequestError(OperatingError):
-    """A client of this node asked for something it cannot have.
-
-    ``status`` is the HTTP status, ``members`` what the problem document has besides.
-    """
+    """A rejected HTTP request. ``status`` is its HTTP status, and ``members`` extra fields of the problem document."""
 
     def __init__(
         self,

@@ -1,7 +1,6 @@
-"""Files, in one way everywhere: small ones read, whole ones written, folders locked. Auditors use Windows too.
+"""Portable file helpers: size-limited reads, atomic writes and locks. They also work on Windows.
 
-What the system says no to has the same code from every command: FILE-01 where something cannot be read, FILE-08
-where it cannot be written.
+Every command reports operating system errors with the same codes: FILE-01 for reading and FILE-08 for writing.
 """
 
 from __future__ import annotations
@@ -19,7 +18,7 @@ from typing import Protocol
 from glasslog_host.errors import OperatingError
 
 _CHUNK_BYTES = 1 << 20
-_FOR_GOOD = 2e6  # seconds; SQLite counts milliseconds in 31 bits
+_FOREVER_SECONDS = 2e6  # seconds; SQLite counts milliseconds in 31 bits
 _position = Lock()
 
 
@@ -28,7 +27,7 @@ class _Flock(Protocol):
 
 
 def _find_flock() -> _Flock | None:
-    """Return what locks an open file; None on Windows."""
+    """Return a function that locks an open file; None on Windows."""
     try:
         import fcntl
     except ImportError:
@@ -44,34 +43,34 @@ _flock = _find_flock()
 
 
 def _flag(*names: str) -> int:
-    """Return flags of ``os.open`` together; what this system does not know is nothing."""
+    """Combine ``os.open`` flags by name, skipping those that this system lacks."""
     return sum(getattr(os, name, 0) for name in names)
 
 
 PLAIN = _flag("O_CLOEXEC", "O_BINARY", "O_NOINHERIT")
-"""Bytes as they are, and no business of child processes."""
+"""Flags for binary mode and for descriptors that child processes do not inherit."""
 NOFOLLOW, NONBLOCK = _flag("O_NOFOLLOW"), _flag("O_NONBLOCK")
 HAS_MODES = os.name == "posix"
-"""Whether a file's mode says who may read it."""
+"""True if file modes control access on this system."""
 
 
 def cannot_read(path: object, error: OSError, next_step: str | None = None) -> OperatingError:
-    """Return the error for a file or folder that is missing or that the system does not let anybody read."""
+    """Return the error for a missing or unreadable file or folder."""
     return OperatingError("FILE-01", f"cannot read {path}: {give_reason(error)}", next_step)
 
 
 def cannot_write(path: object, error: OSError, next_step: str | None = None) -> OperatingError:
-    """Return the error for a file or folder that cannot be made or written."""
+    """Return the error for a file or folder that cannot be created or written."""
     return OperatingError("FILE-08", f"cannot write {path}: {give_reason(error)}", next_step)
 
 
 def give_reason(error: OSError) -> str:
-    """Return what the system said, to stand behind a colon."""
+    """Return an operating system error's message in lower case, for use after a colon."""
     return (error.strerror or str(error)).lower()
 
 
 def read_small(path: Path, size_max: int, next_step: str | None = None) -> bytes:
-    """Return the bytes of a file that has no more than ``size_max``.
+    """Read a file of at most ``size_max`` bytes.
 
     Raises:
         OperatingError: FILE-01 it cannot be read, FILE-09 it is larger.
@@ -87,46 +86,48 @@ def read_small(path: Path, size_max: int, next_step: str | None = None) -> bytes
 
 
 def write_whole(path: Path, data: bytes | Iterable[bytes], *, mode: int = 0o666, replace: bool = True) -> None:
-    """Write a file durably: under its name it is whole or not there. A device or pipe is written into, never replaced.
+    """Write a file atomically and durably. A device or pipe is written to, never replaced.
 
-    ``data`` may come in pieces, and be more than memory holds.
+    ``data`` may be an iterable of pieces, larger than memory in total.
 
     Raises:
-        OperatingError: FILE-08 it cannot be written, FILE-10 it is there already; nothing is left behind.
+        OperatingError: FILE-08 it cannot be written, FILE-10 it already exists; no partial file is left.
     """
     try:
         write_durably(path, data, mode=mode, replace=replace)
     except FileExistsError as error:
-        raise OperatingError("FILE-10", f"{path} is there already") from error
+        raise OperatingError("FILE-10", f"{path} already exists") from error
     except OSError as error:
         raise cannot_write(path, error) from error
 
 
 def write_private(path: Path, data: bytes, *, replace: bool = False) -> None:
-    """Write a file that only its owner can read; otherwise as ``write_whole``."""
+    """Write a file atomically, readable only by its owner. Raises as ``write_whole``."""
     write_whole(path, data, mode=0o600, replace=replace)
 
 
 def write_durably(path: Path, data: bytes | Iterable[bytes], *, mode: int = 0o666, replace: bool = True) -> None:
-    """Do what ``write_whole`` does, with the system's own errors."""
+    """Write a file atomically and durably, raising ``OSError`` rather than ``OperatingError``."""
     pieces = [data] if isinstance(data, bytes | bytearray | memoryview) else data
     before: os.stat_result | None = None
     if path.is_dir():
         raise IsADirectoryError(errno.EISDIR, os.strerror(errno.EISDIR), str(path))
     if replace and path.exists():
-        if not path.is_file():  # before links are followed: the pipe behind /dev/stdout has no name
+        if not path.is_file():  # before resolving links: the pipe behind /dev/stdout has no path
             with path.open("wb") as file:
                 file.writelines(pieces)
             return
         before = path.stat()
-        mode &= before.st_mode  # what was private stays so
+        mode &= before.st_mode  # a private file stays private
     if replace:
-        path = Path(os.path.realpath(path))  # a link stays: what it leads to is written
+        path = Path(os.path.realpath(path))  # keep a symbolic link, and replace its target
     partial = path.with_name(f".{path.name[:80]}.{os.urandom(8).hex()}")
     try:
         with open(os.open(partial, os.O_WRONLY | os.O_CREAT | os.O_EXCL | PLAIN, mode), "wb") as file:  # noqa: PTH123 - opens a descriptor
             if before is not None and HAS_MODES and os.geteuid() == 0:
-                os.fchown(file.fileno(), before.st_uid, before.st_gid)  # root writes a node's file: it stays the node's
+                os.fchown(
+                    file.fileno(), before.st_uid, before.st_gid
+                )  # keep the owner when root rewrites a node's file
             file.writelines(pieces)
             file.flush()
             os.fsync(file.fileno())
@@ -141,12 +142,12 @@ def write_durably(path: Path, data: bytes | Iterable[bytes], *, mode: int = 0o66
 
 
 def _take_name(path: Path, partial: Path) -> None:
-    """Put a file under a name that is free. Unlike a rename, a link fails where something is."""
+    """Move a file to a new name without overwriting: unlike a rename, a hard link fails if the name exists."""
     try:
         path.hardlink_to(partial)
     except FileExistsError:
         raise
-    except OSError:  # a memory stick has no such links
+    except OSError:  # some file systems, such as FAT, have no hard links
         path.touch(exist_ok=False)
         partial.replace(path)
     else:
@@ -154,7 +155,7 @@ def _take_name(path: Path, partial: Path) -> None:
 
 
 def make_private_folder(path: Path) -> None:
-    """Make a folder that only its owner can enter, where there is none yet.
+    """Create a folder that only its owner can access, unless it exists.
 
     Raises:
         OperatingError: FILE-08.
@@ -167,10 +168,10 @@ def make_private_folder(path: Path) -> None:
 
 
 def open_plain(path: Path, *, follow: bool = True) -> BufferedReader:
-    """Open a file to read it. A pipe in its place must not block, so what is no file is refused.
+    """Open a regular file for reading. Anything else is rejected, so that a pipe cannot block the call.
 
     Raises:
-        OSError: it cannot be opened, is no file, or is a link that is not to be followed.
+        OSError: it cannot be opened, is not a regular file, or is a link and ``follow`` is false.
     """
     descriptor = os.open(path, os.O_RDONLY | NONBLOCK | PLAIN | (0 if follow else NOFOLLOW))
     if not stat.S_ISREG(os.fstat(descriptor).st_mode):
@@ -180,12 +181,12 @@ def open_plain(path: Path, *, follow: bool = True) -> BufferedReader:
 
 
 def is_private(file: BufferedReader) -> bool:
-    """Say whether only its owner can use a file. The open file is asked, not its name, which may lead elsewhere now."""
+    """Return whether only the owner can access an open file. Checks the descriptor, since the path may change."""
     return not (HAS_MODES and os.fstat(file.fileno()).st_mode & 0o077)
 
 
 def destroy(path: Path) -> bool:
-    """Overwrite a file, then unlink it; say whether it was there. What a link leads to is not touched.
+    """Overwrite and delete a file, never following a link; return whether it existed.
 
     Raises:
         OperatingError: FILE-08.
@@ -208,11 +209,11 @@ def destroy(path: Path) -> bool:
 
 @contextmanager
 def hold_lock(path: Path, *, wait: bool) -> Generator[None]:
-    """Hold a lock file, which is made where it is missing. The system frees it however this process ends.
+    """Hold an exclusive lock on a file, creating it if needed. The lock is released even if the process dies.
 
     Raises:
-        BlockingIOError: another holds it, and this was not to ``wait``.
-        OSError: the file cannot be made.
+        BlockingIOError: another process holds it and ``wait`` is false.
+        OSError: the file cannot be created.
     """
     if _flock is None:
         with _hold_by_sqlite(path, wait=wait):
@@ -228,12 +229,12 @@ def hold_lock(path: Path, *, wait: bool) -> Generator[None]:
 
 @contextmanager
 def _hold_by_sqlite(path: Path, *, wait: bool) -> Generator[None]:
-    """SQLite locks files in the way of each system. The file stays empty, for nothing is written."""
-    import sqlite3  # on Windows alone
+    """Lock a file through SQLite, which has portable locking. The file stays empty."""
+    import sqlite3  # needed only on Windows
 
     with ExitStack() as stack:
         try:
-            timeout = _FOR_GOOD if wait else 0
+            timeout = _FOREVER_SECONDS if wait else 0
             database = stack.enter_context(closing(sqlite3.connect(path, timeout=timeout, isolation_level=None)))
             database.execute("BEGIN EXCLUSIVE")
         except sqlite3.OperationalError as error:
@@ -244,9 +245,9 @@ def _hold_by_sqlite(path: Path, *, wait: bool) -> Generator[None]:
 
 
 def is_held(path: Path) -> bool:
-    """Say whether a running process holds a lock file. False where there is none, or no process could."""
+    """Return whether a running process holds a lock file; False if the file is missing."""
     if _flock is None:
-        return False  # only nodes are asked about, which this system runs none of
+        return False  # only nodes' locks are queried, and nodes do not run on this system
     try:
         descriptor = os.open(path, os.O_RDONLY | PLAIN)
     except OSError:
@@ -261,7 +262,7 @@ def is_held(path: Path) -> bool:
 
 
 def sync_folder(path: Path) -> None:
-    """Make durable that files are under their names. Windows opens no folders, and keeps names without being asked."""
+    """Sync a folder, so that its file names are durable. Does nothing on Windows, which cannot open folders."""
     if not hasattr(os, "O_DIRECTORY"):
         return
     descriptor = os.open(path, os.O_RDONLY | os.O_DIRECTORY | PLAIN)
@@ -272,7 +273,7 @@ def sync_folder(path: Path) -> None:
 
 
 def read_at(descriptor: int, count: int, offset: int) -> bytes:
-    """Read from a place in a file, whatever other threads read of it; fewer bytes than ``count`` may come."""
+    """Read up to ``count`` bytes at ``offset``, safely alongside other threads."""
     if hasattr(os, "pread"):
         return os.pread(descriptor, count, offset)
     with _position:
@@ -281,7 +282,7 @@ def read_at(descriptor: int, count: int, offset: int) -> bytes:
 
 
 def read_into(descriptor: int, target: memoryview, offset: int) -> int:
-    """Read as ``read_at`` does, into ``target``; return how many bytes there were."""
+    """Read into ``target`` at ``offset``, like ``read_at``; return the number of bytes read."""
     if hasattr(os, "preadv"):
         return os.preadv(descriptor, [target], offset)
     data = read_at(descriptor, len(target), offset)

@@ -1,14 +1,13 @@
-"""The genesis file: the log's first leaves, exactly, in a text that people can read and compare.
+"""Read and write the genesis file: the log's first leaves in a form that people can read and compare.
 
-One header line, then one line per leaf in log order (specs/log.md, L1)::
+It has a header line, then one line per leaf in log order (specs/log.md, L1)::
 
     glasslog-genesis/v1 <network-name> <genesis-hash, hexadecimal>
     genesis <leaf, base64>
     validator institute-de.example DE <leaf, base64>
     author lab-1.example JP <leaf, base64>
 
-The words before each leaf are for people. They cannot lie: a file is accepted only if it is, byte for byte,
-what its own leaves print.
+The readable words cannot mislead: a file is accepted only if formatting its leaves reproduces it exactly.
 """
 
 from __future__ import annotations
@@ -37,7 +36,7 @@ _OTHER_COPY = "fetch the genesis file again and compare its first line with anot
 
 @dataclass(frozen=True)
 class NetworkGenesis:
-    """A network as founded: its first leaves, and what they say."""
+    """A network's first leaves, with the decoded genesis and founding membership."""
 
     leaves: tuple[bytes, ...]
     genesis: Genesis
@@ -62,10 +61,10 @@ class NetworkGenesis:
 
 
 def found_network(network: str, origin: str, time: int, members: Sequence[Member]) -> NetworkGenesis:
-    """Return a new network of these members; ``time`` is in milliseconds since 1970.
+    """Return the genesis of a new network with these members; ``time`` is Unix time in milliseconds.
 
     Raises:
-        AdmissionError: the members break a rule of membership, e.g. A11 on jurisdictions.
+        AdmissionError: the members violate a membership rule, such as A11 on jurisdictions.
     """
     ordered = sorted(members, key=lambda member: member.name.encode())
     leaves = [encode_leaf(MembershipLeaf(1, member)) for member in ordered]
@@ -85,20 +84,20 @@ def print_genesis(network: NetworkGenesis) -> str:
 
 
 def parse_genesis(text: str) -> NetworkGenesis:
-    """Return the network this text founds.
+    """Parse and verify the text of a genesis file.
 
     Raises:
-        ProtocolError: GENESIS-01 to GENESIS-03, MEMBER-nn or CBOR-nn, as ``read_genesis`` raises them.
-        OperatingError: GENESIS-05, not a genesis file, or one that was edited.
+        ProtocolError: GENESIS-01 to GENESIS-03, MEMBER-nn or CBOR-nn, as ``read_genesis``.
+        OperatingError: GENESIS-05, not a genesis file, or edited.
     """
     lines = text.split("\n")
     if not lines[0].startswith(f"{_MAGIC} "):
         raise OperatingError("GENESIS-05", "not a genesis file of this version")
     if lines[-1] or not 3 <= len(lines) <= MEMBERS_MAX + 3:
-        raise OperatingError("GENESIS-05", "cut off, or not a genesis and its members")
+        raise OperatingError("GENESIS-05", "the file is truncated or has the wrong number of lines")
     network = _read_leaves(tuple(_leaf(number, line) for number, line in enumerate(lines[1:-1], 2)))
     if print_genesis(network) != text:
-        raise OperatingError("GENESIS-05", "the text is not what its own leaves print")
+        raise OperatingError("GENESIS-05", "the readable text does not match the encoded leaves")
     return network
 
 
@@ -108,7 +107,7 @@ def load_genesis(path: Path) -> NetworkGenesis:
     Raises:
         OperatingError: FILE-01 unreadable, GENESIS-05 not such a file, or any rule that its leaves break.
     """
-    step = "check the path; a node has it from `genesis` in its configuration"
+    step = "check the path; for a node it is `genesis` in the configuration"
     data = plain_lines(read_small(path, GENESIS_FILE_BYTES_MAX, step), GENESIS_FILE_BYTES_MAX)
     if not data.isascii():
         raise OperatingError("GENESIS-05", f"{path}: not a genesis file")
@@ -124,7 +123,7 @@ def _leaf(number: int, line: str) -> bytes:
     except (binascii.Error, ValueError):
         raise OperatingError("GENESIS-05", f"line {number} does not end in a base64 leaf") from None
     if len(leaf) > LEAF_BYTES_MAX:
-        raise OperatingError("GENESIS-05", f"line {number}: a leaf of {len(leaf)} bytes")
+        raise OperatingError("GENESIS-05", f"line {number} has an oversized leaf of {len(leaf)} bytes")
     return leaf
 
 

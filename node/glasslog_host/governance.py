@@ -1,4 +1,4 @@
-"""Where an institute's governance key lies: in a folder, or in a PKCS#11 token that never gives it out."""
+"""Open the location of a governance key: a folder, or a PKCS#11 token from which it cannot be extracted."""
 
 from __future__ import annotations
 
@@ -19,10 +19,10 @@ Governance: TypeAlias = "Path | Token"
 
 @contextmanager
 def open_governance(named: str | Path) -> Generator[Governance]:
-    """Yield the folder or token that ``--governance`` names. Nobody stays logged in to a token afterwards.
+    """Yield the folder or token that ``--governance`` names, and log out of a token afterwards.
 
     Raises:
-        OperatingError: PKCS11-01 the URI is none, EXTRA-01 the package that speaks to tokens is not installed.
+        OperatingError: PKCS11-01 the URI is invalid, EXTRA-01 python-pkcs11 is not installed.
     """
     if isinstance(named, Path) or not is_uri(named):
         yield Path(named)
@@ -38,5 +38,5 @@ def open_governance(named: str | Path) -> Generator[Governance]:
 
 
 def describe_token_key(token: Token) -> str:
-    """Return the line that says where a key lies that was just taken for a member."""
+    """Describe which token has a member's governance key, and whether the key was just created."""
     return f"{token.uri}: the governance key, {'made in' if token.has_made_key else 'found in'} {token}"

@@ -1,17 +1,16 @@
-"""Key files: one secret seed per purpose, readable by its owner only (specs/threat-model.md, T6).
+"""Read and write key files: one secret seed per purpose, readable only by its owner (threat-model.md, T6).
 
-Three lines of text::
+A key file has three lines::
 
     glasslog-key/v1 vote institute-de.example
     <the 32-byte seed as 64 hexadecimal digits>
     <first 8 bytes of SHA-256 over the two lines above, hexadecimal>
 
-A form of our own and not PEM: PKCS#8 states an algorithm but no purpose, and the costly mistake here is a vote
-key used as a log key, or a neighbour's folder. The checksum makes a truncated or mistyped file a refusal;
-without it half of a key is silently another key.
+PEM is not used because PKCS#8 records neither purpose nor owner, and the costly mistakes are using a vote key as a log
+key or using another member's folder. The checksum stops a truncated or mistyped file from being read as another key.
 
-With a passphrase the file is of version 2, and its second line are two: how the passphrase is stretched, and the seed
-encrypted (``passphrases``). Purpose and owner stay readable, and cannot be altered.
+An encrypted file has version 2, and two lines replace the seed: the key derivation parameters and the encrypted seed
+(see ``passphrases``). Purpose and owner stay readable and are authenticated.
 """
 
 from __future__ import annotations
@@ -38,12 +37,12 @@ _MAGIC = "glasslog-key/v1"
 _MAGIC_ENCRYPTED = "glasslog-key/v2"
 _SEED = re.compile(r"[0-9a-f]{64}")
 _SEED_ENCRYPTED = re.compile(r"[0-9a-f]{144}")  # nonce, seed, authenticator
-_DAMAGED = "restore the file from its backup; where there is none, the key is lost, and this member signs no more"
-_KEYS = "restore it, or check the path; a node has it from `keys` in its configuration"
+_DAMAGED = "restore the file from a backup; without one, the key is lost and this member cannot sign"
+_KEYS = "restore it, or check the path; for a node it is `keys` in the configuration"
 
 
 class Purpose(Enum):
-    """What a key may be used for. Ed25519, except those that say ``MLDSA44`` or ``ES256``."""
+    """A key's permitted use. Keys are Ed25519 unless the name says ``MLDSA44`` or ``ES256``."""
 
     NETWORK = "network"
     VOTE = "vote"
@@ -68,20 +67,20 @@ class SecretKey:
 
 
 def key_path(folder: Path, purpose: Purpose) -> Path:
-    """Return where the key for this purpose lies in a keys folder."""
+    """Return the path of the key for this purpose in a keys folder."""
     return folder / f"{purpose.value}.key"
 
 
 @dataclass(frozen=True, slots=True)
 class Lock:
-    """What key files are encrypted with. One for a folder: stretching a passphrase takes a second."""
+    """A passphrase with its key derivation parameters, shared by a folder's keys because deriving takes a second."""
 
     passphrase: bytes = field(repr=False)
     how: Stretching = field(default_factory=Stretching.new)
 
 
 def encode_key(key: SecretKey, lock: Lock | None = None) -> str:
-    """Return the text of a key file, encrypted where there is a lock."""
+    """Return the text of a key file, encrypted if ``lock`` is given."""
     if lock is None:
         head = f"{_MAGIC} {key.purpose.value} {key.owner}\n{key.seed.hex()}\n"
     else:
@@ -91,21 +90,21 @@ def encode_key(key: SecretKey, lock: Lock | None = None) -> str:
 
 
 def is_encrypted(text: str) -> bool:
-    """Say whether the text of a key file can be read with a passphrase only."""
+    """Return whether the text of a key file is encrypted."""
     return text.startswith(_MAGIC_ENCRYPTED + " ")
 
 
 def decode_key(text: str, path: Path) -> SecretKey:
-    """Return the key in this text; ``path`` is for messages only. If it is encrypted, the passphrase is looked for.
+    """Parse a key file's text, obtaining the passphrase if it is encrypted. ``path`` is used only in messages.
 
     Raises:
-        OperatingError: KEY-04, not one whole, unaltered key file; PASS-nn, the passphrase is missing or another.
+        OperatingError: KEY-04, the file is damaged; PASS-nn, the passphrase is missing or wrong.
     """
     return _open(text, path)[0]
 
 
 def _open(text: str, path: Path, *others: bytes) -> tuple[SecretKey, Lock | None]:
-    """Return the key, and what it is encrypted with: the passphrase that is found, or one of *others*."""
+    """Parse a key file; return the key and its encryption settings. ``others`` are more passphrases to try."""
     lines = text.split("\n")
     words = lines[0].split(" ")
     if words[0] not in (_MAGIC, _MAGIC_ENCRYPTED):
@@ -124,19 +123,19 @@ def _open(text: str, path: Path, *others: bytes) -> tuple[SecretKey, Lock | None
         return SecretKey(purpose, words[2], seed), None
     how = Stretching.parse(lines[1])
     if how is None:
-        raise OperatingError("KEY-04", f"{path} does not say how it is encrypted", _DAMAGED)
+        raise OperatingError("KEY-04", f"{path} has invalid encryption parameters", _DAMAGED)
     for passphrase in find_passphrases(path, *others):
         found = decrypt(seed, passphrase, how, f"{lines[0]}\n{lines[1]}\n")
         if found is not None:
             return SecretKey(purpose, words[2], found), Lock(passphrase, how)
-    raise OperatingError("PASS-02", f"{path} does not open with this passphrase")
+    raise OperatingError("PASS-02", f"the passphrase for {path} is wrong")
 
 
 def create_keys_folder(folder: Path) -> None:
-    """Create a folder that only its owner can enter, or check that an existing one is such.
+    """Create a folder that only its owner can access, or check that an existing one is private.
 
     Raises:
-        OperatingError: KEY-03 open to others, FILE-08 cannot be created.
+        OperatingError: KEY-03 others can access it, FILE-08 it cannot be created.
     """
     try:
         folder.mkdir(mode=0o700, parents=True, exist_ok=True)
@@ -146,13 +145,13 @@ def create_keys_folder(folder: Path) -> None:
 
 
 def create_key(folder: Path, purpose: Purpose, owner: str, lock: Lock | None = None) -> SecretKey:
-    """Make a new key and write its file, mode 0600, synced to disk. Never overwrites.
+    """Generate a key and write its file durably with mode 0600. Never overwrites.
 
-    A lock encrypts it; without one it is encrypted where the keys beside it are.
+    The file is encrypted with ``lock`` if given, and otherwise like the folder's other keys.
 
     Raises:
-        OperatingError: KEY-03, FILE-10 the file exists, FILE-08 it cannot be written, PASS-nn the keys beside it are
-            encrypted, and their passphrase is missing.
+        OperatingError: KEY-03, FILE-10 the file exists, FILE-08 it cannot be written, PASS-nn the other keys'
+            passphrase is missing.
     """
     create_keys_folder(folder)
     lock = lock or find_lock(folder)
@@ -162,11 +161,11 @@ def create_key(folder: Path, purpose: Purpose, owner: str, lock: Lock | None = N
 
 
 def read_key(folder: Path, purpose: Purpose, owner: str) -> SecretKey:
-    """Return the key for this purpose, which must name this owner.
+    """Read the key for this purpose, and check that it belongs to ``owner``.
 
     Raises:
-        OperatingError: FILE-01 missing or unreadable, KEY-02 or KEY-03 open to others, KEY-04 damaged, KEY-05 another
-            purpose, KEY-06 another owner, PASS-nn the passphrase is missing or another.
+        OperatingError: FILE-01 missing or unreadable, KEY-02 or KEY-03 accessible to others, KEY-04 damaged, KEY-05
+            wrong purpose, KEY-06 wrong owner, PASS-nn the passphrase is missing or wrong.
     """
     check_private_folder(folder)
     path = key_path(folder, purpose)
@@ -178,18 +177,18 @@ def read_key(folder: Path, purpose: Purpose, owner: str) -> SecretKey:
             f"put the {purpose.value} key there",
         )
     if key.owner != owner:
-        raise OperatingError("KEY-06", f"{path} is a key of {key.owner}, not of {owner}")
+        raise OperatingError("KEY-06", f"{path} belongs to {key.owner}, not to {owner}")
     return key
 
 
 def find_lock(folder: Path) -> Lock | None:
-    """Return what the keys in a folder, or in the one around it, are encrypted with; None if they lie open.
+    """Return the encryption settings of the keys in a folder or its parent; None if they are unencrypted.
 
     Raises:
         OperatingError: PASS-nn, KEY-04.
     """
     for path in (*_list_keys(folder), *_list_keys(folder.parent)):
-        with suppress(OperatingError):  # whoever needs that key says what is wrong with it
+        with suppress(OperatingError):  # an unreadable key is reported when it is needed
             text = read_private_file(path)
             if is_encrypted(text):
                 break
@@ -199,13 +198,12 @@ def find_lock(folder: Path) -> Lock | None:
 
 
 def relock_keys(folder: Path, lock: Lock | None) -> list[Path]:
-    """Write every key file in and below a folder anew: encrypted with the lock, or without one in the clear.
+    """Rewrite every key file under a folder, encrypted with ``lock`` or unencrypted if it is None; return the paths.
 
-    Returns the files. Each is whole at any moment. A run that was cut off left keys of both kinds: the same call again
-    ends that.
+    Each file is replaced atomically. After an interruption, calling this again converts the remaining keys.
 
     Raises:
-        OperatingError: as ``read_key``; FILE-08 a file cannot be written. What is not yet written stays as it was.
+        OperatingError: as ``read_key``; FILE-08 a file cannot be written. Files not yet rewritten are unchanged.
     """
     check_private_folder(folder)
     new = () if lock is None else (lock.passphrase,)
@@ -220,10 +218,10 @@ def _list_keys(folder: Path, below: str = "") -> list[Path]:
 
 
 def check_private_folder(folder: Path) -> None:
-    """Refuse a folder that others could read or exchange files in.
+    """Reject a folder in which other users could read or replace files.
 
     Raises:
-        OperatingError: FILE-01 missing, KEY-03 open to others.
+        OperatingError: FILE-01 missing, KEY-03 accessible to others.
     """
     try:
         mode = folder.stat().st_mode
@@ -233,7 +231,9 @@ def check_private_folder(folder: Path) -> None:
         raise OperatingError("FILE-01", f"{folder} is not a folder", _KEYS)
     if mode & 0o077 and HAS_MODES:
         raise OperatingError(
-            "KEY-03", f"{folder} is open to others (mode {mode & 0o777:04o})", f"chmod 700 {quote(str(folder))}"
+            "KEY-03",
+            f"{folder} is accessible to other users (mode {mode & 0o777:04o})",
+            f"chmod 700 {quote(str(folder))}",
         )
 
 
@@ -244,8 +244,8 @@ def read_private_file(path: Path, next_step: str | None = None) -> str:
         OperatingError: FILE-01 missing or unreadable, KEY-02 readable by others, KEY-04 not text.
     """
     try:
-        # The mode is asked of the open file, not of the name, so that nothing can be exchanged in between;
-        # O_NONBLOCK, or a FIFO in a key's place would hang the start.
+        # Check the mode on the descriptor, so that the file cannot be swapped in between. O_NONBLOCK keeps a FIFO at
+        # this path from hanging the start.
         with open(os.open(path, os.O_RDONLY | NONBLOCK | PLAIN), "rb") as file:  # noqa: PTH123 - opens a descriptor
             mode = os.fstat(file.fileno()).st_mode
             if not stat.S_ISREG(mode):
@@ -253,7 +253,9 @@ def read_private_file(path: Path, next_step: str | None = None) -> str:
             if mode & 0o077 and HAS_MODES:
                 fact = f"{path} is readable by others (mode {mode & 0o777:04o})"
                 raise OperatingError(
-                    "KEY-02", fact, f"chmod 600 {quote(str(path))}, and if others had access, state a compromise-notice"
+                    "KEY-02",
+                    fact,
+                    f"chmod 600 {quote(str(path))}, and if others had access, run `glasslog attest compromise-notice`",
                 )
             data = plain_lines(file.read(SECRET_FILE_BYTES_MAX + 1), SECRET_FILE_BYTES_MAX)
     except OSError as e:
@@ -276,7 +278,7 @@ def decode_token(text: str, path: Path) -> str:
     token = text.strip()
     if not re.fullmatch(r"[A-Za-z0-9._~+/=-]{20,512}", token):
         fact = f"{path} does not hold one token of 20 to 512 characters"
-        raise OperatingError("KEY-04", fact, "put `openssl rand -hex 32` there, mode 0600")
+        raise OperatingError("KEY-04", fact, "write the output of `openssl rand -hex 32` to it, with mode 0600")
     return token
 
 

@@ -1,4 +1,4 @@
-"""A folder of a log's files, as mirrors and witnessed checkpoints have it: each appears whole, and stays."""
+"""Read and atomically write the static files of a log, as used by mirrors and witnessed checkpoints."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ _PARTIAL = ".partial"
 
 
 class LogFolder:
-    """Reads and writes below a folder; ``written`` and ``bytes`` count what was."""
+    """A folder of log files. ``written`` and ``bytes`` count the files and bytes written so far."""
 
     def __init__(self, path: Path) -> None:
         self.path = path
@@ -27,28 +27,28 @@ class LogFolder:
 
     @contextmanager
     def locked(self) -> Generator[None]:
-        """Hold the folder for one writer.
+        """Lock the folder for a single writer.
 
         Raises:
-            StoreError: MIRROR-06, the system says no; MIRROR-07, another is writing it.
+            StoreError: MIRROR-06, an operating system error; MIRROR-07, another process is writing it.
         """
-        with _told(self.path):
+        with _mirror_errors(self.path):
             self.path.mkdir(parents=True, exist_ok=True)
         with ExitStack() as stack:
-            with _told(self.path):
+            with _mirror_errors(self.path):
                 try:
                     stack.enter_context(hold_lock(self.path / _LOCK, wait=False))
                 except BlockingIOError as e:
-                    raise StoreError("MIRROR-07", f"{self.path} is being written") from e
+                    raise StoreError("MIRROR-07", f"another process is writing {self.path}") from e
             yield
 
     def read(self, name: str, size_max: int) -> bytes | None:
-        """Return a file's bytes, one more than ``size_max`` at most; None where there is none.
+        """Read at most ``size_max + 1`` bytes of a file; return None if it does not exist.
 
         Raises:
             StoreError: MIRROR-06.
         """
-        with _told(self.path / name):
+        with _mirror_errors(self.path / name):
             try:
                 with (self.path / name).open("rb") as file:
                     return file.read(size_max + 1)
@@ -56,14 +56,14 @@ class LogFolder:
                 return None
 
     def write(self, name: str, data: bytes) -> None:
-        """Write a whole file and make it durable before it has its name.
+        """Write a file atomically, syncing its content before renaming it.
 
         Raises:
             StoreError: MIRROR-06.
         """
         target = self.path / name
         partial = target.with_name(target.name + _PARTIAL)
-        with _told(target):
+        with _mirror_errors(target):
             target.parent.mkdir(parents=True, exist_ok=True)
             try:
                 with partial.open("wb") as file:
@@ -78,7 +78,7 @@ class LogFolder:
         self.bytes += len(data)
 
     def note(self, name: str) -> Note | None:
-        """Return the checkpoint in a file; None where there is none.
+        """Return the signed checkpoint in a file, or None if the file does not exist.
 
         Raises:
             StoreError: MIRROR-06 it cannot be read, WITNESS-06 it is damaged.
@@ -95,7 +95,7 @@ class LogFolder:
         return note
 
     def put(self, name: str, data: bytes) -> Path:
-        """Write a file, durable under its name; return where it lies.
+        """Write a file atomically and sync its folders too; return its path.
 
         Raises:
             StoreError: MIRROR-06.
@@ -105,17 +105,17 @@ class LogFolder:
         return self.path / name
 
     def settle(self, *names: str) -> None:
-        """Make durable that files are under their names, in the folders of these and every one above."""
+        """Sync the folders that contain these files, up to the top folder, so that their names are durable."""
         folders = {
             parent for name in names for parent in (self.path / name).parents if self.path in (parent, *parent.parents)
         }
-        with _told(self.path):
+        with _mirror_errors(self.path):
             for folder in folders:
                 sync_folder(folder)
 
     def sweep(self, kept: set[str]) -> None:
-        """Remove partial tiles and bundles that are not among ``kept``, and what a crash left half written."""
-        with _told(self.path):
+        """Delete partial tiles and bundles that are not in ``kept``, and temporary files left by a crash."""
+        with _mirror_errors(self.path):
             for path in [*self.path.rglob("*.p/*"), *self.path.rglob(f"*{_PARTIAL}")]:
                 if path.is_file() and str(path.relative_to(self.path)) not in kept:
                     path.unlink(missing_ok=True)
@@ -125,7 +125,7 @@ class LogFolder:
 
 
 @contextmanager
-def _told(path: Path) -> Generator[None]:
+def _mirror_errors(path: Path) -> Generator[None]:
     try:
         yield
     except OSError as e:

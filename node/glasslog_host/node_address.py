@@ -1,4 +1,4 @@
-"""What clients need of a node's configuration file: where it listens for them, and what lets them write to it."""
+"""Read a node's address and token path from its configuration file, and parse network addresses."""
 
 from __future__ import annotations
 
@@ -14,12 +14,12 @@ from glasslog_host.texts import TextError, parse_table
 
 UNIX_PREFIX = "unix:"
 _CONFIG_BYTES_MAX = 1 << 20
-_RIGHT_FILE = "pass the right --config FILE"
+_RIGHT_FILE = "pass the right configuration file with --node FILE"
 
 
 @dataclass(frozen=True, slots=True)
 class ConfiguredNode:
-    """A node as its configuration names it: ``http://HOST:PORT`` or ``unix:PATH``, token file, genesis, replica."""
+    """A node's URL (``http://HOST:PORT`` or ``unix:PATH``) and the paths of its token, genesis and store."""
 
     url: str
     token_file: Path
@@ -28,23 +28,24 @@ class ConfiguredNode:
 
     @classmethod
     def read(cls, path: Path) -> ConfiguredNode:
-        """Read a node's configuration; nothing else of it is looked at.
+        """Read these settings from a node's configuration, without validating the rest.
 
         Raises:
-            OperatingError: as ``read_config``; CONFIG-03, CONFIG-05 or CONFIG-06, where the node listens is missing, or
-                nothing that a node takes.
+            OperatingError: as ``read_config``; CONFIG-03, CONFIG-05 or CONFIG-06, ``http.bind`` is missing or invalid.
         """
         table, base = read_config(path), path.absolute().parent
         found = table.get("http")
         http = cast("dict[str, object]", found) if isinstance(found, dict) else {}
-        if not isinstance(said := http.get("bind"), str):
-            raise OperatingError("CONFIG-03", f"{path} has no http.bind, where clients reach a node", _RIGHT_FILE)
-        bind = anchor_bind(said, base)
+        if not isinstance(configured := http.get("bind"), str):
+            raise OperatingError(
+                "CONFIG-03", f"{path} has no http.bind, the address at which clients reach a node", _RIGHT_FILE
+            )
+        bind = anchor_bind(configured, base)
         try:
-            is_near = is_loopback(bind)
+            is_local = is_loopback(bind)
         except ValueError as error:
             raise OperatingError("CONFIG-05", f"{path}: http.bind is {error}") from error
-        if not is_near and http.get("allow_remote") is not True:  # the token would go wherever a slip leads
+        if not is_local and http.get("allow_remote") is not True:  # a typo could send the token to another host
             raise OperatingError("CONFIG-06", f"{path}: http.bind is not loopback, and allow_remote is not set")
         url = bind if bind.startswith(UNIX_PREFIX) else f"http://{bind}"
         genesis, data = (base / str(table.get(key, key)) for key in ("genesis", "data"))
@@ -52,7 +53,7 @@ class ConfiguredNode:
 
 
 def read_config(path: Path) -> dict[str, Any]:
-    """Return the table that a configuration file holds.
+    """Parse a configuration file as TOML.
 
     Raises:
         OperatingError: FILE-01 it cannot be read, FILE-09 it is too large, CONFIG-02 it is not TOML.
@@ -64,7 +65,7 @@ def read_config(path: Path) -> dict[str, Any]:
 
 
 def anchor_bind(bind: str, base: Path) -> str:
-    """Return where a node listens, with the path of a Unix socket taken from the folder ``base``."""
+    """Return a bind address with any relative Unix socket path resolved against ``base``."""
     path = bind.removeprefix(UNIX_PREFIX)
     return f"{UNIX_PREFIX}{base / path}" if path and path != bind else bind
 
@@ -91,7 +92,7 @@ def split_address(value: str) -> tuple[str, int]:
 
 
 def is_loopback(bind: str) -> bool:
-    """Say whether only processes on this machine can reach this bind address."""
+    """Return whether only processes on this machine can reach a bind address."""
     if bind.startswith(UNIX_PREFIX):
         return True
     host, _ = split_address(bind)

@@ -1,7 +1,7 @@
-"""What others will see of an item that is to be submitted: the exact bytes of its entry (specs/secrecy.md, X3).
+"""Preview the exact bytes that an item will make public in the log (specs/secrecy.md, X3).
 
-The number is the node's to give, so it stands as ``<number>``, as does ``<author>`` where that is not known. A
-commitment covers the number, so it stands as ``<commitment>``, 32 bytes that tell nobody anything.
+Values that are not known yet appear as placeholders: ``<number>``, which the node assigns; ``<author>``; and
+``<commitment>``, which depends on the number and reveals nothing.
 """
 
 from __future__ import annotations
@@ -16,30 +16,35 @@ from glasslog.sealing.sealed import SEALED_ITEM
 from glasslog.statement import decode_statement, to_json
 
 AS_IS_ENDING = ".as-is"
-"""How the name of a spool's file ends, before its suffix, where what it holds is meant as it stands (V14)."""
+"""The marker before a spool file's suffix that makes it skip the pre-submission check (V14)."""
 
 
 def show_entry(item: bytes, author: str | None) -> tuple[str, str]:
-    """Return the bytes of an item's entry in hexadecimal, and what they say.
+    """Return an item's log entry in hexadecimal, and a description of what it reveals.
 
     Raises:
-        DecodeError: CBOR-nn, STMT-nn or COSE-nn, it is nothing that a node takes.
+        DecodeError: CBOR-nn, STMT-nn or COSE-nn, the item is invalid.
     """
     name = "<author>" if author is None else codec.encode(author).hex()
     if item.startswith(SEALED_ITEM):
-        says = "a sealed entry: kind, author, number, and 32 bytes; not how large, nor what kind of, statement it holds"
-        return f"8401{name}<number>5820<commitment>", says
+        description = (
+            "a sealed entry: only its kind, author, number and a 32-byte commitment, not the attestation's size or type"
+        )
+        return f"8401{name}<number>5820<commitment>", description
     if item.startswith(SIGNED_START):
         parse_signed_statement(item)
-        return item.hex(), "a statement that somebody signed, public in full with the signature"
-    return f"8400{name}<number>{item.hex()}", f"a statement, public in full: {to_json(decode_statement(item))}"
+        return item.hex(), "a third party's signed statement, public in full with the signature"
+    return f"8400{name}<number>{item.hex()}", f"an attestation, public in full: {to_json(decode_statement(item))}"
 
 
 def describe_item(item: bytes) -> dict[str, Any]:
-    """Return an item for programs: ``id`` and ``statement`` are None where it is sealed or signed; errors as above."""
-    said = None if item.startswith((SEALED_ITEM, SIGNED_START)) else to_json(decode_statement(item))
+    """Describe an item as JSON, with ``id`` and ``statement`` None if it is sealed or signed.
+
+    Raises ``DecodeError``.
+    """
+    text = None if item.startswith((SEALED_ITEM, SIGNED_START)) else to_json(decode_statement(item))
     return {
-        "id": None if said is None else sha256(item).hexdigest(),  # specs/statements.md, V6
+        "id": None if text is None else sha256(item).hexdigest(),  # specs/statements.md, V6
         "bytes": len(item),
-        "statement": None if said is None else json.loads(said),
+        "statement": None if text is None else json.loads(text),
     }

@@ -1,4 +1,4 @@
-"""Small texts as people save and hand them on: facts, configurations, policies, tokens."""
+"""Decode and parse small hand-edited text files, and escape untrusted text for the terminal."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ import re
 from contextlib import suppress
 from typing import Any, cast
 
-# What editors and shells on Windows put in front of a text, by encoding; the longer mark before its own beginning.
+# Byte order marks that Windows editors and shells add. UTF-32's comes first because UTF-16's is its prefix.
 MARKS = (
     (codecs.BOM_UTF8, "utf-8"),
     (codecs.BOM_UTF32_LE, "utf-32-le"),
@@ -24,23 +24,23 @@ _CURLY = re.compile(
 _UNSEEN = re.compile("[\u00a0\u2007\u202f\u3000\u200b\ufeff]")
 _YAML = re.compile(r"\s*(?:- )?[\w-]+:(?:\s|$)|---")
 _CORRECT = "correct it"
-# What moves a terminal's cursor, ends a line, or turns the direction of what follows.
-_UNRULY = re.compile("[\0-\x1f\x7f-\x9f\u2028-\u202e\u2066-\u2069\ud800-\udfff]")
+# Characters that move the cursor, end a line or change the text direction.
+_UNSAFE_CHARACTERS = re.compile("[\0-\x1f\x7f-\x9f\u2028-\u202e\u2066-\u2069\ud800-\udfff]")
 
 
 def on_one_line(text: str) -> str:
-    """Return text on one line, as a terminal may have it: what would do something there is escaped."""
-    return _UNRULY.sub(lambda one: ascii(one[0])[1:-1], text)
+    """Escape control characters, so that text prints safely on one terminal line."""
+    return _UNSAFE_CHARACTERS.sub(lambda match: ascii(match[0])[1:-1], text)
 
 
 def quote(name: object) -> str:
-    """Return a stranger's name as a short printable text."""
+    """Quote an untrusted name, truncated to 100 printable characters."""
     text = repr(name) if isinstance(name, str) else ascii(name)
     return text if len(text) <= 100 else text[:97] + "..."
 
 
 class TextError(ValueError):
-    """Why a text cannot be read, with the line, and what to do."""
+    """A text file that cannot be parsed, with the cause and a next step."""
 
     def __init__(self, fact: str, next_step: str) -> None:
         super().__init__(fact)
@@ -49,10 +49,10 @@ class TextError(ValueError):
 
 
 def decode_text(data: bytes) -> str:
-    """Return a text, its lines ended by U+000A, whatever an editor put in front of it, or ended them with.
+    """Decode text by its byte order mark, or as UTF-8, and normalise line endings to U+000A.
 
     Raises:
-        TextError: it is not UTF-8, and has no mark of another encoding.
+        TextError: the bytes are invalid in that encoding.
     """
     mark, encoding = next(((mark, encoding) for mark, encoding in MARKS if data.startswith(mark)), (b"", "utf-8"))
     try:
@@ -64,7 +64,7 @@ def decode_text(data: bytes) -> str:
 
 
 def in_utf8(data: bytes) -> bytes:
-    """Return a text in UTF-8 without the mark that a shell or editor of Windows put in front; all else as it is."""
+    """Convert text with a byte order mark to UTF-8 without one; return other data unchanged."""
     for mark, encoding in MARKS:
         if data.startswith(mark):
             with suppress(UnicodeDecodeError):
@@ -73,10 +73,9 @@ def in_utf8(data: bytes) -> bytes:
 
 
 def plain_lines(data: bytes, size_max: int) -> bytes:
-    """Return a text in UTF-8 as it was before an editor put a mark in front, or ended its lines in CRLF.
+    """Normalise text to UTF-8 with LF line endings and no byte order mark.
 
-    What is longer than ``size_max`` stays as it is: it is a part of a file, and refused for its length. So does what
-    is no text: whoever parses it says so.
+    Data that exceeds ``size_max`` or is not text is returned unchanged, for the caller to reject.
     """
     if len(data) > size_max:
         return data
@@ -87,12 +86,12 @@ def plain_lines(data: bytes, size_max: int) -> bytes:
 
 
 def parse_table(data: bytes, *, is_json: bool = False) -> dict[str, Any]:
-    """Return what a TOML file says, or a JSON object; no TOML begins as one does.
+    """Parse a TOML document, or a JSON object, which no TOML document can be mistaken for.
 
     Raises:
-        TextError: it is neither, with the line and what is probably the matter.
+        TextError: parsing failed; it names the line and the likely cause.
     """
-    import tomllib  # not above: every command imports this module, and few read a table
+    import tomllib  # imported lazily: every command loads this module, but few parse TOML
 
     text = decode_text(data)
     is_json = is_json or text.lstrip()[:1] == "{"
@@ -105,21 +104,24 @@ def parse_table(data: bytes, *, is_json: bool = False) -> dict[str, Any]:
         cause, step = _find_cause(text, str(error), is_json=is_json)
         raise TextError(f"is not {kind}: {cause}", step) from error
     if not isinstance(value, dict):
-        raise TextError("holds no object", _CORRECT)
+        raise TextError("does not contain an object", _CORRECT)
     return cast("dict[str, Any]", value)
 
 
 def _find_cause(text: str, fault: str, *, is_json: bool) -> tuple[str, str]:
-    """Return what an editor or a habit did to the line that a parser stumbles over, and what to do."""
+    """Return the likely cause of a parse error, such as curly quotes or YAML syntax, and its fix."""
     lines, found = text.split("\n"), _LINE.search(fault)
     number = int(found[1]) if found else len(lines)
     line = lines[number - 1]
     if _CURLY.search(line):
-        return f"line {number} has typographic quotation marks, as word processors set", 'write " in their place'
+        return f"line {number} has typographic quotation marks, as word processors insert", "'replace them with \"'"
     if _UNSEEN.search(line):
-        return f"line {number} has a no-break or invisible space, as text from a web page", "write a plain space"
+        return (
+            f"line {number} has a no-break or invisible space, probably copied from a web page",
+            "write a plain space",
+        )
     if line.startswith("```"):
-        return f"line {number} is a code fence that was copied with the text", "take it out"
+        return f"line {number} is a code fence that was copied with the text", "remove that line"
     if not is_json and _YAML.match(line):
         return f"line {number} looks like YAML", 'write it as TOML: name = "value"'
     return fault[:200], _CORRECT

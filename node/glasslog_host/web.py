@@ -1,7 +1,7 @@
-"""The one HTTP client that logs, mirrors and witnesses are read with. Only ``KeptConnections`` has anything to close.
+"""The HTTP client for logs, mirrors, witnesses and nodes, built on the standard library.
 
-An answer that says "later" and a connection that breaks are tried again, a few times, and not before the server wants
-it. What comes back is a whole answer, whatever its status, or an error that says what stood in the way.
+Broken connections and "try later" statuses are retried a few times, honouring Retry-After. A call returns a complete
+response with any status, or raises an error that names the cause. Only ``KeptConnections`` needs closing.
 """
 
 from __future__ import annotations
@@ -45,9 +45,9 @@ from glasslog_host.node_address import UNIX_PREFIX
 
 TRIES = 4
 SILENCE_SECONDS = 30.0  # the longest wait for a single byte
-ANSWER_SECONDS = 600.0  # the longest for one answer, where whoever asks sets no time: 16 MB over a slow line
+ANSWER_SECONDS = 600.0  # the default deadline for a response: 16 MB over a slow line
 PAUSE_SECONDS = 0.5  # before the second try; doubles
-WAIT_SECONDS_MAX = 60.0  # a server that asks for more is left alone, and that is said
+WAIT_SECONDS_MAX = 60.0  # a longer Retry-After is not waited for; the response is returned instead
 _ACCEPTED = "gzip, identity"
 _UNQUOTED = "%/?:@!$&'()*+,;=[]"
 _PART_BYTES = 64 << 10
@@ -61,10 +61,10 @@ _NOTHING: Mapping[str, str] = MappingProxyType({})
 
 @dataclass(frozen=True, slots=True)
 class Answer:
-    """A whole answer: at most one byte more than was asked for, from ``url``, where redirects led.
+    """A complete HTTP response from ``url``, after redirects. The body exceeds the size limit by at most a byte.
 
-    ``retry_after`` is how many seconds the server asks to be left alone; ``proxy`` what stands between, if anything.
-    ``received`` counts the bytes of headers and body as they were sent, compressed or not.
+    ``retry_after`` is in seconds, and ``proxy`` names the proxy used, if any. ``received`` counts the header and body
+    bytes as transferred.
     """
 
     url: str
@@ -77,7 +77,7 @@ class Answer:
 
     @property
     def page(self) -> str | None:
-        """What a web page is called that stands where a file should; None where it is no web page."""
+        """The page title if the body is HTML rather than the expected file; otherwise None."""
         if not _PAGE.match(self.body[:1024]):
             return None
         found = _TITLE.search(self.body)
@@ -86,7 +86,7 @@ class Answer:
 
 
 class UnansweredError(Exception):
-    """There is no whole answer; the text is one clause. ``proxy`` is what the request went through, if anything."""
+    """A request that got no complete response. ``proxy`` names the proxy used, if any."""
 
     def __init__(self, fact: str, proxy: str | None = None) -> None:
         super().__init__(fact)
@@ -94,14 +94,14 @@ class UnansweredError(Exception):
 
 
 class BrokenOffError(UnansweredError):
-    """The connection broke: the next one may hold."""
+    """A connection that broke before the response was complete; a retry may succeed."""
 
 
 class _Redirects(HTTPRedirectHandler):
-    """Follows redirects; every other status is an answer, and no error."""
+    """A handler that follows redirects and returns every other status as a response, not an error."""
 
     def http_response(self, request: Request, response: http.client.HTTPResponse) -> http.client.HTTPResponse:
-        """Go on to where a redirect leads."""
+        """Follow the response if it is a redirect."""
         if response.status not in _REDIRECTS:
             return response
         response.close()  # unread: its body may be endless
@@ -121,12 +121,12 @@ def ask(
     ends: float | None = None,
     tries: int = TRIES,
 ) -> Answer:
-    """Ask for an ``http`` or ``https`` address, or send ``body`` to it, and return the answer, whatever its status.
+    """Send a GET, or a POST of ``body``, to an http or https URL, and return the response with any status.
 
-    ``ends``, on the monotonic clock, bounds all tries together. Only a request without a body follows redirects.
+    ``ends`` is a deadline on the monotonic clock for all attempts together. Only a GET follows redirects.
 
     Raises:
-        UnansweredError: there is none, or no whole one in time.
+        UnansweredError: no complete response arrived in time.
     """
     return _retry(lambda until: _ask_once(url, size_max, body, headers, until), ends, tries)
 
@@ -164,7 +164,7 @@ def _ask_once(url: str, size_max: int, body: bytes | None, headers: Mapping[str,
             return _read(response, response.url, size_max, proxies.used)
     except HTTPError as error:
         error.close()
-        raise UnansweredError(f"it redirects, and leads nowhere ({error.code})", proxies.used) from error
+        raise UnansweredError(f"its redirect could not be followed ({error.code})", proxies.used) from error
     except (OSError, ValueError, http.client.HTTPException) as error:
         raise _explain(error, ends, proxies.used) from error
 
@@ -172,9 +172,9 @@ def _ask_once(url: str, size_max: int, body: bytes | None, headers: Mapping[str,
 def _explain(error: Exception, ends: float, proxy: str | None) -> UnansweredError:
     reason = getattr(error, "reason", error)
     if time.monotonic() >= ends:
-        return UnansweredError("no whole answer in time", proxy)
+        return UnansweredError("no complete response in time", proxy)
     if isinstance(reason, TimeoutError):
-        return UnansweredError(f"silence for {SILENCE_SECONDS:g} seconds", proxy)
+        return UnansweredError(f"no data for {SILENCE_SECONDS:g} seconds", proxy)
     if isinstance(reason, _BROKEN):
         return BrokenOffError("the connection broke off", proxy)
     return UnansweredError(str(reason).lower() or type(reason).__name__, proxy)
@@ -185,7 +185,7 @@ def _read(response: http.client.HTTPResponse, url: str, size_max: int, proxy: st
     try:
         body = read_encoded(response, headers.get("content-encoding", ""), size_max)
     except ValueError:
-        _require_whole(response)  # a stream that was cut is no damaged one
+        _require_whole(response)  # report truncation rather than corruption
         raise
     if len(body) <= size_max:
         _require_whole(response)
@@ -195,13 +195,13 @@ def _read(response: http.client.HTTPResponse, url: str, size_max: int, proxy: st
 
 
 def _require_whole(response: http.client.HTTPResponse) -> None:
-    """Require what Content-Length promised: the standard library leaves that to whoever reads by the piece."""
+    """Raise if the body is shorter than Content-Length, which the standard library skips for partial reads."""
     if response.length:
         raise http.client.IncompleteRead(b"", response.length)
 
 
 def _read_pause(value: str, now: str) -> float | None:
-    """Return Retry-After in seconds: a number, or a date by the server's own clock."""
+    """Parse Retry-After into seconds; a date is taken relative to the server's Date header."""
     value = value.strip()
     if value.isascii() and value.isdigit() and len(value) < 10:
         return float(value)
@@ -220,7 +220,7 @@ def _read_date(value: str) -> float | None:
 
 
 def is_here(host: str) -> bool:
-    """Say whether a host is this machine, by its name or by an address of its own. Nothing is looked up."""
+    """Return whether a host name or address refers to this machine, without a DNS lookup."""
     name = host.rstrip(".").lower()
     if name in ("localhost", socket.gethostname().lower()) or name.endswith(".localhost"):
         return True
@@ -230,9 +230,9 @@ def is_here(host: str) -> bool:
         return False
     if address.is_loopback:
         return True
-    with socket.socket(socket.AF_INET6 if isinstance(address, IPv6Address) else socket.AF_INET) as one:
+    with socket.socket(socket.AF_INET6 if isinstance(address, IPv6Address) else socket.AF_INET) as probe:
         try:
-            one.bind((name, 0))  # which the system allows for its own addresses alone
+            probe.bind((name, 0))  # succeeds only for a local address
         except OSError:
             return False
     return True
@@ -253,10 +253,10 @@ class _Proxies(ProxyHandler):
 
 
 def read_encoded(body: http.client.HTTPResponse, encoding: str, size_max: int) -> bytes:
-    """Return what a body of this Content-Encoding holds, ``size_max`` + 1 bytes at most.
+    """Read and decode a body by its Content-Encoding, returning at most ``size_max + 1`` bytes.
 
     Raises:
-        ValueError: it is encoded in another way than ``_ACCEPTED``, or damaged.
+        ValueError: the encoding is unsupported or the data is corrupt.
     """
     match encoding.strip().lower():
         case "" | "identity":
@@ -264,45 +264,45 @@ def read_encoded(body: http.client.HTTPResponse, encoding: str, size_max: int) -
         case "gzip" | "x-gzip":
             return gunzip(iter(lambda: body.read(_PART_BYTES), b""), size_max)
         case other:
-            raise ValueError(f"it is encoded as {other[:40]!r}, which nobody asked for")
+            raise ValueError(f"the response uses the unrequested encoding {other[:40]!r}")
 
 
 def gunzip(parts: Iterable[bytes], size_max: int) -> bytes:
-    """Return what one gzip stream holds, ``size_max`` + 1 bytes at most, from about as many bytes of input.
+    """Decompress one gzip stream to at most ``size_max + 1`` bytes, reading about as much input at most.
 
     Raises:
-        ValueError: it is no whole gzip stream, or something follows it, or it is longer than what it holds may be.
+        ValueError: the stream is truncated, corrupt, too long, or followed by other data.
     """
     unpacker = zlib.decompressobj(wbits=16 + zlib.MAX_WBITS)
-    whole, taken = bytearray(), 0
+    output, taken = bytearray(), 0
     for part in parts:
         taken += len(part)
-        # Empty deflate blocks hold nothing and never end: input has a bound of its own.
+        # Empty deflate blocks can repeat forever without output, so the input is limited too.
         if taken > size_max + (size_max >> 8) + _PART_BYTES:
-            raise ValueError("its gzip stream is longer than what it may hold")
+            raise ValueError("its gzip stream is too long for the size limit")
         if unpacker.eof:
             raise ValueError("something follows its gzip stream")
         try:
-            whole += unpacker.decompress(part, size_max + 1 - len(whole))
+            output += unpacker.decompress(part, size_max + 1 - len(output))
         except zlib.error as error:
             raise ValueError(f"its gzip stream is damaged: {error}") from error
-        if len(whole) > size_max:
-            return bytes(whole)  # too large, as the caller is going to say
+        if len(output) > size_max:
+            return bytes(output)  # too large; the caller reports it
         if unpacker.unused_data:
             raise ValueError("something follows its gzip stream")
     if not unpacker.eof:
         raise ValueError("its gzip stream ends too early")
-    return bytes(whole)
+    return bytes(output)
 
 
-# --- an answer that ends by a given time --------------------------------------------------------
-#
-# The standard library's timeouts are for silence: a byte every few seconds holds a client for good. Here a timer shuts
-# the connection down, which wakes whatever reads from it, in TLS as well.
+# --- deadlines ----------------------------------------------------------------------------------
 
 
 class _Watch:
-    """Shuts down every connection that it was shown once the time has come, and any later one at once."""
+    """A timer that shuts down its sockets at a deadline, which wakes their readers, even under TLS.
+
+    The standard library's timeouts limit only silence, so a byte every few seconds would hold a client forever.
+    """
 
     def __init__(self, ends: float) -> None:
         self._ends = ends
@@ -312,21 +312,21 @@ class _Watch:
         self._timer.start()
 
     def add(self, connected: socket.socket) -> None:
-        # A descriptor of its own: TLS takes the first one over, and both lead to one connection.
+        # Duplicate the descriptor, because TLS takes over the original.
         self._sockets.append(socket.socket(fileno=os.dup(connected.fileno())))
         if time.monotonic() >= self._ends:
             self._shut()
 
     def _shut(self) -> None:
-        for one in tuple(self._sockets):
+        for sock in tuple(self._sockets):
             with suppress(OSError):  # the other side closed it first
-                one.shutdown(socket.SHUT_RDWR)
+                sock.shutdown(socket.SHUT_RDWR)
 
     def close(self) -> None:
         self._timer.cancel()
         self._timer.join()
-        for one in self._sockets:
-            one.close()
+        for sock in self._sockets:
+            sock.close()
 
 
 class _Watched(http.client.HTTPConnection):
@@ -353,11 +353,11 @@ class _WatchedUnix(_Watched, _UnixConnection):
 
 
 class _WatchedTls(http.client.HTTPSConnection, _Watched):
-    """``HTTPSConnection.connect`` calls the next class's first, so the watch begins before the handshake."""
+    """A TLS connection with a deadline, which by the method resolution order also covers the handshake."""
 
 
 class _Handler(AbstractHTTPHandler):
-    """Opens both schemes by watched connections."""
+    """An HTTP and HTTPS handler whose connections have a deadline."""
 
     http_request = https_request = AbstractHTTPHandler.do_request_
 
@@ -384,26 +384,26 @@ class _Handler(AbstractHTTPHandler):
 def _open_until(
     request: Request, ends: float, silence: float, handlers: Iterable[BaseHandler]
 ) -> Generator[http.client.HTTPResponse]:
-    """Open an ``http`` or ``https`` request whose answer, body included, ends by ``ends`` on the monotonic clock.
+    """Open a request whose response, body included, must finish by ``ends`` on the monotonic clock.
 
-    ``silence`` is the longest wait for a single byte, in seconds. ``handlers`` say what redirects and proxies come to.
+    ``silence`` is the longest wait for a byte, in seconds. ``handlers`` deal with redirects and proxies.
 
     Raises:
-        OSError, http.client.HTTPException: the time is over, or the answer cannot be had.
+        OSError, http.client.HTTPException: the deadline passed, or the request failed.
     """
     left = ends - time.monotonic()
     if left <= 0:
-        raise TimeoutError("the time is over")
+        raise TimeoutError("the deadline passed")
     watch = _Watch(ends)
     try:
-        # What build_opener puts together, without its files and FTP, and without TLS set up where none is spoken.
+        # Like build_opener, but without file and FTP handlers, and without setting up TLS for plain HTTP.
         opener = OpenerDirector()
         for handler in (UnknownHandler(), *handlers, _Handler(watch)):
             opener.add_handler(handler)
         with opener.open(request, timeout=min(silence, left)) as answer:
             yield answer
             if time.monotonic() >= ends:
-                raise TimeoutError("the time is over")  # what was read ends where the connection was shut
+                raise TimeoutError("the deadline passed")  # the shutdown may have truncated the body
     finally:
         watch.close()
 
@@ -465,10 +465,10 @@ def _send(
 
 
 class KeptConnections:
-    """Sends GET requests below one address over connections that stay open. Several threads may share it.
+    """A thread-safe pool of keep-alive connections for GET requests under one base address.
 
-    The address is ``http://``, ``https://`` or ``unix:PATH``. Requests that go through a proxy or are redirected
-    use ``ask``, with a connection each. ``received`` counts the bytes of all responses.
+    The address is ``http://``, ``https://`` or ``unix:PATH``. Proxied and redirected requests use ``ask``, with a new
+    connection each. ``received`` counts the bytes of all responses.
     """
 
     def __init__(self, address: str) -> None:
@@ -536,7 +536,7 @@ class KeptConnections:
                     return None
                 answer = _read(response, f"{self._address}/{path}", size_max, None)
                 if time.monotonic() >= ends:
-                    raise TimeoutError("the time is over")
+                    raise TimeoutError("the deadline passed")
                 is_reusable = response.isclosed() and not response.will_close
                 return answer
         finally:

@@ -1,1 +1,1 @@
-"""The trio shell round the pure protocol: everything that can block, or fail by I/O."""
+"""The node server: runs the pure consensus protocol on trio, with storage, networking and an HTTP API."""

@@ -1,4 +1,4 @@
-"""``python -m glasslog_node WORD``: the ``glasslog`` command, as it was called before it had a package of its own."""
+"""Run the ``glasslog`` command as ``python -m glasslog_node``, its original spelling."""
 
 from glasslog_cli.__main__ import main
 

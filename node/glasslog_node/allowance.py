@@ -1,9 +1,8 @@
-"""What one member may cost this node: an allowance per authenticated peer, spent by its messages (specs/wire.md, W7).
+"""Rate-limit each peer's messages with a token bucket (specs/wire.md, W7).
 
-A unit is about 50 microseconds of one core, for the message and for what its answer takes. The sums are rough and
-generous: an honest member, also one of forty, stays far below them; a flooding one gets about a seventh of a core.
-What goes beyond is dropped before it is read. Nothing rests on one message: questions are asked again, and what
-agreement needs is said again (A7, A9, A18).
+A unit is about 50 microseconds of CPU time, for a message and its response. The limits are generous: an honest member
+stays far below them even in a network of forty, and a flooding one gets about a seventh of a core. Excess messages are
+dropped undecoded, which is safe because requests and consensus messages are resent (A7, A9, A18).
 """
 
 from __future__ import annotations
@@ -18,8 +17,8 @@ from glasslog.limits import REQUEST_BLOCKS_MAX
 UNITS_PER_SECOND = 3_000
 BURST_UNITS = 30_000
 
-# By type of message (specs/wire.md): units for it as such, and bytes of it for one unit more. A certificate is checked
-# by the signature, a request for certificates answered by the view, a body hashed by the entry.
+# Message type (specs/wire.md) -> base cost, and bytes per extra unit. Certificates cost per signature, requests for
+# them per view, and block bodies per entry.
 _COSTS: dict[int, tuple[int, int]] = {
     1: (4, 1_024),
     2: (2, 1_024),
@@ -41,13 +40,13 @@ _COSTS: dict[int, tuple[int, int]] = {
     19: (40, 1_024),
 }
 _UNKNOWN = (20, 1_024)
-_ANSWERS = (5, 9, 17)  # block bodies, runs and chains, which come because they were asked for
-ASKED_MAX = 1_024  # answers of one peer that may be outstanding and free: sixteen requests for blocks
+_ANSWERS = (5, 9, 17)  # responses: block bodies, runs and chains
+ASKED_MAX = 1_024  # outstanding responses per peer that are free of charge: sixteen block requests
 _ARRAY = 4  # CBOR's major type
 
 
 def cost_of(data: bytes) -> int:
-    """Return the units that a message of these bytes takes, by its type and length alone."""
+    """Return a message's cost in units, from its type and length alone."""
     base, step = _COSTS.get(_type_of(data), _UNKNOWN)
     return base + len(data) // step
 
@@ -57,53 +56,53 @@ def _type_of(data: bytes) -> int:
 
 
 @dataclass(slots=True)
-class _Account:
+class _Bucket:
     units: float = BURST_UNITS
     at: float = 0.0
-    asked: int = 0  # answers that this node waits for, which cost the peer nothing
+    asked: int = 0  # responses that this node is waiting for, which are free
     dropped: int = 0
 
 
 @dataclass(slots=True)
 class Allowances:
-    """Every peer's token bucket. Times are seconds of any clock that never goes back, the same one in every call."""
+    """A token bucket per peer. Times are seconds on one monotonic clock."""
 
-    _accounts: defaultdict[str, _Account] = field(default_factory=lambda: defaultdict(_Account))
+    _buckets: defaultdict[str, _Bucket] = field(default_factory=lambda: defaultdict(_Bucket))
 
     def take(self, peer: str, data: bytes, now: float) -> bool:
-        """Spend what a message costs; return False, and spend nothing, where the peer has not enough left."""
-        account = self._accounts[peer]
-        account.units = min(BURST_UNITS, account.units + (now - account.at) * UNITS_PER_SECOND)
-        account.at = now
-        if account.asked and _type_of(data) in _ANSWERS:
-            account.asked -= 1
+        """Charge a peer for a message; return False, without charging, if its bucket has too few units."""
+        bucket = self._buckets[peer]
+        bucket.units = min(BURST_UNITS, bucket.units + (now - bucket.at) * UNITS_PER_SECOND)
+        bucket.at = now
+        if bucket.asked and _type_of(data) in _ANSWERS:
+            bucket.asked -= 1
             return True
         cost = cost_of(data)
-        if cost > account.units:
-            account.dropped += 1
+        if cost > bucket.units:
+            bucket.dropped += 1
             return False
-        account.units -= cost
+        bucket.units -= cost
         return True
 
     def note_asked(self, effect: Effect) -> None:
-        """Count what this node asks for, so that its answer is never dropped."""
+        """Count an outgoing request, so that its response is never dropped."""
         if not isinstance(effect, Send):
             return
         request = effect.message
-        account = self._accounts[effect.peer]
+        bucket = self._buckets[effect.peer]
         if isinstance(request, RunRequest | ChainRequest):
-            account.asked += 1
+            bucket.asked += 1
         elif isinstance(request, BlockRequest):
-            account.asked += request.last_seq - request.first_seq + 1
-        account.asked = min(account.asked, ASKED_MAX)  # or whoever never answers saves up a right to flood
+            bucket.asked += request.last_seq - request.first_seq + 1
+        bucket.asked = min(bucket.asked, ASKED_MAX)  # or a silent peer could save up credit for a flood
 
     def forget_asked(self, peer: str) -> None:
-        """The connection ended, and with it the answers; what was spent stays spent."""
-        self._accounts[peer].asked = 0
+        """Forget a disconnected peer's outstanding responses, without refilling its bucket."""
+        self._buckets[peer].asked = 0
 
     def take_dropped(self) -> dict[str, int]:
-        """Return how many messages each peer lost since this was last asked."""
-        dropped = {peer: account.dropped for peer, account in self._accounts.items() if account.dropped}
+        """Return and reset the number of dropped messages per peer."""
+        dropped = {peer: bucket.dropped for peer, bucket in self._buckets.items() if bucket.dropped}
         for peer in dropped:
-            self._accounts[peer].dropped = 0
+            self._buckets[peer].dropped = 0
         return dropped

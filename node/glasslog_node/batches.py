@@ -1,7 +1,7 @@
-"""From a request's body to statements: one in-toto statement, an array of them, or a sequence of them.
+"""Parse a submission's body (JSON, NDJSON, CBOR or COSE) into a batch of attestations.
 
-JSON is decoded and encoded by ``glasslog.statement``. CBOR is only cut into pieces here: whoever takes the batch
-validates every piece with the validators' own code.
+JSON is converted by ``glasslog.statement``. CBOR is only split into items here; the submission service validates each
+item with the same code that validators use.
 """
 
 from __future__ import annotations
@@ -14,8 +14,8 @@ from hashlib import sha256
 from glasslog.codec import encode_head, read_item
 from glasslog.cose import parse_signed_statement
 from glasslog.errors import DecodeError, ProtocolError
+from glasslog.gate.check import GATE
 from glasslog.gate.faults import GateError
-from glasslog.gate.holding import GATE
 from glasslog.rules import FIRST, Rules
 from glasslog.sealing.sealed import decode_item
 from glasslog.statement import decode_statement, encode_statement, from_json
@@ -25,21 +25,20 @@ JSON, NDJSON, CBOR = "application/json", "application/x-ndjson", "application/cb
 COSE = "application/cose"
 SEALED = "application/vnd.glasslog.sealed+cbor"
 BATCH_STATEMENTS_MAX = 65_536
-# How a canonical statement of four members begins: {"_type": "https://in-toto.io/Statement/v1", ... Its keys are in
-# bytewise order, so nothing else can come first.
-_OPENING = b"\xa4\x65_type\x78\x1fhttps://in-toto.io/Statement/v1"
+# The first bytes of a canonical statement with four fields. Keys are sorted bytewise, so "_type" is always first.
+_STATEMENT_PREFIX = b"\xa4\x65_type\x78\x1fhttps://in-toto.io/Statement/v1"
 _SPACE = " \t\r\n"
 _NOT_JSON = "STMT-02"
 _MAP = 5  # the CBOR major type of a statement
 
 
 class StatementRefusedError(RequestError):
-    """One statement of a batch broke a rule; ``position`` counts from 0. Nothing of the batch was taken."""
+    """An invalid attestation at ``position`` (from 0), for which the whole batch is rejected."""
 
     def __init__(self, position: int, cause: ProtocolError, *, status: int = 422) -> None:
         super().__init__(
             cause.code,
-            f"statement {position}: {cause.fact}",
+            f"attestation {position}: {cause.fact}",
             "correct it and send the whole batch again",
             status=status,
             members={"statement": position},
@@ -48,7 +47,7 @@ class StatementRefusedError(RequestError):
 
 
 class HeldBackError(StatementRefusedError):
-    """The gate holds back statements of a batch (specs/statements.md, V11). Nothing of the batch was taken."""
+    """A batch that the pre-submission check rejected as a whole (specs/statements.md, V11)."""
 
     def __init__(self, cause: GateError) -> None:
         RequestError.__init__(
@@ -60,12 +59,12 @@ class HeldBackError(StatementRefusedError):
 
 @dataclass(frozen=True, slots=True)
 class Batch:
-    """Statements as CBOR, in order, and the digest of the body that carried them.
+    """A batch of CBOR-encoded attestations, with the digest of the request body.
 
-    ``statements`` may be cut by guess, which is right for every batch whose pieces all prove canonical: one
-    statement's bytes are never the beginning of another's. Where a piece is refused, ``exactly`` cuts again,
-    slowly and surely, so that the refusal names the statement that deserves it. ``sealed``: sealed items may stand
-    among them (specs/secrecy.md, X2). ``as_is``: no check; ``waivers``: findings to pass (statements.md, V14).
+    ``statements`` may come from a fast heuristic split, which is correct whenever all items validate, because no
+    statement is a prefix of another. If one fails, ``exactly`` splits by decoding, so that the error names the right
+    item. ``sealed`` allows sealed items (specs/secrecy.md, X2). ``as_is`` skips the pre-submission check, and
+    ``waivers`` lists findings to ignore (statements.md, V14).
     """
 
     statements: Sequence[bytes]
@@ -77,32 +76,32 @@ class Batch:
 
 
 def batch_of(statements: Sequence[bytes], *, as_is: bool = False) -> Batch:
-    """Return a batch of statements that are already apart."""
+    """Return a batch of attestations that are already split and encoded."""
     return replace(_batch(statements, sha256(b"".join(statements)).digest(), lambda: statements), as_is=as_is)
 
 
 def read_cbor_batch(body: bytes) -> Batch:
-    """Cut a CBOR body: one statement, an array of statements, or a sequence of either (RFC 8742).
+    """Split a CBOR body: a statement, an array of statements, or a sequence of either (RFC 8742).
 
     Raises:
-        RequestError: HTTP-01, no statement; HTTP-04, too many; CBOR-nn, not canonical.
+        RequestError: HTTP-01, empty; HTTP-04, too many; CBOR-nn, not canonical.
     """
     digest = sha256(body).digest()
-    parts = body.split(_OPENING)
+    parts = body.split(_STATEMENT_PREFIX)
     head = parts[0]
     if len(parts) > 1 and (not head or head == encode_head(4, len(parts) - 1)):
-        statements: Sequence[bytes] = [_OPENING + part for part in parts[1:]]
+        statements: Sequence[bytes] = [_STATEMENT_PREFIX + part for part in parts[1:]]
         return _batch(statements, digest, lambda: cut_items(body))
     statements = cut_items(body)
     return _batch(statements, digest, lambda: statements)
 
 
 def read_json_batch(body: bytes, rules: Rules = FIRST) -> Batch:
-    """Convert a JSON body: one statement or an array of statements, for a log that has these rules.
+    """Convert a JSON statement, or an array of them, to CBOR under the log's ``rules``.
 
     Raises:
         RequestError: HTTP-01, not JSON; HTTP-04, too many statements.
-        StatementRefusedError: one of them is not a statement that CBOR can carry.
+        StatementRefusedError: an item is not a statement that can be encoded.
     """
     text = _text(body)
     start = _skip_space(text, 0)
@@ -117,29 +116,29 @@ def read_json_batch(body: bytes, rules: Rules = FIRST) -> Batch:
         if text.startswith(",", at):
             at = _skip_space(text, at + 1)
             if text.startswith("]", at):
-                raise _malformed("a comma before the end of the array")
+                raise _malformed("trailing comma in the array")
         elif not text.startswith("]", at):
-            raise _malformed(f"neither a comma nor the end of the array at character {at}")
+            raise _malformed(f"expected a comma or the end of the array at character {at}")
     if _skip_space(text, at + 1) != len(text):
         raise _malformed(f"text after the array, at character {at + 1}")
     return _converted(slices, body, rules)
 
 
 def read_ndjson_batch(body: bytes, rules: Rules = FIRST) -> Batch:
-    """Convert newline-delimited JSON, one statement a line, as ``read_json_batch``; blank lines do not count.
+    """Convert newline-delimited JSON, one statement per line, ignoring blank lines.
 
     Raises:
         RequestError: HTTP-01, not text; HTTP-04, too many statements.
-        StatementRefusedError: one of them is not a statement that CBOR can carry.
+        StatementRefusedError: an item is not a statement that can be encoded.
     """
     return _converted([line for line in _text(body).split("\n") if line.strip(_SPACE)], body, rules)
 
 
 def read_cose_batch(body: bytes) -> Batch:
-    """Take a third party's signed statement, byte for byte: one a body (RFC 9943; specs/log.md, L2).
+    """Return a batch of one SCITT Signed Statement, unchanged (RFC 9943; specs/log.md, L2).
 
     Raises:
-        StatementRefusedError: CBOR-nn or COSE-nn, it is none that the log takes.
+        StatementRefusedError: CBOR-nn or COSE-nn, it is invalid.
     """
     try:
         parse_signed_statement(body)
@@ -149,11 +148,11 @@ def read_cose_batch(body: bytes) -> Batch:
 
 
 def read_sealed_batch(body: bytes) -> Batch:
-    """Cut a sequence (RFC 8742) of sealed items and statements, in any order; arrays are not looked into.
+    """Split a CBOR sequence (RFC 8742) of sealed items and statements. Arrays are not flattened.
 
     Raises:
-        StatementRefusedError: CBOR-nn (400), the bytes are not canonical; SEAL-01 (422), not a sealed item.
-        RequestError: HTTP-01, nothing in it; HTTP-04, too many items.
+        StatementRefusedError: CBOR-nn (400), not canonical; SEAL-01 (422), not a sealed item.
+        RequestError: HTTP-01, empty; HTTP-04, too many items.
     """
     items: list[bytes] = []
     at = 0
@@ -176,7 +175,7 @@ def read_sealed_batch(body: bytes) -> Batch:
 
 
 _CONVERTERS: Mapping[str, Callable[[bytes, Rules], Batch]] = {JSON: read_json_batch, NDJSON: read_ndjson_batch}
-_CUTTERS: Mapping[str, Callable[[bytes], Batch]] = {
+_SPLITTERS: Mapping[str, Callable[[bytes], Batch]] = {
     CBOR: read_cbor_batch,
     COSE: read_cose_batch,
     SEALED: read_sealed_batch,
@@ -184,17 +183,17 @@ _CUTTERS: Mapping[str, Callable[[bytes], Batch]] = {
 
 
 def read_batch(body: bytes, media_type: str, rules: Rules = FIRST) -> Batch:
-    """Return the batch in a body of one of these media types. Raises as the function that reads it."""
+    """Parse a body with the reader for its media type, and raise that reader's errors."""
     convert = _CONVERTERS.get(media_type)
-    return _CUTTERS[media_type](body) if convert is None else convert(body, rules)
+    return _SPLITTERS[media_type](body) if convert is None else convert(body, rules)
 
 
 def list_items(body: bytes, media_type: str) -> Sequence[bytes]:
-    """Return the items of a body, each looked at as a node would.
+    """Return a body's items, validated as a node would validate them.
 
     Raises:
-        RequestError: as the batch's reader.
-        StatementRefusedError: STMT-nn, one is no statement.
+        RequestError: as ``read_batch``.
+        StatementRefusedError: STMT-nn, an item is not a valid statement.
     """
     items = read_batch(body, media_type).exactly()
     for position, item in enumerate(items):
@@ -207,10 +206,10 @@ def list_items(body: bytes, media_type: str) -> Sequence[bytes]:
 
 
 def hold_back(items: Sequence[bytes], waivers: Collection[str] = ()) -> None:
-    """Ask the gate about items that a node would take.
+    """Run the pre-submission check on valid items.
 
     Raises:
-        HeldBackError: GATE-nn, they are not to enter the log as they stand.
+        HeldBackError: GATE-nn, the check failed.
     """
     try:
         GATE.hold(items, waivers)
@@ -219,10 +218,10 @@ def hold_back(items: Sequence[bytes], waivers: Collection[str] = ()) -> None:
 
 
 def cut_items(body: bytes) -> list[bytes]:
-    """Cut a CBOR sequence into its items, an array into its elements, by decoding each.
+    """Split a CBOR sequence into items by decoding each, flattening arrays.
 
     Raises:
-        StatementRefusedError: CBOR-nn (400), the bytes are not canonical; HTTP-04 (413), too many items.
+        StatementRefusedError: CBOR-nn (400), not canonical; HTTP-04 (413), too many items.
     """
     items: list[bytes] = []
     at = 0
@@ -241,19 +240,19 @@ def cut_items(body: bytes) -> list[bytes]:
 
 
 def _array_head(body: bytes, at: int) -> tuple[int, int]:
-    """Return the array's length and where its first element begins (RFC 8949 section 3)."""
+    """Return an array's length and the offset of its first element (RFC 8949 section 3)."""
     info = body[at] & 0x1F
     if info < 24:
         return info, at + 1
     end = at + 1 + (1 << (info - 24))
     if info > 27 or end > len(body):
-        raise _malformed(f"the head of the array at byte {at} has an indefinite or cut-off length")
+        raise _malformed(f"the array at byte {at} has an indefinite or truncated length")
     return int.from_bytes(body[at + 1 : end], "big"), end
 
 
 def _batch(statements: Sequence[bytes], digest: bytes, exactly: Callable[[], Sequence[bytes]]) -> Batch:
     if not statements:
-        raise _malformed("no statement in it")
+        raise _malformed("it contains no attestation")
     if len(statements) > BATCH_STATEMENTS_MAX:
         raise _too_many(len(statements))
     return Batch(statements, digest, exactly)
@@ -288,13 +287,13 @@ _DECODER = json.JSONDecoder()
 
 
 def _value_end(text: str, at: int) -> int:
-    """Return where the JSON value that begins here ends. What it is, is judged by ``glasslog.statement``."""
+    """Return the end offset of the JSON value that starts at ``at``."""
     try:
         return _DECODER.raw_decode(text, at)[1]
     except json.JSONDecodeError as error:
         raise _malformed(f"{error.msg.lower()} at character {error.pos}") from None
     except (ValueError, RecursionError):
-        raise _malformed(f"a number or nesting beyond all bounds in the value at character {at}") from None
+        raise _malformed(f"the value at character {at} has too long a number or is nested too deeply") from None
 
 
 def _malformed(fact: str) -> RequestError:
@@ -302,5 +301,5 @@ def _malformed(fact: str) -> RequestError:
 
 
 def _too_many(count: int) -> RequestError:
-    fact = f"{count} statements in one batch, at most {BATCH_STATEMENTS_MAX}"
+    fact = f"the batch has {count} attestations, but the limit is {BATCH_STATEMENTS_MAX}"
     return RequestError("HTTP-04", fact, status=413)

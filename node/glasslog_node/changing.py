@@ -1,6 +1,6 @@
-"""Changes of the network at a node: the members that it knows, and what people ask of it when an epoch ends.
+"""Carry out a reconfiguration on a node: close the epoch, decide the outcome and apply it.
 
-What they ask for is kept on disk first (``store.wishes``), so that a crash forgets none of it.
+Operator requests are written to disk first, so that they survive a crash.
 """
 
 from __future__ import annotations
@@ -23,12 +23,12 @@ from glasslog_store.environment import store_exists
 from glasslog_store.operator_requests import Wishes
 from glasslog_store.store import Store
 
-if TYPE_CHECKING:  # commands import this too, while the log rests: they need no runtime
+if TYPE_CHECKING:  # offline commands import this module too, and need no runtime
     from glasslog_node.runtime import Runtime
 
 
 def open_log(config: NodeConfig) -> Store:
-    """Open a node's store for reading, also while the node runs.
+    """Open a node's store read-only, even while the node runs.
 
     Raises:
         OperatingError: the genesis or the store cannot be read.
@@ -37,7 +37,7 @@ def open_log(config: NodeConfig) -> Store:
 
 
 def read_epochs(config: NodeConfig) -> tuple[Epoch, ...]:
-    """Return every epoch that a node knows, the present one last; errors as of ``open_log``."""
+    """Return all epochs that a node knows, the current one last. Raises as ``open_log``."""
     if not store_exists(config.data):
         return (Epoch(load_genesis(config.genesis).membership),)
     with open_log(config) as store:
@@ -45,7 +45,7 @@ def read_epochs(config: NodeConfig) -> tuple[Epoch, ...]:
 
 
 def begin_change(config: NodeConfig) -> ChangeFile:
-    """Return a change that asks for nothing yet, of the epoch that this node is in.
+    """Return an empty reconfiguration proposal for the node's current epoch.
 
     Raises:
         OperatingError: the genesis or the store cannot be read.
@@ -55,11 +55,11 @@ def begin_change(config: NodeConfig) -> ChangeFile:
 
 
 def decide_change(store: Store, file: ChangeFile) -> ChangeFile:
-    """Return the file with the change that its closing statements lead to, on the heights in this store.
+    """Complete a reconfiguration file from its closing statements and the heights in this store.
 
     Raises:
-        ProtocolError: as ``ChangeFile.decide``; CLOSING-02, a higher one is final here, so that a statement is missing.
-        OperatingError: CHANGE-14, the last height is not in this store.
+        ProtocolError: as ``ChangeFile.decide``; CLOSING-02, a later height is final here, so a statement is missing.
+        OperatingError: CHANGE-14, the epoch's last height is not in this store.
     """
     found, final = find_tip(file.closings, file.present), store.load().finalize_certificate
     last, tip = store.finalized_height(store.height), found.certificate
@@ -70,11 +70,11 @@ def decide_change(store: Store, file: ChangeFile) -> ChangeFile:
 
 
 def _find_run(store: Store, tip: Certificate) -> tuple[Proposal, ...]:
-    """Return the heights above the last final one that end in the one of this certificate."""
+    """Return the proposals from the last finalized height up to the one that ``tip`` certifies."""
     durable, run, digest = store.load(), list[Proposal](), tip.digest
     while digest != durable.floor.digest:
         if digest not in durable.proposals:
-            fact = f"a closing statement names a height of view {tip.view}, which is not whole on this node"
+            fact = f"a closing statement refers to a height in view {tip.view} that this node does not have in full"
             refuse("CHANGE-14", fact)
         run.append(durable.proposals[digest].proposal)
         digest = run[-1].parent_digest
@@ -82,19 +82,19 @@ def _find_run(store: Store, tip: Certificate) -> tuple[Proposal, ...]:
 
 
 def check_past(store: Store, change: ChangeFile) -> None:
-    """Check that an epoch that has ended here was ended by this very change: others had told the node of it.
+    """Check that an epoch that has already ended on this node was ended by this reconfiguration.
 
     Raises:
-        OperatingError: CHANGE-05, it was another.
+        OperatingError: CHANGE-05, a different one ended it.
     """
     decision = store.decision(change.present.epoch)
     if decision is None or decision.change != change.change:
-        refuse("CHANGE-05", f"epoch {change.present.epoch} was ended by another change")
+        refuse("CHANGE-05", f"epoch {change.present.epoch} was ended by a different reconfiguration")
 
 
 @dataclass(frozen=True, slots=True)
 class Ending:
-    """How far a node is on its way out of its epoch. ``change`` waits for its tip."""
+    """A node's progress in closing its epoch. ``change`` is a reconfiguration that waits for its last height."""
 
     epoch: int
     standing: Participation
@@ -103,79 +103,79 @@ class Ending:
 
 
 class ChangeDesk:
-    """Takes what people ask of a running node."""
+    """The handler of an operator's reconfiguration requests to a running node."""
 
-    def __init__(self, runtime: Runtime, wishes: Wishes) -> None:
+    def __init__(self, runtime: Runtime, requests: Wishes) -> None:
         self._runtime = runtime
-        self._wishes = wishes
+        self._requests = requests
 
     @property
     def _epoch(self) -> int:
         return self._runtime.replica.membership.epoch
 
     def state(self) -> Ending:
-        """Return how far the node is.
+        """Return the node's progress in closing its epoch.
 
         Raises:
-            OperatingError: CLOSING-nn or CHANGE-nn, something that was asked for is not done after all: told once.
+            OperatingError: CLOSING-nn or CHANGE-nn, an earlier request has failed since; reported once.
         """
         refusal, self._runtime.refusal = self._runtime.refusal, None
         if refusal is not None:
-            if refusal.code == "CLOSING-04" and not self._runtime.replica.ending.is_draining:
-                self._wishes.take_back()
+            if refusal.code == "CLOSING-04" and not self._runtime.replica.transition.is_draining:
+                self._requests.take_back()
             refuse(refusal.code, refusal.fact)
         standing = self._runtime.replica.status().standing
-        return Ending(self._epoch, standing, self._runtime.closing, self._wishes.change())
+        return Ending(self._epoch, standing, self._runtime.closing, self._requests.change())
 
     def close(self, *, at_once: bool = False) -> None:
-        """Let this validator drain, and close once the log rests; or close ``at_once``, for a repair (Y4, Y5).
+        """Drain this validator and close the epoch once the log is idle, or ``at_once`` for a repair (Y4, Y5).
 
         Raises:
-            OperatingError: CLOSING-nn, it cannot; FILE-08.
+            OperatingError: CLOSING-nn, the epoch cannot be closed; FILE-08.
         """
-        is_new = not self._wishes.is_closing(self._epoch)
-        token = self._wishes.ask_to_close(self._epoch)
+        is_new = not self._requests.is_closing(self._epoch)
+        token = self._requests.ask_to_close(self._epoch)
         try:
             self._runtime.ask(CloseNow(token) if at_once else Drain(token))
         except OperatingError:
             if is_new:
-                self._wishes.take_back()
+                self._requests.take_back()
             raise
 
     def reopen(self) -> None:
-        """Take ``close`` back, as long as this validator has not closed.
+        """Cancel a ``close`` request.
 
         Raises:
-            OperatingError: CLOSING-03, it has.
+            OperatingError: CLOSING-03, this validator has already closed the epoch.
         """
         if self._runtime.closing is not None:
-            refuse("CLOSING-03", f"epoch {self._runtime.closing.epoch} is closed here")
+            refuse("CLOSING-03", f"this validator has already closed epoch {self._runtime.closing.epoch}")
         self._runtime.ask(Undrain())
-        self._wishes.take_back()
+        self._requests.take_back()
 
     def apply(self, change: ChangeFile) -> None:
-        """Apply an approved change once its tip is reached here (Y9); one of a later epoch waits for that.
+        """Apply an approved reconfiguration as soon as this node reaches its epoch and last height (Y9).
 
         Raises:
-            ProtocolError: it is not decided, too few approve it, or its rules are not known here.
-            OperatingError: CHANGE-05, another one ended this epoch, or it is of another network; AGREE-04, it leaves
-                out what is final here; FILE-08.
+            ProtocolError: it is undecided, has too few approvals, or needs an unknown rules version.
+            OperatingError: CHANGE-05, another one ended the epoch, or it is for another network; AGREE-04, it omits a
+                finalized height; FILE-08.
         """
         check_approvals(change.decided(), change.approvals, change.present)
         Rules.of(change.version)
         if change.present.genesis_hash != self._runtime.replica.membership.genesis_hash:
-            refuse("CHANGE-05", f"it is a change of {change.founded.network}, and not of this node's network")
+            refuse("CHANGE-05", f"this reconfiguration is for {change.founded.network}, not for this node's network")
         if change.present.epoch < self._epoch:
             check_past(self._runtime.store, change)
             return
-        self._wishes.ask_to_apply(change)
+        self._requests.ask_to_apply(change)
         if change.present.epoch > self._epoch:
             return
         try:
-            self._runtime.ask(self._wishes.apply(change))
+            self._runtime.ask(self._requests.apply(change))
         except OperatingError:
-            self._wishes.forget_change()
+            self._requests.forget_change()
             raise
         halted = self._runtime.replica.halted
         if halted is not None:
-            refuse(halted.code, halted.fact)  # the change stays: after a start the node is to halt again
+            refuse(halted.code, halted.fact)  # the request stays on disk, so the node halts again after a restart

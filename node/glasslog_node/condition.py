@@ -1,7 +1,4 @@
-"""How a node is, as it tells its clients, people and whoever monitors it.
-
-``/ready``, ``glasslog status`` and the metrics all show this one answer, so that they never disagree.
-"""
+"""The node status that ``/ready``, ``glasslog node status`` and the metrics share, so that they agree."""
 
 from __future__ import annotations
 
@@ -11,24 +8,24 @@ from enum import StrEnum
 
 
 class State(StrEnum):
-    """What a node is doing, in a word."""
+    """A node's overall state."""
 
     IDLE = "idle"  # nothing is to be done
     FINALIZING = "finalizing"
-    WAITING = "waiting"  # for others
-    FOUNDING = "founding"  # the same, before the first height
+    WAITING = "waiting"  # for other validators
+    FOUNDING = "founding"  # waiting, before the first height
     CATCHING_UP = "catching-up"
     RECOVERING = "recovering"  # lost state
-    REFUSED = "refused"  # by others, who are linked to another process with the same keys
-    HALTED = "halted"  # for good: it saw what more than f faulty validators made
-    FAILED = "failed"  # it can keep nothing more
+    REFUSED = "refused"  # peers are connected to another process with the same keys
+    HALTED = "halted"  # permanently, after evidence of more than f faulty validators
+    FAILED = "failed"  # cannot write to its store
 
 
 @dataclass(frozen=True, slots=True)
 class Cause:
-    """What is wrong, and what to do. ``state`` is what it makes of the node, if anything.
+    """A problem with a node and its remedy. ``state`` is the state that it puts the node in, if any.
 
-    ``blocks``: clients are better served elsewhere.
+    ``blocks`` means that the node is not ready, so clients should use another.
     """
 
     code: str
@@ -43,7 +40,7 @@ class Cause:
 
 @dataclass(frozen=True, slots=True)
 class Accusation:
-    """Somebody signed two things that no honest key signs both (specs/agreement.md, A14)."""
+    """A member's proven equivocation: two conflicting signed messages (specs/agreement.md, A14)."""
 
     accused: str
     fault: str
@@ -52,7 +49,7 @@ class Accusation:
 
 @dataclass(frozen=True, slots=True)
 class PeerStatus:
-    """One other member, as this node sees it. ``clock_ms`` is how far its clock is ahead of the common one."""
+    """A peer's status as this node sees it. ``clock_ms`` is the peer's clock offset from the validators' common time."""
 
     name: str
     role: str
@@ -63,26 +60,26 @@ class PeerStatus:
     last_error: str | None
     standing: str | None = None  # votes, drains, closed or lost
     clock_ms: int | None = None
-    link: int | None = None  # version of the last link with it
+    link: int | None = None  # link protocol version of the last connection
     software: str | None = None
-    rules: tuple[int, int] | None = None  # lowest and highest version of the log's rules that it knows
+    rules: tuple[int, int] | None = None  # lowest and highest rules version that it supports
 
 
 @dataclass(frozen=True, slots=True)
 class RecoveryStatus:
-    """What a node that lost its state waits for (specs/agreement.md, A10)."""
+    """The recovery progress of a node that lost its state (specs/agreement.md, A10)."""
 
     why: str | None
-    needed: int  # so many validators have to answer
+    needed: int  # number of validators that must reply
     answered: tuple[str, ...]
-    goal: int | None  # then this view has to pass; None until enough have answered
-    seconds: float  # since it asks
-    is_possible: bool  # False: so many lost their state that the others cannot help
+    goal: int | None  # the view that must pass next; None until enough have replied
+    seconds: float  # since recovery began
+    is_possible: bool  # False if too many validators lost their state
 
 
 @dataclass(frozen=True, slots=True)
 class NodeStatus:
-    """Where a node stands. What is None is not known, or does not apply to it."""
+    """A snapshot of a node's status. None means unknown or not applicable."""
 
     name: str
     role: str
@@ -101,27 +98,27 @@ class NodeStatus:
     causes: tuple[Cause, ...] = ()
     version: str | None = None
     rules: int = 1  # version of the log's rules in this epoch
-    voting: bool | None = None  # None: it is no validator
+    voting: bool | None = None  # None if it is not a validator
     final_time_ms: int | None = None  # of the last height
-    standstill_seconds: float = 0.0  # there is work, and no height became final for so long
-    lag: int | None = None  # heights missing here, by the word of f + 1 validators
+    standstill_seconds: float = 0.0  # time with pending work but no finalized height
+    lag: int | None = None  # heights behind, according to f + 1 validators
     evidence: tuple[Accusation, ...] = ()
     store_bytes: int | None = None
     disk_free_bytes: int | None = None
-    clock_ms: int | None = None  # how far this machine's clock is ahead of the common one
-    recovery: RecoveryStatus | None = None  # None: its state is whole
+    clock_ms: int | None = None  # this machine's offset from the validators' common time
+    recovery: RecoveryStatus | None = None  # None unless state was lost
     store_growth_bytes: int | None = None  # in the last 24 hours
-    disk_full_ms: int | None = None  # when nothing is free any more, if the log goes on growing so
-    validators_spare: int | None = None  # so many more may fail before nothing becomes final
+    disk_full_ms: int | None = None  # when the disk will be full at the current growth rate
+    validators_spare: int | None = None  # how many more may fail before finalization stops
 
     @property
     def unready(self) -> Cause | None:
-        """Why this node should get no traffic now: the first cause that blocks."""
+        """The first problem that makes the node not ready, if any."""
         return next((cause for cause in self.causes if cause.blocks), None)
 
 
 def status_value(status: NodeStatus) -> dict[str, object]:
-    """Return a node's status as the JSON object clients see."""
+    """Return a node's status as a JSON object."""
     return {
         **asdict(status),
         "root": status.root.hex(),
@@ -132,5 +129,5 @@ def status_value(status: NodeStatus) -> dict[str, object]:
 
 
 def cause_value(cause: Cause) -> Mapping[str, object]:
-    """Return a cause as the JSON object clients see."""
+    """Return a problem as a JSON object."""
     return {"code": cause.code, "fact": cause.fact, "next": cause.next_step, "blocks": cause.blocks}

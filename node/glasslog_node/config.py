@@ -1,7 +1,7 @@
-"""A node's configuration: one TOML file, read once at start, every error reported at once.
+"""Load and validate a node's TOML configuration, reporting all errors at once.
 
-Relative paths are relative to the file. A node's role is not configured: it is what the genesis membership
-says of ``name``. Nothing here may change what a replica computes; what could is in ``glasslog.limits``.
+Relative paths are relative to the file. A node's role comes from the membership, not from the configuration. No setting
+may affect what a replica computes; such limits are in ``glasslog.limits``.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ UNIX_PATH_BYTES_MAX = 100  # sun_path holds 108 bytes on Linux, 104 on the BSDs,
 
 @dataclass(frozen=True, slots=True)
 class Problem:
-    """One thing wrong with a configuration: a stable code, the key's dotted path, and the fact."""
+    """A configuration error: its code, the key's dotted path and a description."""
 
     code: str
     where: str
@@ -36,7 +36,7 @@ class Problem:
 
 
 class InvalidConfigError(OperatingError):
-    """Everything that is wrong with one configuration file. ``problems`` is never empty."""
+    """All errors in one configuration file. ``problems`` is never empty."""
 
     def __init__(self, path: Path, problems: Sequence[Problem]) -> None:
         first = problems[0]
@@ -56,13 +56,13 @@ def _check_bind(value: str) -> str:
         return _check_address(value)
     path = value[len(UNIX_PREFIX) :]
     if not path or "\0" in path or len(path.encode("utf-8", "surrogatepass")) > UNIX_PATH_BYTES_MAX:
-        raise ValueError("a unix socket path has 1 to 100 bytes")
+        raise ValueError("a Unix socket path must have 1 to 100 bytes")
     return value
 
 
 def _check_public(value: str) -> str:
     if not re.fullmatch(r"[0-9a-f]{64}", value):
-        raise ValueError("a network key has 64 hexadecimal digits")
+        raise ValueError("a network key must have 64 hexadecimal digits")
     return value
 
 
@@ -73,82 +73,92 @@ Millis = Annotated[int, Field(ge=1, le=600_000)]
 
 
 class Network(Section):
-    """How members reach one another."""
+    """Peer-to-peer settings."""
 
     listen: Address = Field(description="where peers reach this node, host:port")
     peers: dict[Name, Address] = Field(default_factory=dict, description="other members' addresses, by member name")
     keys: dict[Name, PublicKey] = Field(
         default_factory=dict,
-        description="network keys of peers that are no members yet, by name",
+        description="network keys of peers that are not members yet, by name",
     )
 
 
 class Http(Section):
-    """The interface for this institute's own clients, and the public's read-only one."""
+    """Settings of the private HTTP API and the public read-only one."""
 
     bind: Bind = Field(description="host:port on loopback, or unix:/path/to/socket")
     token_file: str = Field(default="token", description="bearer token for writes, mode 0600")
     public_bind: Bind | None = Field(default=None, description="read-only interface, in a process of its own")
-    allow_remote: bool = Field(default=False, description="let `bind` be other than loopback or a unix socket")
+    allow_remote: bool = Field(default=False, description="allow `bind` to be other than loopback or a Unix socket")
     scitt_without_token: bool = Field(
         default=False, description="anyone on this machine may register Signed Statements: POST /entries"
     )
     scitt_issuers: str | None = Field(
-        default=None, description="file of issuers: at POST /entries only what a key of theirs signed is taken"
+        default=None, description="file of trusted issuers; POST /entries accepts only statements that they signed"
     )
     body_bytes_max: Annotated[int, Field(ge=1 << 16, le=1 << 28)] = Field(
         default=16 << 20, description="largest request body, bytes"
     )
-    body_timeout_ms: Millis = Field(default=20_000, description="a whole request body must arrive within this")
-    wait_timeout_ms_max: Millis = Field(default=60_000, description="longest `?wait=` that is granted")
+    body_timeout_ms: Millis = Field(default=20_000, description="time limit for receiving a request body")
+    wait_timeout_ms_max: Millis = Field(default=60_000, description="longest allowed `?wait=`")
     spool_entries_max: Annotated[int, Field(ge=1_000, le=100_000_000)] = Field(
-        default=1_000_000, description="429 above this many entries not yet published"
+        default=1_000_000, description="respond 429 when more entries than this are pending"
     )
 
 
 class Explorer(Section):
-    """The page by which browsers read the log from this node."""
+    """Settings of the web explorer that this node serves."""
 
-    copies: str | None = Field(default=None, description="file of other copies of the log, which the page compares")
-    index: bool = Field(default=False, description="keep the page's search index; a validator states it in the log")
+    copies: str | None = Field(
+        default=None, description="file listing other copies of the log, which the explorer compares"
+    )
+    index: bool = Field(default=False, description="maintain the explorer's search index; a validator also attests it")
 
 
 class Log(Section):
-    """What the node says about itself on standard error."""
+    """Settings of the node's logging to standard error."""
 
     level: Literal["debug", "info", "warning", "error"] = "info"
     format: Literal["auto", "json", "console"] = Field(default="auto", description="auto: console on a terminal")
 
 
 class Pacing(Section):
-    """How eagerly a leader proposes and an author closes blocks. Safe at any value; these trade latency for CPU."""
+    """Rates of proposals and blocks, which trade latency for CPU time. Any value is safe."""
 
-    height_interval_ms: Millis = Field(default=125, description="under load, at least this between own proposals")
+    height_interval_ms: Millis = Field(default=125, description="minimum time between this node's proposals under load")
     seal_interval_ms: Millis = Field(
         default=100,
-        description="a block that is not full is closed after twice this at most, or after this for each open one",
+        description="a partial block is closed after at most twice this, or after this per pending block",
     )
-    republish_ms: Millis = Field(default=2_000, description="announce an unfinalized own block again after this")
+    republish_ms: Millis = Field(
+        default=2_000, description="rebroadcast an unfinalized block of this node after this long"
+    )
 
 
 class Timers(Section):
-    """When to give up waiting (specs/agreement.md, A6). Safe at any value; too short costs views."""
+    """Consensus timeouts (specs/agreement.md, A6). Any value is safe, but short ones cause needless view changes."""
 
-    delay_ms: Millis = Field(default=300, description="one message delay between members; a view waits three")
+    delay_ms: Millis = Field(
+        default=300, description="expected message delay between members; a view waits three times this"
+    )
     fetch_ms: Millis = Field(default=1_000, description="fetch budget added to every view's timer")
-    view_ms_max: Millis = Field(default=30_000, description="cap of the timer, however many views failed")
+    view_ms_max: Millis = Field(
+        default=30_000, description="upper limit of the view timeout, however many views failed"
+    )
     status_ms: Millis = Field(default=2_000, description="how often status is sent to every peer")
-    cosign_idle_ms: Millis = Field(default=10_000, description="idle: cosign the same checkpoint again after this")
+    cosign_idle_ms: Millis = Field(
+        default=10_000, description="when idle, cosign the same checkpoint again after this long"
+    )
 
 
 class NodeConfig(Section):
     """One node's settings, with every path made absolute."""
 
     name: Name = Field(description="this member's name in the genesis membership")
-    data: Path = Field(default=Path("data"), description="the replica's folder")
+    data: Path = Field(default=Path("data"), description="the store's folder")
     genesis: Path = Field(default=Path("genesis"), description="the network's genesis file")
     keys: Path = Field(default=Path("keys"), description="this member's keys, mode 0700")
-    newcomer: bool = Field(default=False, description="follow the log until a change makes this node's owner a member")
+    newcomer: bool = Field(default=False, description="follow the log until a reconfiguration admits this member")
     network: Network
     http: Http
     explorer: Explorer = Field(default_factory=Explorer)
@@ -164,12 +174,12 @@ class NodeConfig(Section):
 
     @property
     def witnessed(self) -> Path:
-        """The folder of what witnesses cosigned, beside the replica's."""
+        """The folder of witnessed checkpoints, next to the store."""
         return self.data.with_name(self.data.name + ".witnessed")
 
     @property
     def site(self) -> Path:
-        """The folder of the explorer's search index, beside the replica's."""
+        """The folder of the explorer's search index, next to the store."""
         return self.data.with_name(self.data.name + ".site")
 
 
@@ -184,13 +194,13 @@ def load_config(path: Path) -> NodeConfig:
 
     Raises:
         OperatingError: FILE-01 no such file, FILE-09 too large, CONFIG-02 not TOML.
-        InvalidConfigError: everything else that is wrong with it, at once.
+        InvalidConfigError: all other errors, together.
     """
     return parse_config(read_config(path), path)
 
 
 def load_witnessing(path: Path) -> Witnessing:
-    """Read the ``[witnessing]`` table of a file, whatever else is in it.
+    """Read only the ``[witnessing]`` table of a configuration file.
 
     Raises:
         OperatingError: as ``load_config``.
@@ -220,7 +230,7 @@ def parse_config(table: Mapping[str, Any], path: Path) -> NodeConfig:
 
 
 def _root_paths(table: Mapping[str, Any], base: Path) -> dict[str, Any]:
-    """Replace path texts by absolute paths, defaults included; leaves all that is not text for pydantic to refuse."""
+    """Make all paths absolute, defaults included. Values that are not strings are left for pydantic to reject."""
     rooted = dict(table)
     for key, default in (("data", "data"), ("genesis", "genesis"), ("keys", "keys")):
         value = rooted.get(key, default)
@@ -228,7 +238,7 @@ def _root_paths(table: Mapping[str, Any], base: Path) -> dict[str, Any]:
             rooted[key] = base / value
     http = rooted.get("http")
     if isinstance(http, dict):
-        section: dict[str, Any] = dict(http)  # pyright: ignore[reportUnknownArgumentType] - TOML; pydantic judges it
+        section: dict[str, Any] = dict(http)  # pyright: ignore[reportUnknownArgumentType] - TOML; pydantic validates it
         token = section.get("token_file", "token")
         if isinstance(token, str):
             section["token_file"] = str(base / token)
@@ -250,13 +260,15 @@ def _root_paths(table: Mapping[str, Any], base: Path) -> dict[str, Any]:
 
 def _contradictions(config: NodeConfig) -> Iterator[Problem]:
     if not config.http.allow_remote and not is_loopback(config.http.bind):
-        fact = "not loopback: anyone who can reach it can read, and submit with the token; set allow_remote to mean it"
+        fact = (
+            "not loopback: anyone who can reach it can read, and submit with the token; set allow_remote to accept this"
+        )
         yield Problem("CONFIG-06", "http.bind", fact)
     if config.http.scitt_without_token and not is_loopback(config.http.bind):
-        fact = "http.bind is not loopback: without the token, whoever can reach it could write into the log"
+        fact = "http.bind is not loopback, so anyone who can reach it could write to the log without the token"
         yield Problem("CONFIG-06", "http.scitt_without_token", fact)
     if config.http.public_bind == config.http.bind:
-        yield Problem("CONFIG-06", "http.public_bind", "the same as http.bind; give the public its own address")
+        yield Problem("CONFIG-06", "http.public_bind", "the same as http.bind; the public API needs its own address")
     if config.name in config.network.peers:
         yield Problem("CONFIG-06", f"network.peers.{config.name}", "this is the node itself, not a peer")
     if config.network.listen == config.http.bind:
@@ -278,12 +290,14 @@ def _problem(detail: ErrorDetails) -> Problem:
         case "extra_forbidden":
             return Problem("CONFIG-04", where, f"unknown key{_suggestion(detail['loc'])}")
         case _:
-            said = str(detail.get("ctx", {}).get("error") or detail["msg"])
-            return Problem("CONFIG-05", where, f"{said[:1].lower()}{said[1:]} (it is {_shown(detail['input'])})")
+            message = str(detail.get("ctx", {}).get("error") or detail["msg"])
+            return Problem(
+                "CONFIG-05", where, f"{message[:1].lower()}{message[1:]} (it is {_format_value(detail['input'])})"
+            )
 
 
 def _suggestion(loc: tuple[int | str, ...]) -> str:
-    """Name the nearest key that exists where the unknown one stands."""
+    """Suggest the valid key that is closest to an unknown one."""
     known = _fields_at(loc[:-1])
     if not known:
         return ""
@@ -301,9 +315,9 @@ def _fields_at(loc: tuple[int | str, ...]) -> list[str]:
     return list(model.model_fields)
 
 
-def _shown(value: object) -> str:
+def _format_value(value: object) -> str:
     try:
         text = repr(value)
-    except ValueError:  # Python writes no integer of over 4,300 digits, and reads hexadecimal ones of any length
+    except ValueError:  # repr() rejects integers of over 4,300 digits, which TOML can give in hexadecimal
         return "a number of thousands of digits"
     return text if len(text) <= 60 else f"{text[:57]}..."

@@ -1,5 +1,3 @@
-"""Where clients hand in submissions, and what they are told of them."""
-
 from __future__ import annotations
 
 from collections.abc import Mapping
@@ -13,7 +11,7 @@ from glasslog_store.spool import Stage
 
 @dataclass(frozen=True, slots=True)
 class Acknowledgement:
-    """A batch is durably spooled. ``repeated``: this key had been acknowledged before, for the very same body."""
+    """The confirmation that a batch is durably spooled; ``repeated`` if its key and body were seen before."""
 
     submission: str
     count: int
@@ -22,9 +20,9 @@ class Acknowledgement:
 
 @dataclass(frozen=True, slots=True)
 class Run:
-    """Entries of a submission that lie side by side in the log: ``count`` of them from ``index`` on.
+    """A range of ``count`` consecutive log entries of a submission, starting at log index ``index``.
 
-    ``number`` is the author's number of the first. A submission has more than one run where blocks end within it.
+    ``number`` is the first one's entry number in the author's chain. A submission has one run per block that it spans.
     """
 
     number: int
@@ -34,10 +32,10 @@ class Run:
 
 @dataclass(frozen=True, slots=True)
 class SubmissionState:
-    """Where a submission stands.
+    """A submission's progress.
 
-    ``entries`` are the ``(first number, count)`` given so far, ``runs`` its places in the log once all of it is
-    final, and ``checkpoint`` a published size that covers all of it.
+    ``entries`` has the ``(first number, count)`` ranges assigned so far, ``runs`` the log positions once all are final,
+    and ``checkpoint`` a published size that covers them.
     """
 
     submission: str
@@ -57,27 +55,27 @@ class SubmissionState:
 
 
 class Desk:
-    """Takes submissions. This one is of a member that authors nothing, and takes none; ``submit.Author`` does."""
+    """The submission interface. This base class, for members that are not authors, rejects every submission."""
 
     def __init__(self, name: str) -> None:
         self._name = name
 
     @property
     def rules(self) -> Rules:
-        """The rules of the present epoch, by which submissions are judged."""
+        """The current epoch's rules, against which submissions are validated."""
         return FIRST
 
-    async def submit(self, batch: Batch, *, key: str | None) -> Acknowledgement:  # noqa: ARG002 - refused whatever it holds
-        """Validate, number and durably spool a batch. Durable when it returns.
+    async def submit(self, batch: Batch, *, key: str | None) -> Acknowledgement:  # noqa: ARG002 - always rejected
+        """Validate a batch and spool it durably.
 
         Raises:
-            ProtocolError: a statement is not admissible; nothing of the batch was spooled.
-            RequestError: it cannot be taken (403, 409, 422, 429, 503, 507); nothing of it was spooled.
+            ProtocolError: an attestation is invalid; nothing was spooled.
+            RequestError: the batch was rejected (403, 409, 422, 429, 503, 507); nothing was spooled.
         """
         raise RequestError("SUBMIT-10", f"{self._name} is not admitted as an author", status=403)
 
     def state(self, submission: str) -> SubmissionState | None:  # noqa: ARG002 - there are none
-        """Return where a submission stands, or None where there is no such submission."""
+        """Return a submission's progress, or None if it is unknown."""
         return None
 
     async def wait(self, submission: str, stage: Stage) -> SubmissionState | None:  # noqa: ARG002 - there are none
@@ -86,7 +84,7 @@ class Desk:
 
 
 def state_value(state: SubmissionState) -> Mapping[str, object]:
-    """Return a submission's state as the JSON object clients see."""
+    """Return a submission's progress as a JSON object."""
     return {
         "submission": state.submission,
         "state": state.stage.name.lower(),

@@ -1,4 +1,4 @@
-"""Await a commit of the store's writer thread, so that a sync never blocks the event loop (specs/storage.md, S4)."""
+"""Await store commits and archive reads without blocking the event loop (specs/storage.md, S4, S16)."""
 
 from __future__ import annotations
 

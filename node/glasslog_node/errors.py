@@ -1,4 +1,4 @@
-"""Where errors were first: programs that catch what a light client raises import them from here."""
+"""Re-export the error classes at their original path, for programs that use the light client."""
 
 from glasslog_host.errors import ForkedError, OperatingError, RequestError, StoreError
 

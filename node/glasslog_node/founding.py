@@ -1,7 +1,7 @@
-"""Founding a network by exchanging files: a member's keys and card, the genesis from all cards, a node's folder.
+"""Bootstrap a network: create members' keys and cards, the genesis, and each node's folder.
 
-Whoever does it, the same functions do it: institutes each for themselves, or one person for a whole testnet.
-specs/founding.md has the procedure.
+Institutes call these functions separately and exchange files; a testnet calls them all on one machine. The procedure is
+in specs/founding.md.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ from glasslog.codec import is_name
 from glasslog.entry import Member, MembershipLeaf, Role, decode_leaf, encode_leaf
 from glasslog.limits import BLOCK_BYTES_MAX, BLOCK_ENTRIES_MAX, CLOCK_SKEW_MS_MAX
 from glasslog.policy import make_policy, write_addresses
-from glasslog_explorer.page import COPIES_MAX, spell_address
+from glasslog_explorer.page import COPIES_MAX, normalize_address
 from glasslog_host.candidates import KEYS_OF_ROLE, MEMBER_KEYS, read_owner, signing_key
 from glasslog_host.cards import Signature, check_addresses, check_signatures
 from glasslog_host.errors import OperatingError, refuse
@@ -44,63 +44,65 @@ from glasslog_store.rollback_guard import NEW_KEYS, adopt_mark, create_mark, def
 if TYPE_CHECKING:
     from glasslog_host.pkcs11_keys import TokenKey
 
-PORT = 7001  # where members reach a node that says nothing else
+PORT = 7001  # the default peer-to-peer port
 BIND = "127.0.0.1:8001"
-_MADE = "name the folder {} that `glasslog member new` made"
+_FOLDER_HINT = "pass the folder {} that `glasslog network member new` created"
 
 
 @dataclass(frozen=True, slots=True)
 class Applicant:
-    """What a member says of itself on its card. ``address``: where others reach its node; ``public``: readers."""
+    """The details for a member's card. Peers reach its node at ``address``, and readers at ``public``."""
 
     name: str
     role: Role
     jurisdiction: str
     address: str | None = None
     public: str | None = None
-    quota_entries: int = BLOCK_ENTRIES_MAX  # so that each height can take a whole block
+    quota_entries: int = BLOCK_ENTRIES_MAX  # so that a full block fits in each height
     quota_bytes: int = BLOCK_BYTES_MAX
 
 
 # --- a member's keys and card ----------------------------------------------------------------------
 
 
-def create_member(folder: Path, governance: Governance, who: Applicant, made: int) -> tuple[Card, bytes]:
-    """Make a member's keys, and return its card with the signature over it; ``made`` in milliseconds since 1970.
+def create_member(folder: Path, governance: Governance, applicant: Applicant, created_ms: int) -> tuple[Card, bytes]:
+    """Create a member's keys; return its card, dated ``created_ms`` (Unix time), and the card's signature.
 
-    The governance key of a validator comes into a folder of its own or a token, all others into ``keys`` of the node's
-    folder. A token may have it already.
+    A validator's governance key goes into a separate folder or a token, which may already have it. All other keys go
+    into the node's ``keys`` folder.
 
     Raises:
-        ProtocolError: MEMBER-nn, the jurisdiction or a quota cannot be.
-        OperatingError: FOUND-09 the name or an address cannot be, FILE-10 a key is there already, KEY-03 a folder is
-            open to others, FILE-08 it cannot be written, PKCS11-nn.
+        ProtocolError: MEMBER-nn, the jurisdiction or a quota is invalid.
+        OperatingError: FOUND-09 the name or an address is invalid, FILE-10 a key exists, KEY-03 others can access a
+            folder, FILE-08 it cannot be written, PKCS11-nn.
     """
-    _check(who)
-    purposes = [*KEYS_OF_ROLE[who.role], *([] if who.role is Role.OBSERVER else [Purpose.RECEIPT_ES256])]
+    _check(applicant)
+    purposes = [*KEYS_OF_ROLE[applicant.role], *([] if applicant.role is Role.OBSERVER else [Purpose.RECEIPT_ES256])]
     homes = {purpose: governance if purpose is Purpose.GOVERNANCE else folder / "keys" for purpose in purposes}
     for purpose, home in homes.items():
         if isinstance(home, Path) and key_path(home, purpose).exists():
-            raise OperatingError("FILE-10", f"{key_path(home, purpose)} is there already")
-    # The governance key first: where its token or folder refuses, nothing is in the way of the next try.
+            raise OperatingError("FILE-10", f"{key_path(home, purpose)} already exists")
+    # Create the governance key first, so that a failure of its token or folder leaves no files to block a retry.
     keys = {
-        purpose: signing_key(create_key(home, purpose, who.name) if isinstance(home, Path) else home.take_key(who.name))
-        for purpose, home in sorted(homes.items(), key=lambda each: each[0] is not Purpose.GOVERNANCE)
+        purpose: signing_key(
+            create_key(home, purpose, applicant.name) if isinstance(home, Path) else home.take_key(applicant.name)
+        )
+        for purpose, home in sorted(homes.items(), key=lambda item: item[0] is not Purpose.GOVERNANCE)
     }
     public = {purpose: key.public for purpose, key in keys.items()}
-    member = _make_member(who, public)
-    asked = candidate_bytes(NO_NETWORK, NO_EPOCH, member)
-    proofs = tuple([keys[MEMBER_KEYS[place]].sign(asked) for place in list_new_keys(member, None)])
-    card = Card(Candidate(member, proofs), who.address, who.public, made)
+    member = _make_member(applicant, public)
+    message = candidate_bytes(NO_NETWORK, NO_EPOCH, member)
+    proofs = tuple([keys[MEMBER_KEYS[place]].sign(message) for place in list_new_keys(member, None)])
+    card = Card(Candidate(member, proofs), applicant.address, applicant.public, created_ms)
     create_mark(default_mark_path(folder / "data"), NEW_KEYS)
     return card, keys[Purpose.NETWORK].sign(card.encode())
 
 
-def _make_member(who: Applicant, public: Mapping[Purpose, bytes]) -> Member:
+def _make_member(applicant: Applicant, public: Mapping[Purpose, bytes]) -> Member:
     return Member(
-        who.name,
-        who.role,
-        who.jurisdiction,
+        applicant.name,
+        applicant.role,
+        applicant.jurisdiction,
         network_key=public.get(Purpose.NETWORK),
         vote_key=public.get(Purpose.VOTE),
         log_key=public.get(Purpose.LOG),
@@ -108,41 +110,46 @@ def _make_member(who: Applicant, public: Mapping[Purpose, bytes]) -> Member:
         cosign_mldsa44=public.get(Purpose.COSIGN_MLDSA44),
         author_key=public.get(Purpose.AUTHOR),
         governance_key=public.get(Purpose.GOVERNANCE),
-        quota_entries=who.quota_entries,
-        quota_bytes=who.quota_bytes,
+        quota_entries=applicant.quota_entries,
+        quota_bytes=applicant.quota_bytes,
     )
 
 
-def _check(who: Applicant) -> None:
-    """Refuse what no card can say, before a key is made."""
-    if not is_name(who.name):
-        refuse("FOUND-09", f"{who.name!r} is not a member's name")
-    if who.address is None and who.role is Role.VALIDATOR:
-        refuse("FOUND-09", f"the others could not reach the validator {who.name}", "add --address HOST:PORT")
-    stand_in = _make_member(replace(who, role=Role.OBSERVER), {Purpose.NETWORK: bytes(32)})
+def _check(applicant: Applicant) -> None:
+    """Validate a member's details before any key is created."""
+    if not is_name(applicant.name):
+        refuse("FOUND-09", f"{applicant.name!r} is not a valid member name")
+    if applicant.address is None and applicant.role is Role.VALIDATOR:
+        refuse(
+            "FOUND-09",
+            f"the validator {applicant.name} has no address at which peers can reach it",
+            "add --address HOST:PORT",
+        )
+    stand_in = _make_member(replace(applicant, role=Role.OBSERVER), {Purpose.NETWORK: bytes(32)})
     decode_leaf(encode_leaf(MembershipLeaf(1, stand_in)))
-    check_addresses(who.address, who.public)
+    check_addresses(applicant.address, applicant.public)
 
 
 # --- the genesis -----------------------------------------------------------------------------------
 
 
 def make_genesis(network: str, cards: Sequence[Card]) -> NetworkGenesis:
-    """Return the network that these cards found: the same from the same cards, in any order and on any machine.
-
-    So its time is that of the latest card.
+    """Build the genesis from the members' cards. It is deterministic: its time is that of the latest card.
 
     Raises:
-        AdmissionError: MEMBER-nn, no membership may be so; CHANGE-04, it could never change again.
-        OperatingError: FOUND-09, not a network's name, or two members have one address.
+        AdmissionError: MEMBER-nn, the membership is invalid; CHANGE-04, it could never be reconfigured.
+        OperatingError: FOUND-09, the network name is invalid, or two members share an address.
     """
     if not is_name(network):
-        refuse("FOUND-09", f"{network!r} is not a network's name")
-    whose = dict[str, str]()
+        refuse("FOUND-09", f"{network!r} is not a valid network name")
+    name_by_address = dict[str, str]()
     for card in cards:
-        if card.address is not None and (other := whose.setdefault(card.address, card.member.name)) != card.member.name:
-            fact = f"{other} and {card.member.name} both say that they are at {card.address}"
-            refuse("FOUND-09", fact, "ask both, and get a new card from who is not")
+        if (
+            card.address is not None
+            and (other := name_by_address.setdefault(card.address, card.member.name)) != card.member.name
+        ):
+            fact = f"{other} and {card.member.name} have the same address, {card.address}"
+            refuse("FOUND-09", fact, "ask both members, and get a corrected card")
     time = max([card.made for card in cards], default=0)
     genesis = found_network(network, f"{network}/ai-provenance", time, [card.member for card in cards])
     check_governed(genesis.membership)
@@ -150,19 +157,19 @@ def make_genesis(network: str, cards: Sequence[Card]) -> NetworkGenesis:
 
 
 def check_time(cards: Iterable[Card], now: int) -> None:
-    """Refuse cards of the future: the genesis has the time of the latest, and all that is logged is dated after it.
+    """Reject cards dated in the future, because every log entry is dated after the latest card.
 
     Raises:
         OperatingError: FOUND-03.
     """
     for card in cards:
         if card.made - now > CLOCK_SKEW_MS_MAX:
-            ahead = f"{(card.made - now) // 1000} s in the future by the clock of this machine"
-            refuse("FOUND-03", f"the card of {card.member.name} was made {ahead}")
+            ahead = f"{(card.made - now) // 1000} s in the future by this machine's clock"
+            refuse("FOUND-03", f"the card of {card.member.name} is dated {ahead}")
 
 
 def check_cards(genesis: NetworkGenesis, cards: Mapping[str, Card]) -> None:
-    """Check that each of these cards stands in the genesis whole.
+    """Check that the genesis has each card's member, unchanged.
 
     Raises:
         OperatingError: FOUND-04.
@@ -172,23 +179,25 @@ def check_cards(genesis: NetworkGenesis, cards: Mapping[str, Card]) -> None:
         if found is None:
             refuse("FOUND-04", f"{name} is not in the genesis")
         if found != card.member:
-            refuse("FOUND-04", f"{name} has {_tell_difference(card.member, found)} in the genesis as on its card")
+            refuse(
+                "FOUND-04", f"the genesis gives {name} {_describe_difference(card.member, found)} than its card does"
+            )
 
 
-def _tell_difference(card: Member, found: Member) -> str:
+def _describe_difference(card: Member, found: Member) -> str:
     facts = (
-        (card.jurisdiction != found.jurisdiction, "not the same jurisdiction"),
-        (card.role != found.role, "not the same role"),
-        ((card.quota_entries, card.quota_bytes) != (found.quota_entries, found.quota_bytes), "not the same quotas"),
+        (card.jurisdiction != found.jurisdiction, "a different jurisdiction"),
+        (card.role != found.role, "a different role"),
+        ((card.quota_entries, card.quota_bytes) != (found.quota_entries, found.quota_bytes), "different quotas"),
     )
-    return next((fact for differs, fact in facts if differs), "not the same keys")
+    return next((fact for differs, fact in facts if differs), "different keys")
 
 
 def sign_genesis(genesis: NetworkGenesis, cards: Mapping[str, Card], governance: Governance) -> Signature:
-    """Return a founder's signature, once its own card and all others at hand are in the genesis whole.
+    """Sign the genesis as a founder, after checking it against the founder's own card and any others given.
 
     Raises:
-        OperatingError: FOUND-04 a card is not, FOUND-07 its own is not at hand, FOUND-10 the key is another,
+        OperatingError: FOUND-04 a card does not match, FOUND-07 the founder's card is missing, FOUND-10 the wrong key;
             KEY-nn, FILE-01 or PKCS11-nn, the key cannot be read.
     """
     found = _find_founder_key(genesis, cards, governance)
@@ -202,15 +211,17 @@ def sign_genesis(genesis: NetworkGenesis, cards: Mapping[str, Card], governance:
 
 
 def _find_founder_key(genesis: NetworkGenesis, cards: Mapping[str, Card], place: Governance) -> SecretKey | TokenKey:
-    """Return the key in a folder or token. A token does not say whose its keys are: cards and genesis do."""
+    """Return the governance key in a folder or token. A token's keys are identified by the cards and the genesis."""
     if isinstance(place, Path):
-        name = read_owner(place, Purpose.GOVERNANCE, _MADE.format("NAME.governance"))
+        name = read_owner(place, Purpose.GOVERNANCE, _FOLDER_HINT.format("NAME.governance"))
         return read_key(place, Purpose.GOVERNANCE, name)
     members = [*genesis.membership.members, *(card.member for card in cards.values())]
     key = place.find_key({member.governance_key: member.name for member in members})
     if key is None:
-        fact = f"no key that the URI names in {place} is in the genesis, or on one of these cards"
-        refuse("FOUND-10", fact, place.suggest_all_keys() or "name your own card, and the token that it was made with")
+        fact = f"no key that the URI selects in {place} is in the genesis or on these cards"
+        refuse(
+            "FOUND-10", fact, place.suggest_all_keys() or "pass your own card and the token that it was created with"
+        )
     return key
 
 
@@ -219,10 +230,10 @@ def _find_founder_key(genesis: NetworkGenesis, cards: Mapping[str, Card], place:
 
 @dataclass(frozen=True, slots=True)
 class Settings:
-    """What is particular to a node's machine.
+    """The machine-specific settings of a new node.
 
-    ``shared`` is where genesis and policy lie. ``restored``: the keys were in use before, and may have voted.
-    ``explorer``: the node keeps the page's search index, and knows the members' public addresses as copies.
+    ``shared`` is the folder for the genesis and trust policy. ``restored`` means that the keys were used before and may
+    have voted. ``explorer`` enables the search index and lists the members' public addresses as copies of the log.
     """
 
     listen: str | None = None
@@ -239,37 +250,41 @@ def create_node(
     signatures: Sequence[Signature],
     settings: Settings,
 ) -> None:
-    """Write what a node needs besides its keys: configuration, token, mark, genesis and policy.
+    """Write a node's configuration, token, rollback guard, genesis and trust policy next to its keys.
 
     Raises:
-        OperatingError: FOUND-05 or -06 not all founders signed, FOUND-04 or -07 the cards are not those of the genesis,
-            FOUND-11 there is no mark beside the keys, FILE-10 there is a configuration, KEY-nn the keys are another's.
+        OperatingError: FOUND-05 or -06 a founder has not signed, FOUND-04 or -07 the cards do not match the genesis,
+            FOUND-11 the rollback guard is missing, FILE-10 a configuration exists, KEY-nn the keys are wrong.
     """
-    from glasslog_node.node import check_keys  # and with it a node's whole runtime
+    from glasslog_node.node import check_keys  # slow to import: it loads the node's runtime
 
     check_signatures(genesis, signatures)
     check_cards(genesis, cards)
     missing = [member.name for member in genesis.membership.members if member.name not in cards]
     if missing:
         refuse("FOUND-07", f"cards are missing: {', '.join(missing)}")
-    name = read_owner(folder / "keys", Purpose.NETWORK, _MADE.format("NAME"))
+    name = read_owner(folder / "keys", Purpose.NETWORK, _FOLDER_HINT.format("NAME"))
     if name not in cards:
-        refuse("FOUND-04", f"the keys in {folder} are of {name}, who is not in the genesis", "name a member's folder")
+        refuse(
+            "FOUND-04", f"the keys in {folder} belong to {name}, which is not in the genesis", "pass a member's folder"
+        )
     path = folder / "config.toml"
     if path.exists():
-        raise OperatingError("FILE-10", f"{path} is there already")
+        raise OperatingError("FILE-10", f"{path} already exists")
     text = _write_config(name, cards, settings)
     try:
         config = parse_config(tomllib.loads(text), path)
     except InvalidConfigError as error:
         refuse(error.code, error.fact, "give --listen or --bind another address")
-    if not settings.restored:  # a change may have renewed the keys since
+    if not settings.restored:  # restored keys may have been rotated since the genesis
         check_keys(config, genesis.member(name), genesis)
     mark = default_mark_path(folder / "data")
     if settings.restored:
-        mark.unlink(missing_ok=True)  # without it, the node takes its state for lost, and asks the others first
+        mark.unlink(missing_ok=True)  # without a guard, the node treats its state as lost and recovers from its peers
     elif not adopt_mark(mark, genesis.hash):
-        refuse("FOUND-11", f"there is no {mark}, which `glasslog member new` puts beside the keys")
+        refuse(
+            "FOUND-11", f"the rollback guard {mark} is missing; `glasslog network member new` creates it with the keys"
+        )
     _write_shared(folder / settings.shared, genesis, cards)
     if settings.explorer and not (copies := folder / settings.shared / "copies").exists():
         write_whole(copies, _list_copies(cards))
@@ -279,7 +294,7 @@ def create_node(
 
 
 def _write_shared(folder: Path, genesis: NetworkGenesis, cards: Mapping[str, Card]) -> None:
-    """Write genesis and policy, unless another node has them there already."""
+    """Write the genesis and trust policy, unless another node already wrote them to this folder."""
     path, policy_path, text = folder / "genesis", folder / "policy", print_genesis(genesis).encode("ascii")
     if policy_path.exists() and path.exists() and path.read_bytes() == text:
         return
@@ -290,12 +305,12 @@ def _write_shared(folder: Path, genesis: NetworkGenesis, cards: Mapping[str, Car
 
 
 def _list_copies(cards: Mapping[str, Card]) -> bytes:
-    """Return the file of copies that the cards make: the same at every member."""
+    """Return the explorer's list of log copies, built from the cards and identical for every member."""
     lines = ["# Copies of the log that the explorer's page compares: NAME ADDRESS. Keep it the same at all members."]
     listed = set[str]()
     for name, public in sorted((name, card.public) for name, card in cards.items() if card.public is not None):
         try:
-            address = spell_address(public)
+            address = normalize_address(public)
         except ValueError as error:
             lines.append(f"# The address of {name} {error}.")
             continue
@@ -329,24 +344,23 @@ token_file = "token"
 
 
 def _quote(text: str) -> str:
-    """Return a text as TOML has it, which is also how JSON does."""
+    """Quote a string for TOML, whose escapes match JSON's."""
     return json.dumps(text, ensure_ascii=False)
 
 
 def _listen_everywhere(address: str | None) -> str:
-    """Return all interfaces of the machine, at the port at which others reach it."""
+    """Return the wildcard listen address for the port of ``address``."""
     host, port = split_address(address) if address is not None else ("", PORT)
     return f"[::]:{port}" if ":" in host else f"0.0.0.0:{port}"
 
 
 def move_governance_key(keys: Path, target: Path, owner: str) -> Path:
-    """Take a governance key out of a node's folder, where testnets had it; return where it lies now.
+    """Move a governance key and its approval records out of a node's folder; return the key's new path.
 
-    The files stay as they are: what a passphrase encrypts stays encrypted. What the key approved comes along. A
-    move that was cut off is ended by the next one.
+    Files are moved unchanged, so an encrypted key stays encrypted. Running this again completes an interrupted move.
 
     Raises:
-        OperatingError: FILE-01 there is none, KEY-nn it cannot be used, FILE-10 one is there, FILE-08 not writable.
+        OperatingError: FILE-01 no key, KEY-nn it is unusable, FILE-10 the target exists, FILE-08 not writable.
     """
     source = key_path(keys, Purpose.GOVERNANCE)
     read_key(keys, Purpose.GOVERNANCE, owner)

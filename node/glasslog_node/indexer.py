@@ -1,7 +1,7 @@
-"""The process that makes the explorer's search index for a node, and yields to it (specs/mirror.md, P15).
+"""The low-priority child process that builds the explorer's search index (specs/mirror.md, P15).
 
-``python -m glasslog_node.indexer STORE FOLDER``. For each line on standard input it brings the index up to the
-published log, and answers with the index's size and digest. Whatever else it prints is why it ends.
+Its arguments are STORE and FOLDER. For each line on standard input it updates the index to the published log and prints
+the index's size and digest. Any other output is the reason why it exited.
 """
 
 from __future__ import annotations
@@ -11,27 +11,27 @@ import sys
 from pathlib import Path
 
 from glasslog.tiles import TILE_WIDTH
-from glasslog_explorer.index import Indexed, update_index
+from glasslog_explorer.search_index import IndexState, update_index
 from glasslog_host.errors import OperatingError
 from glasslog_host.log_folder import LogFolder
 from glasslog_store.store import Store
 
-_NICENESS = 10  # a tenth of a processor that the node wants too: the index lags, and does not starve
+_NICENESS = 10  # about a tenth of a contended CPU, so the index lags but does not starve
 
 
-def _update(store: Store, folder: Path, parent: int) -> Indexed:
+def _update(store: Store, folder: Path, parent: int) -> IndexState:
     size = store.published_size
 
     def read(bundle: int) -> list[bytes]:
-        if os.getppid() != parent:  # a first index takes minutes, and the node's next start needs the folder
-            raise SystemExit("the node has ended")
+        if os.getppid() != parent:  # a first build takes minutes, and a restarted node needs the folder's lock
+            raise SystemExit("the node has stopped")
         return list(store.leaves(bundle * TILE_WIDTH, min(size, (bundle + 1) * TILE_WIDTH)))
 
     return update_index(folder, size, read)
 
 
 def main(data: Path, folder: Path) -> None:
-    """Answer until standard input closes."""
+    """Update the index on request until standard input closes."""
     os.nice(_NICENESS)
     parent = os.getppid()
     try:

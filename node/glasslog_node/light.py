@@ -1,4 +1,4 @@
-"""Where the light client was first: programs import it from here. It lives in ``glasslog_reader.light``."""
+"""Re-export the light client, ``glasslog_reader.light``, at its original path."""
 
 from glasslog_reader.light import (
     Claim,

@@ -1,4 +1,4 @@
-"""From a configuration to a running node: opens what it needs in the order in which failing is cheapest."""
+"""Start a node from its configuration, doing the checks that are cheapest to fail first."""
 
 from __future__ import annotations
 
@@ -53,13 +53,13 @@ from glasslog_store.store import Store
 
 K = TypeVar("K", Ed25519Key, MlDsa44Key)
 _RENEWED = (
-    "put the right key there; or, if a change renewed it, a copy of the log from after that change: "
-    "glasslog node restore COPY --config FILE"
+    "put the right key there; or, if it was rotated, restore a backup made after that: glasslog node restore COPY "
+    "--node FILE"
 )
 
 
 def timing_of(config: NodeConfig) -> Timing:
-    """Return the replica's patience as configured."""
+    """Return the replica's timeouts from the configuration."""
     timers, pacing = config.timers, config.pacing
     return Timing(
         delay=timers.delay_ms,
@@ -76,7 +76,7 @@ def _key(config: NodeConfig, purpose: Purpose, public: bytes | None, kind: Calla
 
 
 def read_seed(config: NodeConfig, purpose: Purpose, public: bytes | None) -> bytes:
-    """Return the seed of the key that the membership has: another one would sign what nobody accepts."""
+    """Return the seed of the local key that matches ``public``, the key in the membership."""
     key = find_key(config.keys, purpose, config.name, public)
     if key is None:
         fact = f"the {purpose.value} key in {config.keys} is not the one that the log has for {config.name}"
@@ -85,29 +85,29 @@ def read_seed(config: NodeConfig, purpose: Purpose, public: bytes | None) -> byt
 
 
 def find_member(config: NodeConfig, epochs: Sequence[Epoch]) -> Member:
-    """Return what this node is in the present epoch. Whoever is no member yet, or no more, follows as an observer.
+    """Return this node's membership in the current epoch. A future or former member follows as an observer.
 
     Raises:
-        OperatingError: GENESIS-04, it never was a member; KEY-nn, its network key cannot be read.
+        OperatingError: GENESIS-04, it was never a member; KEY-nn, its network key cannot be read.
     """
     known = [member for epoch in epochs if (member := epoch.members.member(config.name))]
     if epochs[-1].members.member(config.name):
         return known[-1]
     if not known and not config.newcomer:
         raise OperatingError("GENESIS-04", f"{config.name} is not a member of this network")
-    # Who left may ask for a place again, with new keys.
+    # A former member may apply again with new keys.
     if known and (not config.newcomer or find_key(config.keys, Purpose.NETWORK, config.name, known[-1].network_key)):
-        place, own = known[-1].jurisdiction, known[-1].network_key
+        jurisdiction, own = known[-1].jurisdiction, known[-1].network_key
     else:
-        place, own = "", Ed25519Key(read_key(config.keys, Purpose.NETWORK, config.name).seed).public
-    return Member(config.name, Role.OBSERVER, place, own, None, None, None, None, None, None, 0, 0)
+        jurisdiction, own = "", Ed25519Key(read_key(config.keys, Purpose.NETWORK, config.name).seed).public
+    return Member(config.name, Role.OBSERVER, jurisdiction, own, None, None, None, None, None, None, 0, 0)
 
 
 def validator_keys(config: NodeConfig, member: Member, network: NetworkGenesis) -> ValidatorKeys | None:
     """Return a validator's keys, each checked against the membership; None for other roles.
 
     Raises:
-        OperatingError: KEY-nn, a key is missing, open to others, damaged, or not the one admitted.
+        OperatingError: KEY-nn, a key is missing, readable by others, damaged, or not in the membership.
     """
     if member.role is not Role.VALIDATOR:
         return None
@@ -121,16 +121,16 @@ def validator_keys(config: NodeConfig, member: Member, network: NetworkGenesis) 
 
 
 def list_peer_keys(config: NodeConfig, epochs: Sequence[Epoch]) -> dict[str, list[bytes]]:
-    """Return by which network keys each peer is known, the likeliest first.
+    """Return each peer's accepted network keys, the most likely first.
 
-    Members of the epoch before are there too, and those whose keys are configured (Y13). From the day on which the log
-    has a configured key, the log alone says how long it counts: nobody has to remember to delete the line.
+    This includes members of the previous epoch and configured keys (Y13). Once a configured key is in the log, only the
+    log decides how long it is valid, so a forgotten configuration line is harmless.
     """
     known = [(other.name, other.network_key) for epoch in reversed(epochs[-2:]) for other in epoch.members.members]
     logged = {(other.name, other.network_key) for epoch in epochs for other in epoch.members.members}
     configured = [(name, bytes.fromhex(key)) for name, key in config.network.keys.items()]
     keys = dict[str, list[bytes]]()
-    for name, key in (*known, *[each for each in configured if each not in logged]):
+    for name, key in (*known, *[entry for entry in configured if entry not in logged]):
         if key is not None and key not in keys.setdefault(name, []):
             keys[name].append(key)
     return keys
@@ -139,12 +139,12 @@ def list_peer_keys(config: NodeConfig, epochs: Sequence[Epoch]) -> dict[str, lis
 def make_transport(
     config: NodeConfig, member: Member, network: NetworkGenesis, epochs: Sequence[Epoch] = ()
 ) -> Libp2pTransport:
-    """Return the node's transport: every peer by its network keys, dialled where an address is configured."""
+    """Create the transport, which authenticates peers by network key and dials those with a configured address."""
     epochs = epochs or [Epoch(network.membership)]
     keys = list_peer_keys(config, epochs)
     ever = {member.name for epoch in epochs for member in epoch.members.members}
     if unknown := sorted({*config.network.peers} - {*keys} - ever):
-        raise OperatingError("CONFIG-20", f"network.peers names {unknown[0]}, who is no member")
+        raise OperatingError("CONFIG-20", f"network.peers lists {unknown[0]}, which is not a member")
     before = {other.name: other.network_key for epoch in epochs[-2:-1] for other in epoch.members.members}
     retired, members = RetiredKeys(config.data), dict[str, PeerAddress]()
     for name, (key, *others) in keys.items():
@@ -158,7 +158,7 @@ def make_transport(
 
 
 def make_author(config: NodeConfig, member: Member, runtime: Runtime, network: NetworkGenesis) -> Author | None:
-    """Return the author's pipeline, or None for a member that authors nothing."""
+    """Create the submission service that authors blocks, or return None if the member is not an author."""
     if member.author_key is None:
         return None
     key = _key(config, Purpose.AUTHOR, member.author_key, Ed25519Key)
@@ -182,10 +182,10 @@ def make_author(config: NodeConfig, member: Member, runtime: Runtime, network: N
 
 
 def check_keys(config: NodeConfig, member: Member, network: NetworkGenesis) -> None:
-    """Read every key this member needs before anything is opened: then a refused start leaves nothing behind.
+    """Read every key that this member needs before opening anything, so that a failed start leaves no files.
 
     Raises:
-        OperatingError: KEY-nn, a key is missing, open to others, damaged, or not the one admitted.
+        OperatingError: KEY-nn, a key is missing, readable by others, damaged, or not in the membership.
     """
     _key(config, Purpose.NETWORK, member.network_key, Ed25519Key)
     validator_keys(config, member, network)
@@ -197,10 +197,10 @@ def check_keys(config: NodeConfig, member: Member, network: NetworkGenesis) -> N
 def assemble(
     config: NodeConfig, network: NetworkGenesis, store: Store, transport: Transport, metrics: Metrics
 ) -> Runtime:
-    """Return the node's runtime with the keys and the author's pipeline that its membership calls for.
+    """Create the node's runtime, with the keys and submission service that its role needs.
 
     Raises:
-        OperatingError: KEY-nn, a key is missing, open to others, damaged, or not the one admitted.
+        OperatingError: as ``check_keys``.
     """
     member = find_member(config, store.epochs())
     keys = validator_keys(config, member, network)
@@ -210,13 +210,13 @@ def assemble(
 
 
 async def run_node(config: NodeConfig, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
-    """Run a node until cancelled. Started when it listens on both interfaces.
+    """Run a node until cancelled. The task counts as started once it listens for peers and for HTTP.
 
-    Each epoch has a runtime of its own, made from what is durable, as after a crash (specs/epochs.md, Y9).
+    Each epoch gets a new runtime, built from durable state as after a crash (specs/epochs.md, Y9).
 
     Raises:
-        OperatingError: what it needs is not there; nothing was started.
-        StoreError: something could not be made durable: the node stopped safely.
+        OperatingError: a key, file or address is unavailable; nothing was started.
+        StoreError: a write failed, and the node stopped safely.
     """
     network = load_genesis(config.genesis)
     _prepare(config, network)
@@ -230,16 +230,16 @@ async def run_node(config: NodeConfig, *, task_status: trio.TaskStatus[None] = t
 
 
 def _prepare(config: NodeConfig, network: NetworkGenesis) -> tuple[Libp2pTransport, Door, str]:
-    """Read all that the node needs in its epoch. Before anything is opened, a refused start leaves nothing behind."""
+    """Load the keys, token and peer list for the current epoch, without creating any file."""
     try:
         epochs = read_epochs(config)
-    except StoreError:  # the node was stopped as it made its store, or says at the next opening what is wrong with it
+    except StoreError:  # the store's creation was interrupted, or opening it below will report the error
         epochs = (Epoch(network.membership),)
     member = find_member(config, epochs)
     check_keys(config, member, network)
     token, issuers = read_token(config.token_path), config.http.scitt_issuers
-    door = Door(config.http.scitt_without_token, None if issuers is None else Issuers.load(Path(issuers)))
-    return make_transport(config, member, network, epochs), door, token
+    registration = Door(config.http.scitt_without_token, None if issuers is None else Issuers.load(Path(issuers)))
+    return make_transport(config, member, network, epochs), registration, token
 
 
 async def _run_replica(
@@ -249,46 +249,46 @@ async def _run_replica(
     forgotten: Forgotten | None,
     task_status: trio.TaskStatus[None],
 ) -> Forgotten | None:
-    """Run a node until the next epoch has begun on its disk, or its state is found lost; return what it forgot last."""
+    """Run a node until its epoch ends or a rollback is detected; return the last rollback detected, if any."""
     log: structlog.typing.FilteringBoundLogger = structlog.get_logger("node")
-    transport, door, token = _prepare(config, network)
+    transport, registration, token = _prepare(config, network)
     metrics = Metrics()
     with ExitStack() as stack:
         check_room(config.data)
         store = stack.enter_context(Store.open(config.data, create=True, genesis=network.leaves))
-        wishes = Wishes(config.data)
+        requests = Wishes(config.data)
         if store.state_lost:
-            log.warning("state was lost; not voting until the others have closed every view", why=store.lost_reason)
+            log.warning("state was lost; not voting until recovery completes", why=store.lost_reason)
         runtime = assemble(config, network, store, transport, metrics)
         member = find_member(config, store.epochs())
         epoch = runtime.replica.membership.epoch
-        runtime.wishes, runtime.last_line = wishes.list(epoch), wishes.last_line(epoch)
-        runtime.keep_line, runtime.forgotten = wishes.keep_line, forgotten
+        runtime.operator_requests, runtime.last_line = requests.list(epoch), requests.last_line(epoch)
+        runtime.keep_line, runtime.forgotten = requests.keep_line, forgotten
         runtime.index = stack.enter_context(closing(Index(config.data.with_name(config.data.name + INDEX_SUFFIX))))
         limits = BodyLimits(config.http.body_bytes_max, config.http.body_timeout_ms / 1000)
         wait_max = config.http.wait_timeout_ms_max / 1000
-        desk = runtime.author or Desk(config.name)
-        view = RuntimeView(runtime)
-        metrics.show(view.status)
+        submissions = runtime.author or Desk(config.name)
+        health = RuntimeView(runtime)
+        metrics.show(health.status)
         writes = Writes(
-            desk, view.status, metrics, token, limits, wait_max, lambda: runtime.published_size, view.refresh
+            submissions, health.status, metrics, token, limits, wait_max, lambda: runtime.published_size, health.refresh
         )
         service = TransparencyService(config.name)
         if signers := read_signers(config.keys, config.name):
-            service = SigningService(store, network.genesis.origin, config.name, signers, desk, runtime.index)
+            service = SigningService(store, network.genesis.origin, config.name, signers, submissions, runtime.index)
         site = open_site(config, store, network.genesis)
         public = [*scitt_read_routes(store, service), *site_routes(site)]
-        more = scitt_write_routes(writes, store, service, door)
-        more += change_routes(ChangeDesk(runtime, wishes), token, limits)
+        more = scitt_write_routes(writes, store, service, registration)
+        more += change_routes(ChangeDesk(runtime, requests), token, limits)
         app = node_app(StoreReader(store), writes, more, public=public, witnessed=config.witnessed)
         async with trio.open_nursery() as nursery:
             await nursery.start(runtime.run)
-            nursery.start_soon(view.watch)
+            nursery.start_soon(health.watch)
             if runtime.author is not None and member.vote_key is not None:
                 nursery.start_soon(declare_rules, member.name, member.vote_key, runtime.author, store, runtime.index)
             if config.explorer.index:
-                stating = None if member.vote_key is None else runtime.author
-                nursery.start_soon(IndexKeeper(store, config.data, site, stating).run)
+                attester = None if member.vote_key is None else runtime.author
+                nursery.start_soon(IndexKeeper(store, config.data, site, attester).run)
             exempt_startup()
             reuse_buffers()
             height = runtime.replica.branches.state.height

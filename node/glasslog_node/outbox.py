@@ -1,8 +1,8 @@
-"""The one queue through which every effect of a replica leaves (specs/agreement.md, "The seam"; A8).
+"""Execute the replica's effects in order, persisting before sending (specs/agreement.md, "The seam"; A8).
 
-All effects that wait are taken together: their records are committed with one sync, and only then is anything
-behind the first of them sent, answered or shown. So nothing overtakes an earlier ``Persist``, and the busier the node,
-the larger its commits. When a commit fails the queue stops for good: what was not persisted is never said.
+Queued effects are handled as a batch: their records are committed with one sync before any effect after the first
+``Persist`` is executed, so commits grow with the load. If a commit fails the queue stops permanently, so nothing that
+was not persisted is ever sent.
 """
 
 from __future__ import annotations
@@ -44,74 +44,74 @@ from glasslog_node.telemetry import Metrics
 from glasslog_store.spool import AdoptTip, SpoolRecord
 from glasslog_store.store import Store
 
-DEPTH_MAX = 4_096  # effects waiting: above it the node stops reading from its peers until the disk keeps up
+DEPTH_MAX = 4_096  # queued effects above which the node stops reading from peers until the disk catches up
 
 
 class Shell(Protocol):
-    """What effects ask of the rest of the node. Called in order, after everything before is durable."""
+    """The callbacks that effects trigger, called in order once all earlier records are durable."""
 
     name: str
 
     def serve(self, request: Serve) -> None:
-        """Answer a peer from the store, at the pace at which it reads."""
+        """Answer a peer's request from the store, as fast as the peer reads."""
         ...
 
     def cosign(self, intent: Cosign) -> None:
-        """Sign a checkpoint and step with the result."""
+        """Sign a checkpoint and pass the signature to the replica."""
         ...
 
     def finalized(self, height: Finalized) -> None:
-        """A height is final and durable."""
+        """Handle a height that is finalized and durable."""
         ...
 
     def published(self, checkpoint: CheckpointPublished) -> None:
-        """A checkpoint is published and durable."""
+        """Handle a checkpoint that is published and durable."""
         ...
 
     def report(self, evidence: bytes) -> None:
-        """Enter evidence into the ledger."""
+        """Submit evidence of misbehaviour to the log."""
         ...
 
     def author_recovered(self) -> None:
-        """The author may go on: from where, is durable."""
+        """Resume authoring from the recovered tip, which is now durable."""
         ...
 
     def halted(self, halt: Halt) -> None:
-        """Tell a person."""
+        """Report that the replica has halted."""
         ...
 
     def closed(self, statement: ClosingStatement) -> None:
-        """Keep what this validator said when it closed its epoch: it is durable."""
+        """Keep this validator's closing statement, which is now durable."""
         ...
 
     def refused(self, refusal: Refused) -> None:
-        """Tell a person that what it asked for is not done."""
+        """Report that an operator's request was rejected."""
         ...
 
     def epoch_ended(self) -> None:
-        """The next epoch has begun, durably: this replica is finished."""
+        """Stop this replica, because the next epoch has durably begun."""
         ...
 
     def forgot(self, vote: Forgot) -> None:
-        """The store says now that state was lost: this replica is finished."""
+        """Stop this replica, because the store has now recorded that state was lost."""
         ...
 
 
 class Outbox:
-    """Carries effects out, in order."""
+    """The ordered queue of a replica's effects."""
 
     def __init__(
         self,
         store: Store,
         transport: Transport,
-        shell: Shell,
+        handler: Shell,
         audiences: Mapping[Audience, tuple[str, ...]],
         metrics: Metrics,
     ) -> None:
-        """``audiences`` are the member names each broadcast goes to, without this node's own."""
+        """Create the queue. ``audiences`` lists the recipients of each kind of broadcast, excluding this node."""
         self._store = store
         self._transport = transport
-        self._shell = shell
+        self._handler = handler
         self._audiences = audiences
         self._metrics = metrics
         self._waiting: list[Effect] = []
@@ -127,15 +127,15 @@ class Outbox:
             self._filled.set()
 
     async def room(self) -> None:
-        """Wait until the queue is short enough to take more work in."""
+        """Wait until the queue is short enough to accept more work."""
         while len(self._waiting) > DEPTH_MAX:
             await self._emptied.wait()
 
     async def run(self) -> None:
-        """Carry out effects until cancelled, or until the replica is finished: what it may say still is never said.
+        """Execute effects until cancelled or until the replica finishes, after which any others are discarded.
 
         Raises:
-            StoreError: a commit failed. Nothing after it was carried out, nor will be.
+            StoreError: a commit failed. No later effect is executed.
         """
         while True:
             await self._filled.wait()
@@ -149,7 +149,7 @@ class Outbox:
                     await await_commit(self._store.submit(records))
                     self._metrics.commit_seconds.observe(time.perf_counter() - begun)
                     records = []
-                self._carry_out(effect)
+                self._execute(effect)
                 if isinstance(effect, EpochEnded | Forgot):
                     self._transport.flush()
                     return
@@ -158,16 +158,16 @@ class Outbox:
             self._emptied = trio.Event()
 
     def _records(self, effect: Effect) -> Sequence[Record | SpoolRecord]:
-        """Return what the effect makes durable.
+        """Return the records that an effect persists.
 
-        Where an author's chain ends is durable before its state counts as recovered: a crash in between would let it
-        close two blocks of one number.
+        An author's tip is persisted before its state counts as recovered, or a crash in between could make it sign two
+        blocks with the same number.
         """
         if isinstance(effect, AuthorRecovered):
-            return (AdoptTip(self._shell.name, effect.tip),)
+            return (AdoptTip(self._handler.name, effect.tip),)
         return effect.records if isinstance(effect, Persist) else ()
 
-    def _carry_out(self, effect: Effect) -> None:  # noqa: C901, PLR0912 - one branch for each
+    def _execute(self, effect: Effect) -> None:  # noqa: C901, PLR0912 - one branch for each
         match effect:
             case Persist():
                 pass
@@ -178,32 +178,32 @@ class Outbox:
             case Gossip(message):
                 self._transport.gossip(encode_message(message))
             case Serve():
-                self._shell.serve(effect)
+                self._handler.serve(effect)
             case Cosign():
-                self._shell.cosign(effect)
+                self._handler.cosign(effect)
             case Finalized():
-                self._shell.finalized(effect)
+                self._handler.finalized(effect)
             case CheckpointPublished():
-                self._shell.published(effect)
+                self._handler.published(effect)
             case Report(evidence):
-                self._shell.report(evidence)
+                self._handler.report(evidence)
             case AuthorRecovered():
-                self._shell.author_recovered()
+                self._handler.author_recovered()
             case Misbehaved(peer, code, fact):
                 self._metrics.misbehaved.labels(peer=peer, code=code).inc()
-                self._log.warning("peer broke a rule", peer=peer, code=code, fact=fact)
+                self._log.warning("peer violated the protocol", peer=peer, code=code, fact=fact)
             case Halt():
-                self._shell.halted(effect)
+                self._handler.halted(effect)
             case Forgot():
-                self._shell.forgot(effect)
+                self._handler.forgot(effect)
             case Closed() | EpochEnded() | Refused():
-                self._tell_of_epoch(effect)
+                self._handle_epoch_effect(effect)
 
-    def _tell_of_epoch(self, effect: Closed | EpochEnded | Refused) -> None:
+    def _handle_epoch_effect(self, effect: Closed | EpochEnded | Refused) -> None:
         match effect:
             case Closed(statement):
-                self._shell.closed(statement)
+                self._handler.closed(statement)
             case EpochEnded():
-                self._shell.epoch_ended()
+                self._handler.epoch_ended()
             case Refused():
-                self._shell.refused(effect)
+                self._handler.refused(effect)

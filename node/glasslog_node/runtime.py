@@ -1,7 +1,7 @@
-"""One node: a replica, its store, its transport and its author's pipeline, joined by the outbox.
+"""The event loop that connects the consensus replica to the store, the transport and the submission service.
 
-Steps are synchronous, so several tasks may step the replica without a lock: the transport's reader, the clock, and
-the author's pipeline. What a step returns goes to the outbox and nowhere else.
+Replica steps are synchronous, so the transport reader, the timer and the author can all step it without a lock. Every
+effect that a step returns goes through the outbox.
 """
 
 from __future__ import annotations
@@ -51,7 +51,7 @@ from glasslog.block import Block
 from glasslog.checkpoint import Checkpoint, CosignerKeys
 from glasslog.errors import DecodeError, ProtocolError
 from glasslog.identity import verify_ed25519
-from glasslog.predicates.evidence import evidence_statement
+from glasslog.predicates.misbehaviour import evidence_statement
 from glasslog.statement import encode_statement
 from glasslog_host.commands import spell_command
 from glasslog_host.errors import RequestError, refuse
@@ -76,18 +76,18 @@ from glasslog_store.spool import Stage
 from glasslog_store.store import Store
 
 STEP_EVENTS_MAX = 64
-STEP_BYTES = 2 << 20  # of messages, after which a step takes no more: some 50 ms of bodies
+STEP_BYTES = 2 << 20  # message bytes per step: about 50 ms of block bodies
 INDEX_SECONDS = 2.0
-INDEX_LEAVES = 20_000  # at a time at rest: about a quarter of a second
-INDEX_LEAVES_BUSY = 1_000  # at a time otherwise
-REST_MS = 3_000
+INDEX_LEAVES = 20_000  # per batch when idle: about a quarter of a second
+INDEX_LEAVES_BUSY = 1_000  # per batch under load
+IDLE_MS = 3_000
 RELEASE_SECONDS = 20.0
-DROPPED_SECONDS = 60.0  # between two log lines about what was dropped
+DROPPED_SECONDS = 60.0  # between log lines about dropped messages
 
 
 @dataclass(frozen=True, slots=True)
 class ValidatorKeys:
-    """What only a validator has: its vote signer and its three checkpoint keys."""
+    """A validator's vote signer and its three checkpoint keys."""
 
     sign_vote: Callable[[bytes], bytes]
     cosigner: CosignerKeys
@@ -95,19 +95,19 @@ class ValidatorKeys:
 
 @dataclass(frozen=True, slots=True)
 class Forgotten:
-    """The view of an own vote that the store did not have, and when that was found, by trio's clock (A20)."""
+    """A detected rollback: the view of this node's vote that the store lacked, and the trio time it was found (A20)."""
 
     view: int
     at: float
 
 
 def now() -> Now:
-    """Return both clocks, in milliseconds."""
+    """Return the monotonic and wall clocks, in milliseconds."""
     return Now(int(trio.current_time() * 1000), time.time_ns() // 1_000_000)
 
 
 def take_waiting(first: TransportEvent, events: trio.MemoryReceiveChannel[TransportEvent]) -> Iterator[TransportEvent]:
-    """Yield an event and those that wait behind it, as many as one step takes: nothing else runs meanwhile."""
+    """Yield ``first`` and the events queued after it, up to the limits of one step, which blocks the event loop."""
     event, size = first, 0
     for count in range(1, STEP_EVENTS_MAX + 1):
         yield event
@@ -121,7 +121,7 @@ def take_waiting(first: TransportEvent, events: trio.MemoryReceiveChannel[Transp
 
 
 class Runtime:
-    """A running node. ``author`` is attached after construction: it needs ``offer``, and the node needs it."""
+    """A running node in one epoch. ``author`` is attached after construction, because it needs ``offer``."""
 
     def __init__(
         self,
@@ -138,16 +138,16 @@ class Runtime:
         self.transport = transport
         self.metrics = metrics
         self.halt: Halt | None = None
-        self.wishes: Sequence[Wish] = ()  # what a person asked for and is not done yet
-        self.last_line: Cosigned | None = None  # by which this validator closed the hand-over (epochs.md, Y11)
-        self.keep_line: Callable[[Cosigned], None] = lambda _line: None  # durably, for the next epoch
+        self.operator_requests: Sequence[Wish] = ()  # pending operator requests
+        self.last_line: Cosigned | None = None  # this validator's cosignature for the epoch transition (epochs.md, Y11)
+        self.keep_line: Callable[[Cosigned], None] = lambda _line: None  # stores it for the next epoch
         self.closing: ClosingStatement | None = None
-        self.refusal: Refused | None = None  # of what a person asked for some time ago
-        self._answered: Refused | None = None  # this one was told at once
-        self.over = trio.Event()  # the replica is finished, and this runtime with it
+        self.refusal: Refused | None = None  # of an earlier operator request
+        self._answered: Refused | None = None  # a refusal that was already reported to the caller
+        self.over = trio.Event()  # set when the replica has finished
         self.forgotten: Forgotten | None = None
         self._has_listened = trio.Event()
-        self.acted = trio.Event()  # set, and made anew, when the replica does anything
+        self.acted = trio.Event()  # set and replaced whenever the replica produces effects
         self._grown = trio.Event()
         self.author: Author | None = None
         self.index: Index | None = None
@@ -172,33 +172,33 @@ class Runtime:
         self.replica = Replica(config, durable)
         self._old_evidence = frozenset(durable.evidence)  # which the replica reports again at every start
         validators = tuple(member.name for member in membership.validators if member.name != name)
-        # Others are linked too: they follow before they join, and after they left (epochs.md, Y3, Y11).
+        # Future and former members are connected too, and follow the log (epochs.md, Y3, Y11).
         others = {member.name for member in membership.members} | {*transport.peers()}
         audiences = {Audience.MEMBERS: tuple(sorted(others - {name})), Audience.VALIDATORS: validators}
         self.outbox = Outbox(store, transport, self, audiences, metrics)
-        self._serving = Serving(store, transport)
-        self._allowances = Allowances()
+        self._sync_server = Serving(store, transport)
+        self._rate_limiter = Allowances()
         metrics.sent_bytes.set_function(lambda: sum(peer.sent_bytes for peer in transport.peers().values()))
         metrics.received_bytes.set_function(lambda: sum(peer.received_bytes for peer in transport.peers().values()))
-        # What is published and durable here; the replica's own figure may be ahead of the disk.
+        # The durable published size; the replica's own value may be ahead of the disk.
         self.published_size = 0 if durable.published is None else durable.published.size
         self._alarm = trio.CancelScope()
         self._nursery: trio.Nursery | None = None
         self._log: structlog.typing.FilteringBoundLogger = structlog.get_logger("node")
 
     async def run(self, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
-        """Run until cancelled. Started when the transport listens.
+        """Run until cancelled. The task counts as started once the transport listens.
 
         Raises:
-            StoreError: something could not be made durable: the node must stop.
-            OperatingError: the listening address cannot be had.
+            StoreError: a write failed, so the node must stop.
+            OperatingError: the listen address cannot be bound.
         """
         async with trio.open_nursery() as nursery:
             self._nursery = nursery
             nursery.start_soon(self.outbox.run)
-            await nursery.start(self._serving.run)
+            await nursery.start(self._sync_server.run)
             await nursery.start(self.transport.run)
-            self._put(self.replica.start(now(), self.wishes))
+            self._put(self.replica.start(now(), self.operator_requests))
             self._note_listened()
             if self.last_line is not None:
                 self.step(self.last_line)
@@ -215,14 +215,14 @@ class Runtime:
             task_status.started()
 
     async def _run_author(self, author: Author) -> None:
-        """A store that is older than it seems would close a second block of one number, too (A21)."""
+        """Start authoring only after rollback detection, or a stale store could reuse a block number (A21)."""
         await self._has_listened.wait()
         await author.run()
 
     # --- stepping ---------------------------------------------------------------------------------
 
     def step(self, event: Event) -> Sequence[Effect]:
-        """Step the replica, queue what it returns, and return it."""
+        """Step the replica with an event, then queue and return its effects."""
         return self._step_all((event,))
 
     def _step_all(self, events: Sequence[Event]) -> Sequence[Effect]:
@@ -234,33 +234,33 @@ class Runtime:
         return effects
 
     def _note_listened(self) -> None:
-        if not self.replica.recall.is_listening:
+        if not self.replica.rollback_detector.is_listening:
             self._has_listened.set()
 
     def _put(self, effects: Sequence[Effect]) -> None:
         for effect in effects:
-            self._allowances.note_asked(effect)
+            self._rate_limiter.note_asked(effect)
             if isinstance(effect, EpochEnded | Forgot) and self.author is not None:
-                self.author.leave()  # before the record is queued: no block is closed behind it
+                self.author.leave()  # before the record is queued, so that no block is closed after it
         if (intent := find_last_line(effects)) is not None:
-            self.keep_line(self._sign(intent))  # only the next epoch's replica tells it, once the intent is durable
+            self.keep_line(self._sign(intent))  # only the next epoch's replica sends it, once the intent is durable
         self.outbox.put(effects)
         self.acted.set()
         self.acted = trio.Event()
 
-    def ask(self, wish: Wish) -> None:
-        """Ask the replica to end its epoch, or for a part of that (specs/epochs.md).
+    def ask(self, request: Wish) -> None:
+        """Pass an operator's reconfiguration request to the replica (specs/epochs.md).
 
         Raises:
-            OperatingError: CLOSING-nn or CHANGE-nn, it does not.
+            OperatingError: CLOSING-nn or CHANGE-nn, the replica rejects it.
         """
-        for effect in self.step(wish):
+        for effect in self.step(request):
             if isinstance(effect, Refused):
                 self._answered = effect
                 refuse(effect.code, effect.fact)
 
     def offer(self, block: Block | HeldBlock) -> None:
-        """Give the replica an own author's block, durable already, to hold and to send: new, or from the store."""
+        """Give the replica one of this node's durable blocks, new or reloaded, to keep and broadcast."""
         if isinstance(block, Block):
             self.step(OwnBlock(block))
         else:
@@ -280,7 +280,7 @@ class Runtime:
             self._alarm.deadline = at
 
     async def _read_transport(self) -> None:
-        """Messages that wait together are one step: the further behind a node is, the less each of them costs it."""
+        """Step the replica with all queued messages at once, so that each costs less when the node is behind."""
         async for first in self.transport.events:
             await self.outbox.room()
             received: list[Event] = []
@@ -305,21 +305,21 @@ class Runtime:
                 self._log.info("peer lost", peer=peer, reason=reason)
                 if code is not None:
                     self.outbox.put([Misbehaved(peer, code, reason)])
-                self._allowances.forget_asked(peer)
+                self._rate_limiter.forget_asked(peer)
                 self.step(PeerDown(peer))
             case TwinReported(peer):
                 self.refused_as_twin(peer)
 
     def refused_as_twin(self, peer: str) -> None:
-        """Tell people once what each validator says: a second process with one key can convict it for good (A19)."""
+        """Handle a peer's report of a duplicate node, logging it once: a duplicate can equivocate provably (A19)."""
         known = len(self.replica.twin_at)
         self.step(RefusedAsTwin(peer))
-        if len(self.replica.twin_at) > known:  # the peer says so every few seconds
+        if len(self.replica.twin_at) > known:  # the peer repeats its report every few seconds
             self._log.error("TWIN-01 refused: another process runs with this node's keys", peer=peer)
 
     def _receive(self, peer: str, data: bytes, link: int = LINK_VERSION) -> list[Received]:
-        """Where bytes of others become messages: the one place that catches what is wrong with them."""
-        if not self._allowances.take(peer, data, trio.current_time()):
+        """Rate-limit and decode a peer's message. All decoding errors are handled here."""
+        if not self._rate_limiter.take(peer, data, trio.current_time()):
             self.metrics.dropped.labels(peer=peer).inc()
             return []
         try:
@@ -332,9 +332,9 @@ class Runtime:
         return [Received(peer, message)]
 
     async def _index_when_idle(self, index: Index) -> None:
-        """Bring the search index up to date when there is nothing better to do: a leaf costs it more than finality.
+        """Update the search index when the node is idle, because indexing a leaf costs more than finalizing it.
 
-        A node that never rests goes on at a slow pace, so that light load is followed and heavy load not slowed.
+        A node that is never idle indexes slowly, which keeps up with light load and does not slow heavy load.
         """
         while True:
             if index.size >= self.store.size:
@@ -346,22 +346,24 @@ class Runtime:
                 until = min(index.size + leaves, self.store.size)
                 try:
                     await trio.to_thread.run_sync(index.catch_up, self.store, until)
-                except ArchiveError as error:  # votes need none of it (storage.md, S16)
-                    self._log.error("the search index waits", code=error.code, fact=error.fact, next=error.next_step)
+                except ArchiveError as error:  # voting does not need the archive (storage.md, S16)
+                    self._log.error(
+                        "the search index is paused", code=error.code, fact=error.fact, next=error.next_step
+                    )
                     await trio.sleep(ARCHIVE_SECONDS)
-                leaves = INDEX_LEAVES if self._rests() else 0
+                leaves = INDEX_LEAVES if self._is_idle() else 0
 
-    def _rests(self) -> bool:
-        """Whether nothing is under way and nothing was for a while: between two heights there is often no work."""
+    def _is_idle(self) -> bool:
+        """Return whether the replica has had no work for a while; short gaps between heights do not count."""
         quiet = trio.current_time() * 1000 - self.replica.progress_at
-        return not self.replica.has_work() and quiet > REST_MS
+        return not self.replica.has_work() and quiet > IDLE_MS
 
     async def _log_dropped(self) -> None:
-        """Say once a minute who sent more than its allowance: a line for each message would be a flood too."""
+        """Log rate-limited peers once a minute, since a line per dropped message would flood the log."""
         while True:
             await trio.sleep(DROPPED_SECONDS)
-            for peer, count in self._allowances.take_dropped().items():
-                self._log.warning("dropped messages of a peer that sends too many", peer=peer, count=count)
+            for peer, count in self._rate_limiter.take_dropped().items():
+                self._log.warning("dropped messages from a peer over its rate limit", peer=peer, count=count)
 
     async def _check_readers(self) -> None:
         while True:
@@ -375,11 +377,11 @@ class Runtime:
             await trio.sleep(RELEASE_SECONDS)
             await trio.to_thread.run_sync(release_memory)
 
-    # --- what effects ask (outbox.Shell) ------------------------------------------------------------
+    # --- effect callbacks, called by the outbox -----------------------------------------------------
 
     def serve(self, request: Serve) -> None:
         """Answer a peer from the store."""
-        self._serving.put(request)
+        self._sync_server.put(request)
 
     def cosign(self, intent: Cosign) -> None:
         """Sign with all three keys; the intent is durable by now (specs/log.md, L9)."""
@@ -395,37 +397,37 @@ class Runtime:
         return Cosigned(Cosignature(*place, log, ed25519, mldsa44, index, intent.epoch))
 
     def finalized(self, height: Finalized) -> None:
-        """Tell readers and the author."""
+        """Wake the indexer and the clients that wait for a finalized height."""
         self._log.debug("finalized", height=height.height, size=height.size)
         self._grown.set()
         if self.author is not None:
             self.author.on_progress(self.published_size)
 
     def published(self, checkpoint: CheckpointPublished) -> None:
-        """Tell readers and the author."""
+        """Record the published size and wake the clients that wait for it."""
         self.published_size = checkpoint.size
         if self.author is not None:
             self.author.on_progress(checkpoint.size)
 
     def report(self, evidence: bytes) -> None:
-        """A14: a member that can author enters the evidence into the ledger. People are told once, when it is found."""
+        """Log new evidence of misbehaviour once, and submit it to the log if this member is an author (A14)."""
         if evidence not in self._old_evidence:
             found = decode_evidence(evidence)
-            event = "a member broke the rules: its own signatures prove it"
+            event = "a member signed conflicting messages"
             self._log.error(event, accused=found.accused, fault=found.fault.value, epoch=found.epoch)
         if self.author is not None and self._nursery is not None:
-            self._nursery.start_soon(self._enter, evidence)
+            self._nursery.start_soon(self._submit_evidence, evidence)
 
-    async def _enter(self, evidence: bytes) -> None:
+    async def _submit_evidence(self, evidence: bytes) -> None:
         assert self.author is not None
         accusation = decode_evidence(evidence)
         statement = evidence_statement(evidence, fault=accusation.fault.value, accused=accusation.accused)
-        # The key is the evidence's own, so that a restart, which reports again, does not enter it again.
+        # The key derives from the evidence, so reporting it again after a restart adds no second entry.
         key = f"evidence-{sha256(evidence).hexdigest()[:48]}"
         try:
             receipt = await self.author.submit(batch_of([encode_statement(statement)], as_is=True), key=key)
         except (RequestError, ProtocolError) as error:
-            self._log.error("evidence was not entered", accused=accusation.accused, reason=str(error))
+            self._log.error("evidence could not be submitted", accused=accusation.accused, reason=str(error))
             return
         if receipt.repeated:
             return
@@ -436,37 +438,37 @@ class Runtime:
             self._log.info("evidence is in the log", accused=accusation.accused, fault=fault, index=index)
 
     def author_recovered(self) -> None:
-        """A10: the author may go on."""
+        """Resume authoring after recovery (A10)."""
         if self.author is not None:
             self.author.take_up()
 
     def halted(self, halt: Halt) -> None:
-        """Say so; the node goes on serving what it has, and votes no more."""
+        """Log the halt. The node keeps serving reads but no longer votes."""
         self.halt = halt
         self._log.critical(
             "halted", code=halt.code, fact=halt.fact, next=spell_command("audit", self.store.environment.path)
         )
 
     def closed(self, statement: ClosingStatement) -> None:
-        """Keep the statement for whoever asks for it."""
+        """Keep the closing statement for the operator to fetch."""
         if self.closing is None:
             self._log.info("closed the epoch", epoch=statement.epoch)
         self.closing = statement
 
     def refused(self, refusal: Refused) -> None:
-        """Keep why something is not done, for whoever asks next."""
+        """Keep a request's rejection for the operator's next query."""
         if refusal is not self._answered:
-            self._log.warning("what a person asked for is not done", code=refusal.code, fact=refusal.fact)
+            self._log.warning("an operator request was rejected", code=refusal.code, fact=refusal.fact)
             self.refusal = refusal
 
     def forgot(self, vote: Forgot) -> None:
-        """Tell people, and let whoever runs this make the next runtime, which recovers (A20)."""
-        fact = "TWIN-02 this node's key signed a vote that its store does not have: an older disk, or a twin"
+        """Log a detected rollback and finish, so that a new runtime starts in recovery (A20)."""
+        fact = "TWIN-02 this node's key signed a vote that its store does not have: an older disk, or a duplicate node"
         self._log.error(fact, epoch=vote.epoch, view=vote.view)
         self.forgotten = Forgotten(vote.view, trio.current_time())
         self.over.set()
 
     def epoch_ended(self) -> None:
-        """Let whoever runs this make the next runtime, from what is durable."""
+        """Finish, so that the next epoch's runtime starts from durable state."""
         self._log.info("the epoch has ended", epoch=self.replica.membership.epoch)
         self.over.set()

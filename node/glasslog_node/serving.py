@@ -1,6 +1,7 @@
-"""Answering peers that catch up: from the store, one task per peer, no faster than the peer reads (wire.md, W5).
+"""Serve blocks and finalized heights from the store to peers that are catching up (wire.md, W5).
 
-Each member gets a message in the form of its link, in the lane where it belongs (W2).
+Each peer has its own task, which sends no faster than the peer reads. Messages are encoded for the peer's link version
+and sent in the appropriate lane (W2).
 """
 
 from __future__ import annotations
@@ -28,19 +29,19 @@ from glasslog_node.network.transport import Lane, Transport
 from glasslog_store.archive_reader import ArchiveError
 from glasslog_store.store import Store
 
-QUEUED_BYTES_MAX = 4 << 20  # per peer: what is read ahead of its connection
-REQUESTS_MAX = 64  # waiting per peer; a peer that asks for more is asked to be patient by silence
-PATIENCE_SECONDS = 0.02
+QUEUED_BYTES_MAX = 4 << 20  # read ahead per peer
+REQUESTS_MAX = 64  # queued per peer; further requests are dropped
+POLL_SECONDS = 0.02
 ARCHIVE_SECONDS = 60.0  # between two log lines about an archive that cannot be read
 
 
 class Serving:
-    """Serves blocks, runs and chains."""
+    """The server of peers' requests for blocks, runs and chains."""
 
     def __init__(self, store: Store, transport: Transport) -> None:
         self._store = store
         self._transport = transport
-        self._lines: dict[str, trio.MemorySendChannel[Serve]] = {}  # one peer's requests, in order
+        self._queues: dict[str, trio.MemorySendChannel[Serve]] = {}  # one peer's requests, in order
         self._nursery: trio.Nursery | None = None
         self._silent_until = float("-inf")
 
@@ -52,39 +53,41 @@ class Serving:
             await trio.sleep_forever()
 
     def put(self, request: Serve) -> None:
-        """Queue a peer's request; dropped when too many of its requests wait already: it will ask again."""
-        line = self._lines.get(request.peer)
-        if line is None:
-            line, requests = trio.open_memory_channel[Serve](REQUESTS_MAX)
-            self._lines[request.peer] = line
+        """Queue a peer's request, or drop it if the peer has too many queued; the peer will retry."""
+        queue = self._queues.get(request.peer)
+        if queue is None:
+            queue, requests = trio.open_memory_channel[Serve](REQUESTS_MAX)
+            self._queues[request.peer] = queue
             assert self._nursery is not None, "requests come only once the node runs"
             self._nursery.start_soon(self._serve_peer, requests)
         try:
-            line.send_nowait(request)
+            queue.send_nowait(request)
         except trio.WouldBlock:
             return
 
     async def _serve_peer(self, requests: trio.MemoryReceiveChannel[Serve]) -> None:
-        thread = trio.CapacityLimiter(1)  # this peer's own: no other one waits for what it asked of an archive
+        thread = trio.CapacityLimiter(1)  # one per peer, so that archive reads do not delay other peers
         async for request in requests:
             answer = self._answer(request)  # lazily: a long answer is read as fast as the peer takes it
             while (message := await self._read_next(answer, request, thread)) is not None:
-                await self._patience(request.peer)
+                await self._wait_for_room(request.peer)
                 send_message(self._transport, (request.peer,), message)
                 self._transport.flush()
                 await trio.lowlevel.checkpoint()
 
-    async def _read_next(self, answer: Iterator[Message], asked: Serve, thread: trio.CapacityLimiter) -> Message | None:
-        """Return more of an answer. Where old blocks cannot be read it ends, and the peer asks another (S16)."""
-        if self._store.archived is None or not isinstance(asked.request, BlockRequest):
+    async def _read_next(
+        self, answer: Iterator[Message], request: Serve, thread: trio.CapacityLimiter
+    ) -> Message | None:
+        """Return a response's next message. An unreadable archive ends it, and the peer asks elsewhere (S16)."""
+        if self._store.archived is None or not isinstance(request.request, BlockRequest):
             return next(answer, None)
         try:
             return await trio.to_thread.run_sync(lambda: next(answer, None), limiter=thread)
         except ArchiveError as error:
             if trio.current_time() >= self._silent_until:
                 self._silent_until = trio.current_time() + ARCHIVE_SECONDS
-                said = {"code": error.code, "fact": error.fact, "next": error.next_step}
-                structlog.get_logger("node").error("old blocks are not served", peer=asked.peer, **said)
+                fields = {"code": error.code, "fact": error.fact, "next": error.next_step}
+                structlog.get_logger("node").error("cannot serve archived blocks", peer=request.peer, **fields)
             return None
 
     def _answer(self, request: Serve) -> Iterator[Message]:
@@ -98,25 +101,25 @@ class Serving:
                 if chain := self._store.chain(epoch, view, digest):
                     yield chain
 
-    async def _patience(self, peer: str) -> None:
-        """Wait while the peer's queue is full; a peer that is gone takes nothing and is not waited for."""
+    async def _wait_for_room(self, peer: str) -> None:
+        """Wait while a connected peer's send queue is full."""
         while True:
             state = self._transport.peers().get(peer)
             if state is None or not state.connected or state.queued_bytes < QUEUED_BYTES_MAX:
                 return
-            await trio.sleep(PATIENCE_SECONDS)
+            await trio.sleep(POLL_SECONDS)
 
 
 def send_message(transport: Transport, peers: Collection[str], message: Message) -> None:
-    """Queue a message for those of the members that are connected and whose link can carry it."""
+    """Queue a message for each of the peers that is connected with a link version that supports it."""
     links = transport.links
     for version in LINK_VERSIONS:
-        speakers = [peer for peer in peers if links.get(peer) == version]
-        if speakers and has_form(message, version):
-            transport.queue(speakers, encode_message(message, version), lane_of(message))
+        recipients = [peer for peer in peers if links.get(peer) == version]
+        if recipients and has_form(message, version):
+            transport.queue(recipients, encode_message(message, version), lane_of(message))
 
 
 def lane_of(message: Message) -> Lane:
-    """Return the lane a message travels in: bodies, runs and chains must never delay a vote."""
+    """Return a message's lane. Bodies, runs and chains are bulk, so that they never delay a vote."""
     bulk = BlockBody | FinalizedRun | EndingRun | NextMembers | Chain
     return Lane.BULK if isinstance(message, bulk) else Lane.CONTROL

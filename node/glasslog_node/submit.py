@@ -1,8 +1,8 @@
-"""The author's pipeline: validate, spool, close blocks, publish until final (specs/storage.md, S10 to S12).
+"""Accept submissions: validate, spool, batch into blocks and broadcast until final (storage.md, S10 to S12).
 
-What is acknowledged is durable. A block is closed at once after a pause; else entries gather, the longer the slower
-the network is, so that blocks grow with the load and heights stay few. A closed block is offered to the replica until
-it is final: at once, again after a restart, and again whenever it takes long.
+An acknowledged submission is durable. After an idle period a block is closed immediately; otherwise entries accumulate,
+for longer if the network is slow, so that blocks grow with the load. A closed block is offered to the replica at once,
+again after a restart, and periodically until it is final.
 """
 
 from __future__ import annotations
@@ -22,8 +22,8 @@ from glasslog.block import Block, build_block
 from glasslog.codec import encode_head
 from glasslog.entry import SIGNED_START, LeafKind, SealedEntry, encode_leaf, entry_prefix
 from glasslog.errors import ProtocolError
+from glasslog.gate.check import GATE
 from glasslog.gate.faults import Fault, GateError
-from glasslog.gate.holding import GATE
 from glasslog.ledger import Tip
 from glasslog.limits import BLOCK_BYTES_MAX, BLOCK_ENTRIES_MAX, HEADER_LEAF_BYTES_MAX, PENDING_BLOCKS_PER_AUTHOR_MAX
 from glasslog.rules import FIRST_TERM, Rules, Term
@@ -38,15 +38,15 @@ from glasslog_store.spool import AdoptTip, CloseBlock, SpoolBatch, Stage
 from glasslog_store.store import Store
 
 Offer = Callable[[Block | HeldBlock], None]
-_HELD_AT_ONCE = 512  # items that the gate judges before the rest of the node has a turn
-_REST = 0.75  # of ``close_interval``, after a block is published: longer costs latency, shorter processor time
+_CHECK_SLICE_ITEMS = 512  # items per pre-submission check before yielding to other tasks
+_PAUSE_SHARE = 0.75  # pause after a block is published, as a share of ``close_interval``: trades latency for CPU time
 _HEADER_BYTES = 2 + HEADER_LEAF_BYTES_MAX
 _SEALED = SEALED_ITEM[:1]
 
 
 @dataclass(frozen=True, slots=True)
 class AuthorLimits:
-    """What the membership and the configuration grant. Times in seconds, sizes in bytes."""
+    """An author's quotas and pacing, from the membership and configuration. Times are seconds, sizes bytes."""
 
     quota_entries: int
     quota_bytes: int
@@ -57,7 +57,7 @@ class AuthorLimits:
 
 @dataclass(frozen=True, slots=True)
 class Signer:
-    """Who signs blocks, for which network and epoch."""
+    """An author's name and signing function, with the network and epoch that it signs blocks for."""
 
     name: str
     genesis_hash: bytes
@@ -66,7 +66,7 @@ class Signer:
 
 
 class Author(Desk):
-    """One author's desk and press. The runtime calls ``on_progress``; everything else is driven from here."""
+    """The submission service of an author, which turns submissions into signed blocks."""
 
     def __init__(
         self,
@@ -89,18 +89,18 @@ class Author(Desk):
         self._shapes = shapes
         self._lost = lost
         self._left = False
-        self._is_barred = False  # what waits is over the quota that the present epoch gives this author
+        self._is_over_quota = False  # the next item exceeds this author's quota in the current epoch
         self._published = 0
-        self._changed = trio.Event()  # something for the press to do
-        # Clients wait for one stage each: a hundred of them are not to be looked at for every submission.
+        self._changed = trio.Event()  # wakes ``run``
+        # One event per stage, so that progress wakes only the clients that wait for it.
         self._progressed = {stage: trio.Event() for stage in Stage}
         self._open: dict[int, float] = {}  # own block number -> when it was last offered
         self._surveyed = False
         self._closed_at = -inf
-        self._took = 0.0  # the last block, until it was published; 0 where nothing else was waiting by then
-        self._is_gathering = False  # entries wait, and the press knows when it closes their block
+        self._took = 0.0  # seconds until the last block was published; 0 if nothing else was waiting by then
+        self._is_gathering = False  # entries are waiting, and their block's closing time is scheduled
         self._unpublished: dict[int, float] = {}  # last entry's number of an own block -> when it was closed
-        # What is in blocks cannot be told from what waits by its size; the over-estimate only closes one block early.
+        # This also counts items that are already in blocks; the overestimate only closes one block early.
         self._waiting_bytes = store.spool_depth().bytes
         prefix = entry_prefix(LeafKind.STATEMENT, signer.name, 1 << 63)
         self._prefix_bytes = 2 + len(prefix)
@@ -109,7 +109,7 @@ class Author(Desk):
         self._entries_max = min(BLOCK_ENTRIES_MAX, limits.quota_entries)
         self._bytes_max = min(BLOCK_BYTES_MAX, limits.quota_bytes) - _HEADER_BYTES
 
-    # --- the desk: what clients ask ---------------------------------------------------------------
+    # --- client requests --------------------------------------------------------------------------
 
     @property
     def rules(self) -> Rules:
@@ -117,12 +117,13 @@ class Author(Desk):
         return self._signer.term.rules
 
     async def submit(self, batch: Batch, *, key: str | None) -> Acknowledgement:
-        """Validate and durably spool a batch (``Desk``).
+        """Validate a batch and spool it durably.
 
         Raises:
-            StatementRefusedError: a statement breaks a rule; GATE-nn, it is not to enter as it stands.
-            RequestError: SUBMIT-02 behind (429), SUBMIT-03 the disk is full (507), SUBMIT-04 the store refuses (503),
-                SUBMIT-05 too large for the author's quota (413), SUBMIT-09 the key was used before (409).
+            StatementRefusedError: an attestation is invalid; GATE-nn, the pre-submission check failed.
+            RequestError: SUBMIT-02 too many pending entries (429), SUBMIT-03 the disk is full (507), SUBMIT-04 the
+                store has failed (503), SUBMIT-05 over the author's quota (413), SUBMIT-09 the key was used before
+                (409).
         """
         name = key or secrets.token_hex(16)
         if key is not None and (known := self._store.submission(key.encode())) is not None:
@@ -130,13 +131,16 @@ class Author(Desk):
             return Acknowledgement(name, known.count, repeated=True)
         depth = self._store.spool_depth()
         if depth.unfinal + len(batch.statements) > self._limits.spool_entries_max:
-            fact = f"{depth.unfinal} entries wait to become final, at most {self._limits.spool_entries_max} may"
+            fact = (
+                f"{depth.unfinal} entries are waiting to be finalized, and the limit is "
+                f"{self._limits.spool_entries_max}"
+            )
             raise RequestError("SUBMIT-02", fact, status=429)
         items = tuple(self._validated(batch))
         if not batch.as_is:
-            await _hold(items, batch.waivers)
-        weight = self._weigh(items)
-        self._waiting_bytes += weight  # before it is spooled: the press may take it before this task runs again
+            await _run_presubmission_check(items, batch.waivers)
+        weight = self._entry_bytes(items)
+        self._waiting_bytes += weight  # before spooling: ``run`` may take the items before this task resumes
         try:
             spooled = await await_commit(self._store.spool_submit(SpoolBatch(name.encode(), batch.digest, items)))
         except (StoreError, RequestError) as error:
@@ -149,7 +153,7 @@ class Author(Desk):
         return Acknowledgement(name, spooled.count, repeated=False)
 
     def state(self, submission: str) -> SubmissionState | None:
-        """Return where a submission stands (``Desk``)."""
+        """Return a submission's progress, or None if it is unknown."""
         found = self._store.submission(submission.encode()) if 0 < len(submission) <= 64 else None
         if found is None:
             return None
@@ -164,7 +168,7 @@ class Author(Desk):
         )
 
     async def wait(self, submission: str, stage: Stage) -> SubmissionState | None:
-        """Return once the submission has reached the stage (``Desk``)."""
+        """Wait until a submission reaches the stage, or the epoch ends."""
         while True:
             progressed = self._progressed[stage]
             state = self.state(submission)
@@ -173,25 +177,25 @@ class Author(Desk):
             await progressed.wait()
 
     def leave(self) -> None:
-        """Close no more blocks, and let those who wait ask again: the next epoch's author has the same spool."""
+        """Stop closing blocks and release waiting clients; the next epoch's author takes over the spool."""
         self._left = True
         for stage in Stage:
-            self._tell(stage)
+            self._notify(stage)
 
-    # --- what the runtime tells --------------------------------------------------------------------
+    # --- notifications from the runtime ------------------------------------------------------------
 
     def on_progress(self, published: int) -> None:
-        """Heights became final, or a checkpoint of this size was published: both durable here by now."""
+        """Handle newly finalized heights or a new published size, both already durable."""
         if published > self._published:
             self._published = published
             self._measure()
-            self._tell(Stage.PUBLISHED)
-        self._tell(Stage.FINAL)
+            self._notify(Stage.PUBLISHED)
+        self._notify(Stage.FINAL)
         if self._open:
             self._wake()
 
     def _measure(self) -> None:
-        """Note how long the own blocks that are published took."""
+        """Record the latency of this author's newly published blocks."""
         for number, closed_at in list(self._unpublished.items()):
             index = self._store.entry_index(self._signer.name, number)
             if index is None or index >= self._published:
@@ -203,11 +207,11 @@ class Author(Desk):
                 self._wake()
 
     def take_up(self) -> None:
-        """After lost state, n-f validators reported where this author's chain ends: go on from there (A10)."""
+        """Resume after lost state, from the tip that n-f validators reported (A10)."""
         self._lost = self._surveyed = False
         self._wake()
 
-    # --- the press ----------------------------------------------------------------------------------
+    # --- block production ---------------------------------------------------------------------------
 
     async def run(self) -> None:
         """Close blocks and publish them until cancelled.
@@ -218,7 +222,7 @@ class Author(Desk):
         self._closed_at = -inf
         final = self._store.tip(self._signer.name)
         if not self._lost and final is not None and final.seq > self._store.own_tip().seq:
-            # A change gave this store the author's place, and none of its blocks was closed here (Y10, Y14).
+            # A reconfiguration moved the author to this node, which closed none of its blocks (Y10, Y14).
             await await_commit(self._store.submit((AdoptTip(self._signer.name, final),)))
         while True:
             changed = self._changed
@@ -232,13 +236,13 @@ class Author(Desk):
                 await changed.wait()
 
     def _publish(self) -> None:
-        """Forget blocks that are final; offer those that are not: unknown ones at once, old ones when due."""
+        """Forget finalized blocks and offer the others to the replica: new ones now, old ones when they are due."""
         tip = self._store.tip(self._signer.name)
         final = 0 if tip is None else tip.seq
         self._open = {seq: offered for seq, offered in self._open.items() if seq > final}
         due = trio.current_time() - self._limits.republish
         if self._surveyed and all(offered > due for offered in self._open.values()):
-            return  # their bodies are megabytes, not to be read at every turn
+            return  # avoid reading megabytes of bodies on every pass
         self._surveyed = True
         survey: dict[int, float] = {}
         for block in self._store.unfinal_blocks():
@@ -250,40 +254,42 @@ class Author(Desk):
         self._open = survey
 
     def _closes_at(self) -> float:
-        """Return when the next block is due, by trio's clock (S11); never where nothing waits, or none may be."""
-        is_free = not (self._lost or self._left or self._is_barred) and len(self._open) < PENDING_BLOCKS_PER_AUTHOR_MAX
+        """Return the trio time at which to close the next block (S11); infinity if none can be closed."""
+        is_free = (
+            not (self._lost or self._left or self._is_over_quota) and len(self._open) < PENDING_BLOCKS_PER_AUTHOR_MAX
+        )
         if not is_free or not (waiting := self._store.spool_depth().waiting):
             return inf
         if self._is_full(waiting):
             return -inf
         interval = self._limits.close_interval
-        rest = min(2 * self._took, _REST * interval)
-        return self._closed_at + max(len(self._open) * interval, min(self._took + rest, 2 * interval))
+        pause = min(2 * self._took, _PAUSE_SHARE * interval)
+        return self._closed_at + max(len(self._open) * interval, min(self._took + pause, 2 * interval))
 
     def _is_full(self, waiting: int) -> bool:
         return waiting >= self._entries_max or self._waiting_bytes >= self._bytes_max
 
     async def _close(self) -> None:
-        """Cut the next block, make it durable, then offer it: in this order, or a crash could fork the chain."""
+        """Build the next block, persist it, then offer it. In any other order a crash could fork the author's chain."""
         items = self._store.spool_pending(
             items_max=self._entries_max, bytes_max=self._bytes_max, overhead=self._prefix_bytes
         )
         last, begun = self._store.own_tip(), trio.current_time()
         block = self._build(items, last) if items else None
         if block is None or block.body_bytes > self._limits.quota_bytes:
-            self._is_barred = True
-            fact = "what was submitted is over the quota that a change left this author: it waits for another change"
+            self._is_over_quota = True
+            fact = "a spooled entry exceeds this author's new quota, and waits for another reconfiguration"
             structlog.get_logger("author").error(fact, author=self._signer.name, entries=self._entries_max)
             return
         record = CloseBlock(block.ref, last.hash, last.next_entry, len(items), block.leaf, block.entries)
         await await_commit(self._store.submit((record,)))
         self._closed_at, self._took = begun, inf
         self._unpublished[last.next_entry + len(items) - 1] = trio.current_time()
-        self._waiting_bytes = max(0, self._waiting_bytes - self._weigh(items))
+        self._waiting_bytes = max(0, self._waiting_bytes - self._entry_bytes(items))
         self._metrics.blocks.inc()
         self._open[block.ref.seq] = trio.current_time()
         self._offer(block)
-        self._tell(Stage.SEALED)
+        self._notify(Stage.SEALED)
         self._wake()
 
     def _build(self, items: Sequence[bytes], last: Tip) -> Block:
@@ -302,28 +308,28 @@ class Author(Desk):
     # --- entries ------------------------------------------------------------------------------------
 
     def _number(self, items: Sequence[bytes], first: int) -> list[bytes]:
-        """Return the entries of these statements, numbered from ``first``: the hot loop of an author."""
+        """Turn items into entries numbered from ``first``. This is the author's hot loop."""
         head = self._head
         if first < 1 << 16 or (first + len(items)) >> 32:
             entries = [head + encode_head(0, number) + item for number, item in enumerate(items, first)]
         else:
             head += b"\x1a"  # 65,536 to 2^32 - 1: four bytes each (RFC 8949 section 3)
             entries = [head + number.to_bytes(4, "big") + item for number, item in enumerate(items, first)]
-        return self._in_their_kind(items, entries, first)
+        return self._convert_special_items(items, entries, first)
 
-    def _in_their_kind(
+    def _convert_special_items(
         self, items: Sequence[bytes], entries: list[bytes], first: int, *, sealed: bool = True
     ) -> list[bytes]:
-        """Return the entries, those made over whose item is no statement: few blocks hold one.
+        """Replace the entries of items that are not plain statements, which few blocks have.
 
-        A third party's signed statement takes its number without stating it (specs/log.md, L6); a sealed item becomes
-        its commitment, which covers the number (L5).
+        A SCITT Signed Statement is logged unchanged, without its number (specs/log.md, L6). A sealed item becomes its
+        commitment, which covers the number (L5).
         """
-        made_over = (SIGNED_START, _SEALED) if sealed else (SIGNED_START,)
-        if {item[:1] for item in items}.isdisjoint(made_over):
+        special = (SIGNED_START, _SEALED) if sealed else (SIGNED_START,)
+        if {item[:1] for item in items}.isdisjoint(special):
             return entries
         return [
-            item if item[:1] == SIGNED_START else self._sealed_entry(item, number) if item[:1] in made_over else entry
+            item if item[:1] == SIGNED_START else self._sealed_entry(item, number) if item[:1] in special else entry
             for number, (item, entry) in enumerate(zip(items, entries, strict=True), first)
         ]
 
@@ -331,28 +337,31 @@ class Author(Desk):
         commitment = seal_item(item, self._signer.genesis_hash, self._signer.name, number)
         return encode_leaf(SealedEntry(self._signer.name, number, commitment))
 
-    def _weigh(self, items: Sequence[bytes]) -> int:
+    def _entry_bytes(self, items: Sequence[bytes]) -> int:
         return sum(map(len, items)) + self._prefix_bytes * len(items)
 
     def _validated(self, batch: Batch) -> Sequence[bytes]:
-        """Return the batch's statements once every one has passed what the validators will check."""
+        """Return a batch's items after running the checks that validators will run."""
         try:
             return self._check(batch.statements, sealed=batch.sealed)
         except ProtocolError:
             return self._check_each(batch.exactly(), sealed=batch.sealed)
 
     def _check(self, statements: Sequence[bytes], *, sealed: bool) -> Sequence[bytes]:
-        # The number an entry will have is not known before its block is closed, and no rule depends on it: each passes
-        # with any, here with those whose prefixes are at hand.
+        # Entry numbers are unknown until the block is closed, and no rule depends on them, so validate with precomputed
+        # ones.
         for start in range(0, len(statements), BLOCK_ENTRIES_MAX):
             part = statements[start : start + BLOCK_ENTRIES_MAX]
             entries = list(map(add, self._prefixes, part))
-            # Where none may be, a sealed item is refused as the statement that it is not.
-            entries = self._in_their_kind(part, entries, 0, sealed=sealed)
+            # If sealed items are not allowed, they fail below as invalid statements.
+            entries = self._convert_special_items(part, entries, 0, sealed=sealed)
             self._shapes.check_entries(entries, self._signer.name, 0, self.rules)
         longest = max(map(len, statements))
         if longest + self._prefix_bytes > self._bytes_max:
-            fact = f"a statement of {longest} bytes is over the author's quota of {self._limits.quota_bytes} a height"
+            fact = (
+                f"an attestation of {longest} bytes exceeds the author's quota of {self._limits.quota_bytes} "
+                "bytes per height"
+            )
             raise RequestError("SUBMIT-05", fact, status=413)
         return statements
 
@@ -365,18 +374,18 @@ class Author(Desk):
         return statements
 
     def _runs(self, number: int, count: int) -> Iterable[Run]:
-        """Yield where entries ``number..number + count - 1`` lie in the log: one run for each block they are in."""
+        """Yield the log positions of entries ``number..number + count - 1``, one run per block."""
         while count:
             index = self._store.entry_index(self._signer.name, number)
             location = None if index is None else self._store.locate(index)
             if index is None or location is None:
-                step = "keep the store: `glasslog audit` says what is wrong with it"
-                raise StoreError("STORE-03", f"final entry {number} has no place in the log", step)
+                step = "keep the store, and run `glasslog audit` to find the damage"
+                raise StoreError("STORE-03", f"finalized entry {number} is missing from the log", step)
             width = min(count, location.leaves - 1 - location.position)
             yield Run(number, index, width)
             number, count = number + width, count - width
 
-    def _tell(self, stage: Stage) -> None:
+    def _notify(self, stage: Stage) -> None:
         """Wake the clients that wait for this stage."""
         self._progressed[stage].set()
         self._progressed[stage] = trio.Event()
@@ -386,25 +395,25 @@ class Author(Desk):
         self._changed = trio.Event()
 
 
-async def _hold(items: Sequence[bytes], waivers: frozenset[str]) -> None:
-    """Ask the gate about the items, and let the rest of the node run in between.
+async def _run_presubmission_check(items: Sequence[bytes], waivers: frozenset[str]) -> None:
+    """Run the pre-submission check in slices, yielding to other tasks between them.
 
     Raises:
         HeldBackError: GATE-nn.
     """
     faults = list[Fault]()
-    for start in range(0, len(items), _HELD_AT_ONCE):
+    for start in range(0, len(items), _CHECK_SLICE_ITEMS):
         if start:
             await trio.lowlevel.checkpoint()
-        faults += GATE.judge(items[start : start + _HELD_AT_ONCE], start, waivers)
+        faults += GATE.judge(items[start : start + _CHECK_SLICE_ITEMS], start, waivers)
     if faults:
         raise HeldBackError(GateError(faults, len(items)))
 
 
 def _refusal(error: StoreError) -> RequestError:
-    """Return what a client hears when its batch cannot be made durable."""
+    """Return the HTTP error for a batch that could not be stored."""
     cause = error.__cause__
     full = isinstance(cause, OSError) and cause.errno in (errno.ENOSPC, errno.EDQUOT)
     if full or any(sign in f"{error} {cause}" for sign in ("the disk is full", "No space left", "MDB_MAP_FULL")):
-        return RequestError("SUBMIT-03", "the disk is full; nothing was taken", error.next_step, status=507)
-    return RequestError("SUBMIT-04", "the store takes no more writes", error.next_step, status=503)
+        return RequestError("SUBMIT-03", "the disk is full; nothing was accepted", error.next_step, status=507)
+    return RequestError("SUBMIT-04", "the store no longer accepts writes", error.next_step, status=503)

@@ -1,7 +1,7 @@
-"""What a node says about itself: structured log lines and metrics, defined here and nowhere else.
+"""Structured logging, Prometheus metrics and memory tuning for a node.
 
-Log lines go to standard error: console form on a terminal, one JSON object a line elsewhere. Metrics are
-pulled, never pushed. Neither ever carries a key, a token or a statement's content.
+Logs go to standard error, formatted for a console on a terminal and as JSON lines otherwise. Metrics are only pulled.
+Neither ever contains a key, a token or an attestation's content.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ _SECONDS = (0.001, 0.002, 0.005, 0.01, 0.02, 0.05, 0.1, 0.15, 0.2, 0.3, 0.5, 1.0
 
 
 def configure_logging(level: str, form: LogFormat, *, stream: TextIO | None = None) -> None:
-    """Send this process's log to ``stream`` (standard error), at ``level`` and above, and nothing elsewhere."""
+    """Send all logging at ``level`` and above to ``stream`` (default: standard error)."""
     target = _StandardError() if stream is None else stream
     console = form == "console" or (form == "auto" and target.isatty())
     minimum = logging.getLevelNamesMapping()[level.upper()]
@@ -63,9 +63,9 @@ def configure_logging(level: str, form: LogFormat, *, stream: TextIO | None = No
 
 
 def log_what_python_prints() -> None:
-    """Send warnings, and errors that nobody awaits, into the log: Python would print them in a form of its own."""
+    """Route Python warnings and unhandled background exceptions into the structured log."""
     logging.captureWarnings(capture=True)
-    sys.unraisablehook = lambda found: _log_unawaited(found.exc_value, found.err_msg or "an error nobody could raise")
+    sys.unraisablehook = lambda found: _log_unawaited(found.exc_value, found.err_msg or "unraisable exception")
     threading.excepthook = lambda found: _log_unawaited(found.exc_value, "a thread failed")
 
 
@@ -75,9 +75,9 @@ def _log_unawaited(error: BaseException | None, event: str) -> None:
 
 
 class _StandardError:
-    """Standard error, whose failure is not the node's: its terminal closes, its reader ends, its disk is full.
+    """A standard error stream that ignores write errors, so that a closed terminal or pipe cannot stop the node.
 
-    Unbuffered, since Python would keep what it could not write and end with another status because of it.
+    It is unbuffered, because Python would keep unwritten output and change the exit status because of it.
     """
 
     def write(self, text: str) -> int:
@@ -88,7 +88,7 @@ class _StandardError:
         return len(text)
 
     def flush(self) -> None:
-        """Nothing is kept back."""
+        """Do nothing, because the stream is unbuffered."""
 
     def isatty(self) -> bool:
         return os.isatty(2)
@@ -98,56 +98,61 @@ class _StructlogHandler(logging.Handler):
     def emit(self, record: logging.LogRecord) -> None:
         try:
             event = record.getMessage()
-        except (TypeError, ValueError):  # a library's arguments do not fit its own text
+        except (TypeError, ValueError):  # a library's arguments do not match its format string
             event = str(record.msg)
         logger: structlog.typing.FilteringBoundLogger = structlog.get_logger()
         logger.log(record.levelno, event, library=record.name, exc_info=record.exc_info)
 
 
 class Metrics:
-    """One process's counters, in a registry of their own, so that a test or a second node has its own too."""
+    """A node's Prometheus metrics, in a separate registry so that several nodes can share a process."""
 
     def __init__(self) -> None:
         self.registry = registry = CollectorRegistry()
-        self.outbox = Gauge("glasslog_outbox_depth", "Effects waiting to be carried out", registry=registry)
+        self.outbox = Gauge("glasslog_outbox_depth", "Consensus effects waiting to be executed", registry=registry)
         self.commit_seconds = Histogram(
             "glasslog_commit_seconds", "Duration of one synced commit", buckets=_SECONDS, registry=registry
         )
         self.publish_seconds = Histogram(
             "glasslog_publish_seconds",
-            "From a block's close to the published checkpoint that covers it",
+            "Time from closing a block to publishing a checkpoint that covers it",
             buckets=_SECONDS,
             registry=registry,
         )
-        self.accepted = Counter("glasslog_submitted_entries", "Entries acknowledged by 202", registry=registry)
-        self.refused = Counter("glasslog_refused_requests", "Requests refused, by code", ["code"], registry=registry)
-        self.blocks = Counter("glasslog_sealed_blocks", "Own blocks closed", registry=registry)
+        self.accepted = Counter("glasslog_submitted_entries", "Entries accepted with HTTP 202", registry=registry)
+        self.refused = Counter(
+            "glasslog_refused_requests", "HTTP requests rejected, by error code", ["code"], registry=registry
+        )
+        self.blocks = Counter("glasslog_sealed_blocks", "Blocks closed by this node", registry=registry)
         self.misbehaved = Counter(
-            "glasslog_peer_faults", "Peers' messages refused, by peer and code", ["peer", "code"], registry=registry
+            "glasslog_peer_faults",
+            "Peer messages rejected, by peer and error code",
+            ["peer", "code"],
+            registry=registry,
         )
         self.dropped = Counter(
-            "glasslog_peer_dropped", "Peers' messages dropped, over their allowance", ["peer"], registry=registry
+            "glasslog_peer_dropped", "Peer messages dropped by the rate limit", ["peer"], registry=registry
         )
         self.sent_bytes = Gauge("glasslog_sent_bytes", "Bytes sent to peers", registry=registry)
         self.received_bytes = Gauge("glasslog_received_bytes", "Bytes received from peers", registry=registry)
         rss = Gauge("glasslog_rss_anonymous_bytes", "Anonymous resident memory of this process", registry=registry)
         rss.set_function(read_anonymous_rss)
-        ProcessCollector(registry=registry)  # as every exporter's: start time, CPU, open files
+        ProcessCollector(registry=registry)  # the standard process metrics: start time, CPU, open files
 
-    def show(self, ask: Callable[[], NodeStatus]) -> None:
-        """Let a node's state be asked for at each scrape."""
-        self.registry.register(NodeGauges(ask))
+    def show(self, get_status: Callable[[], NodeStatus]) -> None:
+        """Register gauges that read the node's status on each scrape."""
+        self.registry.register(NodeGauges(get_status))
 
     def text(self) -> bytes:
-        """Return everything in Prometheus' text format."""
+        """Return all metrics in the Prometheus text format."""
         return generate_latest(self.registry)
 
 
 def read_anonymous_rss() -> float:
     """Return this process's anonymous resident memory in bytes.
 
-    Mapped LMDB pages are the kernel's cache and would drown the figure (specs/storage.md). Where the kernel does
-    not tell them apart, psutil's USS is the nearest figure.
+    Mapped LMDB pages are page cache and would dominate the total (specs/storage.md). If the kernel does not report them
+    separately, psutil's USS is used instead.
     """
     try:
         status = Path("/proc/self/status").read_text(encoding="ascii", errors="replace")
@@ -161,13 +166,13 @@ def read_anonymous_rss() -> float:
 
 
 def exempt_startup() -> None:
-    """Exempt what the start has loaded from garbage collection: it stays, and is most of what a collection looks at."""
+    """Exempt objects created at start-up from garbage collection; they are permanent and dominate its cost."""
     gc.collect()
     gc.freeze()
 
 
 def reuse_buffers() -> None:
-    """Let glibc keep freed buffers of a block's size until ``release_memory``: fresh pages cost a twentieth of all."""
+    """Make glibc keep freed block-sized buffers until ``release_memory``; fresh pages cost 5% of CPU time."""
     tune = getattr(ctypes.CDLL(None), "mallopt", None)
     if tune is not None:
         tune(_M_MMAP_THRESHOLD, 4 << 20)
@@ -175,11 +180,11 @@ def reuse_buffers() -> None:
 
 
 def release_memory() -> None:
-    """Collect what ended connections leave, and give the heap's free pages back to the system (glibc; nobody else can).
+    """Collect garbage and, with glibc, return the heap's free pages to the system.
 
-    A connection ends as a cycle of references around its buffers. Python looks for old cycles after thousands of new
-    objects, of which a node that awaits more than it makes has few: in five minutes it never did, while dead
-    connections held 10 MB. What is freed leaves holes, which are used again but never given back by themselves.
+    A closed connection leaves a reference cycle around its buffers. Python collects old cycles only after many
+    allocations, which a mostly idle node may not reach for minutes, and malloc never returns holes in the heap by
+    itself.
     """
     gc.collect()
     trim = getattr(ctypes.CDLL(None), "malloc_trim", None)
@@ -187,85 +192,87 @@ def release_memory() -> None:
         trim(0)
 
 
-# Names and their meaning are the interface (specs/monitoring.md). A figure that is not known has no sample.
+# The names and meanings are a stable interface (specs/monitoring.md). An unknown value has no sample.
 _PLAIN: tuple[tuple[str, str, Callable[[NodeStatus], float | None]], ...] = (
-    ("ready", "1 if clients are served as well here as anywhere", lambda node: node.unready is None),
-    ("finalized_height", "Highest finalized height held here", lambda node: node.height),
-    ("finalized_size", "Leaves of the finalized log held here", lambda node: node.size),
+    ("ready", "1 if this node is ready to serve clients", lambda node: node.unready is None),
+    ("finalized_height", "Highest finalized height on this node", lambda node: node.height),
+    ("finalized_size", "Number of finalized leaves on this node", lambda node: node.size),
     ("published_size", "Size of the published checkpoint", lambda node: node.published),
-    ("view", "View this replica is in", lambda node: node.view),
-    ("epoch", "Epoch this replica is in", lambda node: node.epoch),
+    ("view", "Current consensus view", lambda node: node.view),
+    ("epoch", "Current epoch", lambda node: node.epoch),
     ("spool_entries", "Entries acknowledged and not yet final", lambda node: node.spooled),
-    ("peers_connected", "Members connected now", lambda node: sum(peer.connected for peer in node.peers)),
-    ("voting", "1 if this validator votes; other members have no such sample", lambda node: node.voting),
-    ("recovering", "1 while lost state keeps this node from taking part", lambda node: node.state is State.RECOVERING),
-    ("lag_heights", "Heights that others have and this node has not", lambda node: node.lag),
+    ("peers_connected", "Number of connected peers", lambda node: sum(peer.connected for peer in node.peers)),
+    ("voting", "1 if this validator is voting; absent for other roles", lambda node: node.voting),
+    ("recovering", "1 while this node is recovering lost state", lambda node: node.state is State.RECOVERING),
+    ("lag_heights", "Number of finalized heights by which this node is behind", lambda node: node.lag),
     (
         "finalized_timestamp_seconds",
-        "Unix time of the highest finalized height; old in a log where nobody submits",
+        "Unix time of the highest finalized height; does not advance while the log is idle",
         lambda node: None if node.final_time_ms is None else node.final_time_ms / 1000,
     ),
     (
         "standstill_seconds",
-        "For how long there has been work and no height became final; 0 at rest",
+        "Seconds with pending work but no finalized height; 0 when idle",
         lambda node: node.standstill_seconds,
     ),
     (
         "clock_offset_seconds",
-        "How far this machine's clock is ahead of the validators' common one",
+        "Offset of this machine's clock from the validators' common time",
         lambda node: None if node.clock_ms is None else node.clock_ms / 1000,
     ),
     ("store_bytes", "Disk space that the store occupies", lambda node: node.store_bytes),
     ("disk_free_bytes", "Disk space left for the store", lambda node: node.disk_free_bytes),
-    ("store_growth_bytes", "By how much the log grew the store in 24 hours", lambda node: node.store_growth_bytes),
+    ("store_growth_bytes", "Growth of the store in the last 24 hours", lambda node: node.store_growth_bytes),
     (
         "disk_full_timestamp_seconds",
-        "Unix time at which the disk is full, if the log goes on growing as in the last 24 hours",
+        "Unix time at which the disk will be full at the growth rate of the last 24 hours",
         lambda node: None if node.disk_full_ms is None else node.disk_full_ms / 1000,
     ),
     (
         "validators_spare",
-        "How many more validators may fail before nothing becomes final; below 0 too many did",
+        "Number of further validator failures that the network tolerates; negative if quorum is lost",
         lambda node: node.validators_spare,
     ),
 )
 
 
 class NodeGauges(Collector):
-    """What Prometheus hears of a node's state: asked for at each scrape, so that nothing is stale or a false 0."""
+    """Gauges computed from the node's status on each scrape, so that none is stale or a false 0."""
 
-    def __init__(self, ask: Callable[[], NodeStatus]) -> None:
-        self._ask = ask
+    def __init__(self, get_status: Callable[[], NodeStatus]) -> None:
+        self._get_status = get_status
 
     def collect(self) -> Iterator[GaugeMetricFamily]:
         """Yield every gauge of the node's state."""
-        node = self._ask()
-        for name, meaning, read in _PLAIN:
+        node = self._get_status()
+        for name, help_text, read in _PLAIN:
             value = read(node)
             if value is not None:
-                yield GaugeMetricFamily(f"glasslog_{name}", meaning, float(value))
-        yield _labelled("build_info", "1, with the version that runs", ["version"], [((node.version or "",), 1)])
+                yield GaugeMetricFamily(f"glasslog_{name}", help_text, float(value))
+        yield _labelled(
+            "build_info", "Always 1, labelled with the running version", ["version"], [((node.version or "",), 1)]
+        )
         states = [((state.value,), float(state is node.state)) for state in State]
-        yield _labelled("state", "1 for what the node is doing, 0 for all else", ["state"], states)
+        yield _labelled("state", "1 for the node's current state, 0 for the others", ["state"], states)
         connected = [((peer.name,), float(peer.connected)) for peer in node.peers]
-        yield _labelled("peer_connected", "1 for each member connected now, 0 for others", ["peer"], connected)
+        yield _labelled("peer_connected", "1 if the peer is connected, otherwise 0", ["peer"], connected)
         known = [
             ((peer.name, peer.software or "", str(peer.link)), 1.0) for peer in node.peers if peer.link is not None
         ]
-        meaning = "1 for each member met, with the software it names and the version of the link"
-        yield _labelled("peer_info", meaning, ["peer", "software", "link"], known)
+        help_text = "Always 1, labelled with each known peer's software and link version"
+        yield _labelled("peer_info", help_text, ["peer", "software", "link"], known)
         offsets = [((peer.name,), peer.clock_ms / 1000) for peer in node.peers if peer.clock_ms is not None]
-        meaning = "How far a validator's clock is ahead of the common one"
-        yield _labelled("peer_clock_offset_seconds", meaning, ["peer"], offsets)
-        proved = sorted({(each.accused, each.fault) for each in node.evidence})
-        meaning = "1 for each fault that a member's own signatures prove"
-        yield _labelled("evidence", meaning, ["accused", "fault"], [(fault, 1) for fault in proved])
+        help_text = "Offset of a validator's clock from the validators' common time"
+        yield _labelled("peer_clock_offset_seconds", help_text, ["peer"], offsets)
+        proved = sorted({(accusation.accused, accusation.fault) for accusation in node.evidence})
+        help_text = "1 for each proven misbehaviour of a member"
+        yield _labelled("evidence", help_text, ["accused", "fault"], [(fault, 1) for fault in proved])
 
 
 def _labelled(
-    name: str, meaning: str, labels: list[str], samples: Iterable[tuple[tuple[str, ...], float]]
+    name: str, help_text: str, labels: list[str], samples: Iterable[tuple[tuple[str, ...], float]]
 ) -> GaugeMetricFamily:
-    family = GaugeMetricFamily(f"glasslog_{name}", meaning, labels=labels)
+    family = GaugeMetricFamily(f"glasslog_{name}", help_text, labels=labels)
     for values, sample in samples:
         family.add_metric(values, sample)
     return family

@@ -1,7 +1,7 @@
-"""The running node, asked how it is: the one place that judges what is wrong, by name, and what to do (``condition``).
+"""Diagnose a running node: compute its status, its readiness, and the cause and remedy of each problem.
 
-Ready means: what is submitted here can become final, and what is read here is what the others have. A node that has
-not heard enough validators cannot know that, and is not ready. One with nothing to do is.
+Ready means that submissions can be finalized and reads are up to date. A node that has not heard from a quorum of
+validators is not ready; an idle node is.
 """
 
 from __future__ import annotations
@@ -26,18 +26,18 @@ from glasslog_node.network.transport import PeerState
 from glasslog_node.runtime import Runtime, now
 from glasslog_store.environment import FULL_BYTES, LOW_BYTES, free_bytes, used_bytes
 
-STALLED_SECONDS = 3.0  # there is work, and no height became final: then people want to know why
-STANDSTILL_SECONDS = 60.0  # then clients, too: more than the longest timers of several views
+STALLED_SECONDS = 3.0  # pending work without a finalized height for this long is reported
+STANDSTILL_SECONDS = 60.0  # and after this long the node is not ready; longer than several view timeouts
 DISK_STALL_SECONDS = 5.0  # a write or read that is blocked for this long makes the node not ready
 _DISK_WAIT_SECONDS = 0.5  # a request waits this long for fresh disk readings, then uses the previous ones
 LAGGING_HEIGHTS = 64
-STUCK_SECONDS = 10.0  # fewer heights are missing, but they do not come
-TWIN_SECONDS = 600.0  # told for so long after a second process with a member's keys was refused
+STUCK_SECONDS = 10.0  # a small lag is reported after this long without progress
+TWIN_SECONDS = 600.0  # how long a rejected duplicate node stays in the status
 FORGOTTEN_SECONDS = 86_400.0
-NO_MEMBER = "none"  # the role of who follows before it joins, or after it left
-_STARTING_SECONDS = 5.0  # others are usually heard within one
-# How the last error begins of a peer that runs, but with other software or another genesis.
-_APART = ("LINK-02", "LINK-03", "LINK-04", "LINK-05", "does not speak ")
+NO_MEMBER = "none"  # the role of a future or former member
+_STARTING_SECONDS = 5.0  # peers usually connect within a second
+# Prefixes of the last error of a peer that is running with incompatible software or another genesis.
+_INCOMPATIBLE = ("LINK-02", "LINK-03", "LINK-04", "LINK-05", "does not speak ")
 
 
 @dataclass(frozen=True, slots=True)
@@ -96,7 +96,7 @@ class RuntimeView:
         )
 
     async def watch(self) -> None:
-        """Note once a second whether the node moves on, while it has something to do."""
+        """Track once a second whether the node makes progress while it has work."""
         while True:
             height = -1
             while self._replica.has_work() or self._lag():
@@ -115,14 +115,16 @@ class RuntimeView:
         return self._replica.membership.validators
 
     def status(self) -> NodeStatus:
-        """Return how the node is: what is durable here, and what the replica knows of the others."""
+        """Return the node's status from the replica's state and the latest disk readings."""
         replica, runtime, disk = self._replica, self._runtime, self._readings
         member = replica.membership.member(runtime.name)
         state, folder = replica.branches.state, runtime.store.environment.path
         causes = tuple(self._causes(folder))
         moment, links = now(), runtime.transport.peers()
         clocks = {self._validators[index].name: ms for index, ms in replica.clocks.offsets(moment).items()}
-        is_busy = replica.has_work() or disk.spooled > 0  # an author's work is at first known to it alone
+        is_busy = (
+            replica.has_work() or disk.spooled > 0
+        )  # the replica does not see spooled entries until they are in a block
         return NodeStatus(
             name=runtime.name,
             role=NO_MEMBER if member is None else member.role.name.lower(),
@@ -173,7 +175,7 @@ class RuntimeView:
         )
 
     def _peer(self, name: str, member: Member | None, connection: PeerState | None, clock_ms: int | None) -> PeerStatus:
-        status = self._replica.catchup.statuses.get(name)
+        status = self._replica.peers.statuses.get(name)
         return PeerStatus(
             name=name,
             role=NO_MEMBER if member is None else member.role.name.lower(),
@@ -189,19 +191,19 @@ class RuntimeView:
             rules=None if connection is None else connection.rules,
         )
 
-    # --- what is wrong, the worst first ---------------------------------------------------------------
+    # --- problems, the most severe first --------------------------------------------------------------
 
     def _causes(self, folder: Path) -> Iterator[Cause]:
         halt, failure = self._replica.halted, self._runtime.store.failure
         if halt is not None:
-            step = f"call the other institutes, keep the store, and audit it: {spell_command('audit', folder)}"
+            step = f"contact the other institutes, keep the store, and audit it: {spell_command('audit', folder)}"
             yield Cause(halt.code, halt.fact, step, State.HALTED)
         if failure is not None:
             yield Cause(failure.code, failure.fact, failure.next_step, State.FAILED)
         twin = self._twin()
         yield from twin
         yield from self._disk(folder)
-        if not any(cause.blocks for cause in twin):  # else the others are not missing: they are linked to the twin
+        if not any(cause.blocks for cause in twin):  # otherwise the peers are not down, but connected to the duplicate
             yield from self._recovery()
             yield from self._quorum()
             yield from self._lagging()
@@ -223,27 +225,27 @@ class RuntimeView:
         yield Cause("DISK-01", fact, "free disk space", State.FAILED if is_full else None, blocks=is_full)
 
     def _twin(self) -> list[Cause]:
-        """Whoever is linked to another process with this node's keys says so; one liar silences nobody."""
+        """Report a duplicate of this node. It blocks only if f + 1 validators say so, since f may be Byzantine."""
         witnesses = [member for member in self._validators if member.name in self._replica.twin_at]
         if not witnesses:
             return []
         is_believed = len(witnesses) > self._replica.membership.faults
-        fact = f"another process runs with this node's keys: {_names(witnesses)} are linked to it, not to this one"
-        step = "stop one of the two; if you run only one, your keys were copied: call the other institutes"
+        fact = f"another process runs with this node's keys: {_names(witnesses)} are connected to it instead"
+        step = "stop one of the two; if you run only one, your keys were copied: contact the other institutes"
         return [Cause("TWIN-01", fact, step, State.REFUSED if is_believed else None, blocks=is_believed)]
 
     def _forgotten(self) -> Iterator[Cause]:
-        """Told for longer than the recovery takes, so that somebody sees it."""
+        """Report a detected rollback for a day, so that an operator sees it even after recovery."""
         found = self._runtime.forgotten
         if found is not None and trio.current_time() - found.at < FORGOTTEN_SECONDS:
-            fact = f"this node's key voted in view {found.view}, and its store did not have that vote"
+            fact = f"this node's key voted in view {found.view}, but its store did not have that vote"
             yield Cause("TWIN-02", fact, find_next_step("TWIN-02"), blocks=False)
 
     def _twins_of_others(self) -> Iterator[Cause]:
         for name, peer in self._runtime.transport.peers().items():
             if peer.twin_refused_at is not None and time.time() - peer.twin_refused_at < TWIN_SECONDS:
-                fact = f"two processes run with the keys of {name}: the newer is refused here"
-                yield Cause("TWIN-01", fact, "tell that institute: its keys may be copied", blocks=False)
+                fact = f"two processes run with the keys of {name}; the newer one is rejected here"
+                yield Cause("TWIN-01", fact, "tell that institute that its keys may have been copied", blocks=False)
 
     def _recovery(self) -> Iterator[Cause]:
         replica, recovery = self._replica, self._replica.recovery
@@ -256,44 +258,49 @@ class RuntimeView:
             return
         until = f"not voting before view {recovery.goal} has passed"
         if replica.index is None:
-            until = "closing no block before what the others have of its own is here"
+            until = "not creating blocks until its earlier blocks have been fetched from peers"
         fact = f"restored at view {replica.branches.floor.view}; {until}"
         yield Cause("VOTE-10", fact, "wait", State.RECOVERING)
 
     def _clocks(self) -> Iterator[Cause]:
         clocks, moment = self._replica.clocks, now()
         if error := clocks.own_error(moment):
-            fact = f"this machine's clock is {_beside(error)} that of the validators"
-            yield Cause("CLOCK-01", fact, "let NTP set it: timedatectl set-ntp true", blocks=False)
+            fact = f"this machine's clock is {_format_offset(error)} that of the validators"
+            yield Cause("CLOCK-01", fact, "enable NTP: timedatectl set-ntp true", blocks=False)
         astray = [
-            f"{self._validators[index].name} ({_beside(by)} it)" for index, by in sorted(clocks.astray(moment).items())
+            f"{self._validators[index].name} ({_format_offset(by)} it)"
+            for index, by in sorted(clocks.skewed(moment).items())
         ]
         if astray:
-            fact = f"validators' clocks lie beside the common one: {', '.join(astray)}"
+            fact = f"some validators' clocks differ from the common time: {', '.join(astray)}"
             yield Cause("CLOCK-02", fact, "tell these institutes", blocks=False)
 
-    def _standing(self, standing: Participation | None) -> list[Member]:
-        """Return the other validators that say this of themselves; with None, those that are not heard."""
-        told = {name: status.standing for name, status in self._replica.catchup.statuses.items()}
-        return [one for one in self._validators if one.name != self._runtime.name and told.get(one.name) is standing]
+    def _validators_with(self, standing: Participation | None) -> list[Member]:
+        """Return the other validators that report this participation state; for None, those not heard from."""
+        reported = {name: status.standing for name, status in self._replica.peers.statuses.items()}
+        return [
+            validator
+            for validator in self._validators
+            if validator.name != self._runtime.name and reported.get(validator.name) is standing
+        ]
 
     def _lost(self) -> list[Member]:
-        """Return the validators that lost their state, this one too."""
-        replica, others = self._replica, self._standing(Participation.LOST)
+        """Return the validators that lost their state, including this one."""
+        replica, others = self._replica, self._validators_with(Participation.LOST)
         return (
             others if replica.recovery is None or replica.index is None else [*others, self._validators[replica.index]]
         )
 
     def _count_voting(self) -> int:
-        others = len(self._standing(Participation.VOTES)) + len(self._standing(Participation.DRAINS))
+        others = len(self._validators_with(Participation.VOTES)) + len(self._validators_with(Participation.DRAINS))
         return others + self._replica.may_sign
 
     def _quorum(self) -> Iterator[Cause]:
-        """Name the validators without which nothing becomes final: not heard, without their state, or halted."""
+        """Report a missing quorum, naming the validators that are unreachable, recovering or halted."""
         replica = self._replica
-        missing, lost, halted = self._standing(None), self._lost(), self._standing(Participation.CLOSED)
-        if not replica.ending.appends and replica.halted is None:
-            yield self._ending(len(halted) + (replica.ending.closing is not None))
+        missing, lost, halted = self._validators_with(None), self._lost(), self._validators_with(Participation.CLOSED)
+        if not replica.transition.appends and replica.halted is None:
+            yield self._ending(len(halted) + (replica.transition.closing is not None))
             return
         live, need = self._count_voting(), replica.membership.quorum
         if live >= need:
@@ -303,45 +310,50 @@ class RuntimeView:
             fact = f"{_names(lost)} lost their state, and {need} of {len(self._validators)} validators must vote"
             yield Cause("QUORUM-03", fact, find_next_step("QUORUM-03"), state)
             return
-        apart = self._why_apart(missing)
+        incompatible = self._list_incompatibilities(missing)
         facts = [f"{live} of {need} validators needed are reachable"]
         facts += [f"missing: {_names(missing)}"] if missing else []
         facts += [f"recovering lost state: {_names(lost)}"] if lost else []
         facts += [f"halted, or closed the epoch: {_names(halted)}"] if halted else []
         step = "start them" if missing else "wait"
         if halted:
-            step = "ask these institutes: their nodes halted, or the network is being changed"
-        if apart:
-            step = "run software of one release, with the same genesis, everywhere"
+            step = "contact these institutes: their nodes have halted, or a reconfiguration is in progress"
+        if incompatible:
+            step = "run the same release with the same genesis on every node"
         elif trio.current_time() - self._began_at < _STARTING_SECONDS:
             step = "wait, this node has just started"
-        yield Cause("QUORUM-01", "; ".join(facts + apart), step, state)
+        yield Cause("QUORUM-01", "; ".join(facts + incompatible), step, state)
 
     def _ending(self, closed: int) -> Cause:
-        fact = f"the epoch ends: {closed} of {len(self._validators)} validators closed it, and submissions wait"
-        return Cause("QUORUM-04", fact, "go on with the change: glasslog network change status", State.WAITING)
+        fact = (
+            f"the epoch is ending: {closed} of {len(self._validators)} validators have closed it, and submissions "
+            "are queued"
+        )
+        return Cause("QUORUM-04", fact, "continue the reconfiguration: glasslog network change status", State.WAITING)
 
-    def _why_apart(self, missing: Sequence[Member]) -> list[str]:
-        """Return why those of the missing that do run cannot be talked to."""
+    def _list_incompatibilities(self, missing: Sequence[Member]) -> list[str]:
+        """Return the connection errors of missing validators that are running but incompatible."""
         links = self._runtime.transport.peers()
         errors = {member.name: links[member.name].last_error or "" for member in missing if member.name in links}
         return [
-            error if name in error else f"{name} {error}" for name, error in errors.items() if error.startswith(_APART)
+            error if name in error else f"{name} {error}"
+            for name, error in errors.items()
+            if error.startswith(_INCOMPATIBLE)
         ]
 
     def _lag(self) -> int | None:
-        """Return how many heights are missing here, by the word of f + 1 validators: one of them is honest."""
+        """Return how many heights this node is behind, according to f + 1 validators, of which one is honest."""
         replica = self._replica
-        statuses = replica.catchup.statuses
-        told = sorted(statuses[member.name].height for member in self._validators if member.name in statuses)
-        if len(told) <= replica.membership.faults:
+        statuses = replica.peers.statuses
+        heights = sorted(statuses[member.name].height for member in self._validators if member.name in statuses)
+        if len(heights) <= replica.membership.faults:
             return None
-        return max(0, told[-1 - replica.membership.faults] - replica.branches.state.height)
+        return max(0, heights[-1 - replica.membership.faults] - replica.branches.state.height)
 
     def _count_unreadable(self) -> int:
-        """Return how many heights here lie above the own checkpoint, if f + 1 validators have a larger one."""
+        """Return how many local heights the local checkpoint does not cover, if f + 1 validators have a larger one."""
         replica, own = self._replica, self._replica.publication.published_size
-        statuses = replica.catchup.statuses
+        statuses = replica.peers.statuses
         larger = sum(member.name in statuses and statuses[member.name].published > own for member in self._validators)
         covered = self._readings.published_height if own else 0
         if larger <= replica.membership.faults or covered is None:
@@ -353,22 +365,22 @@ class RuntimeView:
         if lag > LAGGING_HEIGHTS:
             yield Cause("LAG-01", f"{lag} heights are still to be fetched", "wait", State.CATCHING_UP)
         elif (unread := self._count_unreadable()) > LAGGING_HEIGHTS:
-            fact = f"{unread} heights are here, and no checkpoint yet by which they can be read"
+            fact = f"{unread} heights are stored, but no checkpoint covers them yet"
             yield Cause("LAG-01", fact, "wait", State.CATCHING_UP)
         elif lag and self._standstill() > STUCK_SECONDS:
-            fact = f"{lag} heights are missing here, and none came for {self._standstill():.0f} s"
-            yield Cause("LAG-02", fact, "restart this node; report it if that helps", State.CATCHING_UP)
+            fact = f"this node is {lag} heights behind, and has received none for {self._standstill():.0f} s"
+            yield Cause("LAG-02", fact, "restart this node, and report a bug if that helps", State.CATCHING_UP)
 
     def _standstill(self) -> float:
-        """Return for how many seconds there has been something to do and no height became final here."""
+        """Return the seconds for which work has been pending without a height being finalized."""
         if not (self._replica.has_work() or self._lag()):
             return 0.0
         return max(0.0, trio.current_time() - self._moved_at)
 
     def _stalled(self) -> Iterator[Cause]:
-        """Name whose votes are missing where enough validators are there and still nothing moves."""
+        """Report a stall in finalization, naming the validators whose votes are missing."""
         replica, seconds = self._replica, self._standstill()
-        if not replica.ending.appends or not replica.has_work() or seconds <= STALLED_SECONDS:
+        if not replica.transition.appends or not replica.has_work() or seconds <= STALLED_SECONDS:
             return
         voted = {
             voter
@@ -378,12 +390,15 @@ class RuntimeView:
             for voter in round_.votes[kind]
         }
         silent = [member for index, member in enumerate(self._validators) if index not in voted]
-        fact = f"no height became final for {seconds:.0f} s; view {replica.view} waits for votes of {_names(silent)}"
-        step = "ask these institutes what `glasslog status` says of their nodes"
+        fact = (
+            f"no height was finalized for {seconds:.0f} s; view {replica.view} is waiting for votes from "
+            f"{_names(silent)}"
+        )
+        step = "ask these institutes to run `glasslog node status` on their nodes"
         yield Cause("QUORUM-02", fact, step, State.WAITING, blocks=seconds > STANDSTILL_SECONDS)
 
 
-def _beside(milliseconds: int) -> str:
+def _format_offset(milliseconds: int) -> str:
     return f"{round(abs(milliseconds) / 1000)} s {'ahead of' if milliseconds > 0 else 'behind'}"
 
 

@@ -1,4 +1,4 @@
-"""The store: one LMDB environment a replica, its durability contract, a rebuildable index apart (specs/storage.md)."""
+"""LMDB storage for a copy of the log, with backups, archives and a search index (specs/storage.md)."""
 
 from glasslog_store.backup import backup_replica, open_replica
 from glasslog_store.rollback_guard import create_mark, default_mark_path

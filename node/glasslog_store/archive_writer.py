@@ -1,7 +1,7 @@
-"""Moving old entries out of a store: first their tiles into a folder, then the store anew without them (S15).
+"""Archive old entries: write their tiles to a folder, then rewrite the store without them (S15).
 
-The store's file is only ever read. A smaller one is written beside it, and takes its name when it is whole: so
-whatever ends a run leaves one of the two. It has the same commits, so the mark stays right (S6).
+The store's file is never modified. A smaller file is written next to it and renamed over it when complete, so an
+interrupted run leaves one of the two. The commit count is unchanged, so the rollback guard stays valid (S6).
 """
 
 from __future__ import annotations
@@ -44,46 +44,46 @@ _STAGING = ".archiving"
 
 @dataclass(frozen=True, slots=True)
 class Archived:
-    """What a run came to. The leaves below ``size`` lie in ``folder``; ``before`` is what the store said until then."""
+    """The result of archiving: leaves below ``size`` are in ``folder``; ``before`` is the previous archive setting."""
 
     folder: Path
     size: int
     published: int
     before: schema.ArchiveValue | None
-    written: int  # tiles; the others were there
-    bytes_before: int  # of the store's file
+    written: int  # tiles written; the others already existed
+    bytes_before: int  # size of the store's file
     bytes_after: int
 
 
 def archive_store(
     data: Path, folder: Path, below: int | None = None, progress: Callable[[int, int], None] = lambda _done, _all: None
 ) -> Archived:
-    """Move the published full tiles below a size to *folder*, with all that was moved before, to whichever folder.
+    """Move the published full tiles below ``below`` to ``folder``, including any that were archived elsewhere.
 
-    ``progress`` is told how many leaves are in the folder, and of how many.
+    ``progress`` receives the number of leaves archived so far and the total.
 
     Raises:
-        OperatingError: STORE-08 the node runs, or something else has the store open; ARCHIVE-nn; MIRROR-nn or FILE-08
-            the folder cannot be written; STORE-nn. The store is as it was.
+        OperatingError: STORE-08 the node or another process has the store open; ARCHIVE-nn; MIRROR-nn or FILE-08 the
+            folder cannot be written; STORE-nn. The store is unchanged.
     """
-    folder, staging = Path(os.path.abspath(folder)), data / _STAGING  # noqa: PTH100 - a link stays one
+    folder, staging = Path(os.path.abspath(folder)), data / _STAGING  # noqa: PTH100 - keeps symbolic links
     with ExitStack() as stack:
         stack.callback(os.close, own_store(data, create=False))
-        shutil.rmtree(staging, ignore_errors=True)  # of a run that was cut off
+        shutil.rmtree(staging, ignore_errors=True)  # left by an interrupted run
         stack.callback(shutil.rmtree, staging, ignore_errors=True)
         with hold_unopened(data):
-            check_room(data)  # and whoever reads the store is named now, not after hours
+            check_room(data)  # reports open readers now rather than after hours of work
         bytes_before = (data / DATA_FILE).stat().st_size
         with closing(open_environment(data, readonly=True)) as environment:
             store = Ledger(environment)
             before, published = store.archived, min(store.published_size, store.size)
-            wanted = published if below is None else min(below, published)
-            size = max(wanted - wanted % TILE_WIDTH, store.archived_size)
+            limit = published if below is None else min(below, published)
+            size = max(limit - limit % TILE_WIDTH, store.archived_size)
             is_new = size > 0 and (before is None or (before.folder, before.size) != (folder, size))
-            _require_apart(data, folder)
+            _require_outside_store(data, folder)
             if is_new:
                 _require_room(store, size)
-            written = _fill(store, folder, size, progress) if size else 0
+            written = _write_tiles(store, folder, size, progress) if size else 0
             if is_new:
                 _rewrite(store, staging, folder, size)
         if is_new:
@@ -94,26 +94,26 @@ def archive_store(
 # --- the folder -------------------------------------------------------------------------------------
 
 
-def _require_apart(data: Path, folder: Path) -> None:
+def _require_outside_store(data: Path, folder: Path) -> None:
     if folder.resolve().is_relative_to(data.resolve()):
-        raise StoreError("ARCHIVE-04", f"{folder} lies in the store's own folder")
+        raise StoreError("ARCHIVE-04", f"{folder} is inside the store's folder")
     if not folder.parent.is_dir():
-        raise StoreError("ARCHIVE-04", f"there is no folder {folder.parent}", "mount it, or make it first")
+        raise StoreError("ARCHIVE-04", f"there is no folder {folder.parent}", "mount or create it first")
 
 
 def _require_same_log(store: Ledger, files: LogFolder) -> None:
-    """Keep out of another log's mirror: its next run would take our tiles for leftovers, and replace them (P4)."""
+    """Reject another log's mirror, whose next sync would replace our tiles as leftovers (P4)."""
     note = files.note("checkpoint")
     if note is None:
         return
     theirs, genesis = Checkpoint.parse(note.text), decode_leaf(store.entry(0) or b"")
     is_ours = isinstance(genesis, Genesis) and genesis.origin == theirs.origin
     if not is_ours or (theirs.size <= store.size and store.hash_reader(theirs.size).root() != theirs.root):
-        raise StoreError("MIRROR-03", f"{files.path} mirrors a log of {theirs.origin} that is not this node's")
+        raise StoreError("MIRROR-03", f"{files.path} is a mirror of {theirs.origin}, but not of this node's log")
 
 
-def _fill(store: Ledger, folder: Path, size: int, progress: Callable[[int, int], None]) -> int:
-    """Write the tiles that are missing, make all durable, and read each back; return how many were written."""
+def _write_tiles(store: Ledger, folder: Path, size: int, progress: Callable[[int, int], None]) -> int:
+    """Write the missing tiles, sync them all and verify each from disk; return the number written."""
     files, archive = LogFolder(folder), Archive(folder, size, store.leaf_hashes)
     _require_same_log(store, files)
     folders = {folder.parent}
@@ -123,30 +123,30 @@ def _fill(store: Ledger, folder: Path, size: int, progress: Callable[[int, int],
             if not os.path.lexists(folder / name):
                 bundle = store.entry_bundle(index) or b""
                 if match_tile(bundle, store.leaf_hashes(index)) is None:
-                    raise StoreError("STORE-03", f"{store.environment.path}: {name} has not the store's own hashes")
-                if not files.written:  # a mirror that has everything may be read-only
+                    raise StoreError("STORE-03", f"{store.environment.path}: {name} does not match the store's hashes")
+                if not files.written:  # lock only to write: a complete mirror may be read-only
                     stack.enter_context(files.locked())
                 files.write(name, bundle)
             _flush(folder / name)
             archive.read(index)
             folders.update(folder / parent for parent in Path(name).parents)
             progress((index + 1) * TILE_WIDTH, size)
-    for each in folders:
-        _flush(each)
+    for directory in folders:
+        _flush(directory)
     return files.written
 
 
 def _flush(path: Path) -> None:
-    """Make a file or folder durable, whoever wrote it, and drop it from memory: what is read next is the disk's."""
+    """Sync a file or folder and evict it from the page cache, so that the next read comes from disk."""
     try:
         descriptor = os.open(path, os.O_RDONLY | os.O_NONBLOCK | os.O_CLOEXEC)
     except (PermissionError, FileNotFoundError):
-        return  # a folder that this user only passes through; of a tile, reading it says what is wrong
+        return  # a folder that this user can only traverse; a bad tile is reported when it is read
     try:
         os.fsync(descriptor)
         os.posix_fadvise(descriptor, 0, 0, os.POSIX_FADV_DONTNEED)
     except OSError as error:
-        if error.errno not in (errno.EROFS, errno.EINVAL):  # nothing is ever written there
+        if error.errno not in (errno.EROFS, errno.EINVAL):  # a read-only file system has nothing to sync
             raise cannot_write(path, error) from error
     finally:
         os.close(descriptor)
@@ -156,7 +156,7 @@ def _flush(path: Path) -> None:
 
 
 def _require_room(store: Ledger, size: int) -> None:
-    """Refuse before anything is written. Of each block that stays, a page may be half empty."""
+    """Check free space before writing anything, allowing for a partly empty page per block that stays."""
     source = store.environment
     needed, page = FULL_BYTES, source.env.stat()["psize"]
     with source.read() as txn, txn.cursor(source.db.blocks) as bodies:
@@ -169,30 +169,30 @@ def _require_room(store: Ledger, size: int) -> None:
             needed += kept + min(kept, page)
     free = free_bytes(source.path)
     if free is not None and free < needed:
-        fact = f"{free >> 20} MiB are free for {source.path}, and its smaller file may take {needed >> 20} MiB"
+        fact = f"{free >> 20} MiB are free for {source.path}, but rewriting it may need {needed >> 20} MiB"
         raise StoreError("ARCHIVE-05", fact)
 
 
 def _is_below(txn: ReadTxn, source: Environment, key: bytes, body: memoryview, size: int) -> bool:
-    """Say whether a block is final, and all its leaves lie below ``size``."""
+    """Return whether a block is final and all its leaves are below ``size``."""
     chain = find_final(txn, source.db, key, schema.body_header(body))
     return chain is not None and chain.first_index + chain.entries < size
 
 
 def _rewrite(store: Ledger, staging: Path, folder: Path, size: int) -> None:
-    """Write every row anew, without the entries of the blocks below ``size``. LMDB's own copy leaves pages sparse."""
+    """Copy every row except the entries of blocks below ``size``. LMDB's own copy would leave pages sparse."""
     source = store.environment
     moved = 0 if store.archived is None else store.archived.moved_bytes
     founding = store.locate(0)
     behind = None if founding is None else store.locate(founding.leaves)
     first = None if behind is None or behind.ref is None else schema.block_key(behind.ref)
 
-    def thin(txn: ReadTxn, key: bytes, body: memoryview) -> bytes | memoryview:
+    def strip_entries(txn: ReadTxn, key: bytes, body: memoryview) -> bytes | memoryview:
         nonlocal moved
         if not _is_below(txn, source, key, body, size):
             return body
         header, entries = schema.read_body(body)
-        # What proofs of new entries read too: the leaf that ends the founders' list, and what dates rest on (O5).
+        # Keep blocks that proofs of new entries need: the one after the founding members, and rule declarations (O5).
         if key == first or any(map(read_said, split_entries(entries))):
             return body
         moved += len(entries)
@@ -201,27 +201,30 @@ def _rewrite(store: Ledger, staging: Path, folder: Path, size: int) -> None:
     with closing(open_environment(staging, create=True)) as copy, source.read() as txn:
         for name, database in _list_databases(source):
             with txn.cursor(database) as cursor:
-                rows = ((bytes(key), thin(txn, bytes(key), row) if name == "blocks" else row) for key, row in cursor)
+                rows = (
+                    (bytes(key), strip_entries(txn, bytes(key), row) if name == "blocks" else row)
+                    for key, row in cursor
+                )
                 count = _append(copy, getattr(copy.db, name), rows)
             if count != txn.stat(database)["entries"]:
-                raise StoreError("STORE-03", f"{source.path}: not all rows of {name} could be read in their order")
+                raise StoreError("STORE-03", f"{source.path}: some rows of {name} are unreadable or out of order")
         with store_errors("writing", staging), copy.env.begin(write=True) as writing:
             writing.put(schema.META_SCHEMA, schema.u64(schema.SCHEMA_ARCHIVED), db=copy.db.meta)
             writing.put(schema.META_ARCHIVE, schema.ArchiveValue(size, moved, folder).encode(), db=copy.db.meta)
 
 
 def _list_databases(source: Environment) -> Iterator[tuple[str, Database]]:
-    """Yield what a store has. One with more than this software knows is not written anew."""
+    """Yield the store's databases. Fails on an unknown one, which a rewrite would lose."""
     with store_errors("reading", source.path), source.env.begin() as txn, txn.cursor() as cursor:
         names = [key.decode(errors="replace") for key, _ in cursor]
     for name in names:
         if name not in ALL_NAMES:
-            raise StoreError("STORE-01", f"{source.path} has a database {name!r}, which this program does not know")
+            raise StoreError("STORE-01", f"{source.path} has a database {name!r} that this version does not know")
         yield name, getattr(source.db, name)
 
 
 def _append(copy: Environment, database: Database, rows: Iterator[tuple[bytes, bytes | memoryview]]) -> int:
-    """Write rows that come in their order, a few megabytes in one transaction; return how many were taken."""
+    """Append sorted rows, a few megabytes per transaction; return the number written."""
     count, taken = 0, CHUNK_BYTES
     while taken >= CHUNK_BYTES:
         taken = 0
@@ -235,7 +238,7 @@ def _append(copy: Environment, database: Database, rows: Iterator[tuple[bytes, b
 
 
 def _put_in_place(staging: Path, data: Path) -> None:
-    """Give the new file the old one's name, mode and owner. Each of its transactions was synced."""
+    """Replace the old file with the new, already synced one, keeping its mode and owner."""
     with hold_unopened(data), store_errors("writing", data):
         old = (data / DATA_FILE).stat()
         shutil.copymode(data / DATA_FILE, staging / DATA_FILE)

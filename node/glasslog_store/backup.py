@@ -1,11 +1,10 @@
-"""Copies of a running node's store, and opening a copy that somebody else made (specs/storage.md, S9).
+"""Back up a running node's store, restore a backup, and open untrusted copies (specs/storage.md, S7 and S9).
 
-A *replica copy* is ledger data only, for auditors: it is written row by row into a new environment, because
-LMDB's own copy would carry the node's votes and its clients' spooled content along, deleted or not. A *full
-copy* moves a node to another disk. Both say for good that they are copies: whoever boots one may have said
-things since that it does not hold.
+A *replica copy*, for auditors, has only the log. It is written row by row because LMDB's own copy would include the
+node's votes and spooled submissions, even deleted ones. A *full copy* moves a node to another disk. Both are marked as
+copies: the node may have signed more since, and must recover before it signs again (A10).
 
-Entries that were moved to an archive (S15) are in a replica copy again. A full copy only names the archive.
+A replica copy includes archived entries (S15); a full copy only refers to the archive.
 """
 
 from __future__ import annotations
@@ -47,23 +46,22 @@ _META_COPIED = (
 
 @dataclass(frozen=True, slots=True)
 class _Snapshot:
-    """One moment of the source: what changes later, and how far what never changes reached."""
+    """A consistent view of the source: its mutable rows, and the extent of its append-only ones."""
 
     meta: dict[bytes, bytes]
     tips: dict[bytes, bytes]
     size: int
-    view: bytes  # the floor's; certificates above it are left out
+    view: bytes  # of the last finalized height; later certificates are omitted
     ended: bytes  # the last epoch that had ended
 
 
 def backup_replica(store: Ledger, target: Path) -> int:
-    """Write a replica copy of *store*, which its node may be writing meanwhile, also in another process.
+    """Write a replica copy of ``store``, even while its node runs; return the number of leaves copied.
 
-    Only what never changes is read after the first moment, so every read transaction is short. Returns the
-    number of leaves copied.
+    After the initial snapshot only immutable rows are read, so every read transaction is short.
 
     Raises:
-        StoreError: STORE-10 *target* exists, STORE-05 it cannot be written, ARCHIVE-nn old entries cannot be read.
+        StoreError: STORE-10 ``target`` exists, STORE-05 it cannot be written, ARCHIVE-nn the archive is unreadable.
     """
     with _new_folder(target) as partial:
         copy = open_environment(partial, create=True)
@@ -77,12 +75,12 @@ def backup_replica(store: Ledger, target: Path) -> int:
 
 
 def backup_full(store: Ledger, target: Path) -> int:
-    """Write a full copy of *store*: own votes and spool too. Private; and one read transaction as long as it takes.
+    """Write a private copy of ``store`` with the node's votes and spool; return the number of leaves copied.
 
-    Returns the number of leaves copied.
+    The whole copy takes one read transaction.
 
     Raises:
-        StoreError: STORE-10 *target* exists, STORE-05 it cannot be written.
+        StoreError: STORE-10 ``target`` exists, STORE-05 it cannot be written.
     """
     with _new_folder(target) as partial:
         with store_errors("writing", partial):
@@ -97,13 +95,13 @@ def backup_full(store: Ledger, target: Path) -> int:
 
 
 def open_replica(path: Path) -> Ledger:
-    """Open a replica folder of unknown origin for reading, after proving its structure sound page by page.
+    """Open an untrusted copy of a store for reading, after validating every LMDB page.
 
-    LMDB trusts its file: a torn or forged one could end this process. Nobody may be writing it. Whether what
-    it says is true is for the audit.
+    LMDB trusts its file, so a corrupt or forged one could crash this process. No process may be writing the copy. Only
+    the structure is checked here; an audit verifies the contents.
 
     Raises:
-        StoreError: STORE-01, -02, -03 (torn or forged) or -05.
+        StoreError: STORE-01, -02, -03 (corrupt or forged) or -05.
     """
     from lmdb import verify as lmdb_verify
 
@@ -116,15 +114,15 @@ def open_replica(path: Path) -> Ledger:
     except lmdb_verify.VerifyError as e:
         findings = [str(e)]
     if findings:
-        raise StoreError("STORE-03", f"{path} is torn or forged: {findings[0]}", "take the backup again")
+        raise StoreError("STORE-03", f"{path} is corrupt or forged: {findings[0]}", "take the backup again")
     return Ledger(open_environment(path, readonly=True))
 
 
 @contextmanager
 def _new_folder(target: Path) -> Generator[Path]:
-    """Write beside *target*, move there when whole: a copy that was cut off never looks like one."""
+    """Yield a temporary folder and rename it to ``target`` on success, so that no partial copy gets that name."""
     if target.exists():
-        raise StoreError("STORE-10", f"{target} exists already")
+        raise StoreError("STORE-10", f"{target} already exists")
     partial = target.with_name(f".{target.name}.partial-{os.getpid()}")
     with store_errors("making", partial):
         partial.mkdir(mode=0o700, parents=True)
@@ -143,7 +141,7 @@ def _new_folder(target: Path) -> Generator[Path]:
 def _copy(store: Ledger, copy: Environment) -> _Snapshot:
     source = store.environment
     with source.read() as txn:
-        snapshot = _take(txn, source)
+        snapshot = _take_snapshot(txn, source)
     with copy.env.begin(write=True) as txn:
         for key, value in snapshot.meta.items():
             txn.put(key, value, db=copy.db.meta)
@@ -162,16 +160,16 @@ def _copy(store: Ledger, copy: Environment) -> _Snapshot:
         "notes": lambda _, value: bytes(value[:8]) <= before,
         "epochs": lambda key, _: key[:8] <= snapshot.ended,
     }
-    for name, wanted in keep.items():
+    for name, should_copy in keep.items():
         after: bytes | None = b"" if getattr(source.db, name) is not None else None
         while after is not None:
-            after = _copy_chunk(source, copy, name, after, wanted)
-    _bring_back(store, copy)
+            after = _copy_chunk(source, copy, name, after, should_copy)
+    _restore_archived_entries(store, copy)
     return snapshot
 
 
-def _bring_back(store: Ledger, copy: Environment) -> None:
-    """Give old blocks their entries again, in the order of the log: so each tile of the archive is read once."""
+def _restore_archived_entries(store: Ledger, copy: Environment) -> None:
+    """Copy archived entries back into their blocks, in log order so that each tile is read once."""
     spans = store.spans(0, store.archived_size)
     taken = CHUNK_BYTES if store.archived_size else 0
     while taken >= CHUNK_BYTES:
@@ -185,7 +183,7 @@ def _bring_back(store: Ledger, copy: Environment) -> None:
                     taken += len(body)
 
 
-def _take(txn: ReadTxn, source: Environment) -> _Snapshot:
+def _take_snapshot(txn: ReadTxn, source: Environment) -> _Snapshot:
     meta = {key: bytes(value) for key in _META_COPIED if (value := txn.get(key, db=source.db.meta)) is not None}
     with txn.cursor(source.db.tips) as cursor:
         tips = {bytes(key): bytes(value) for key, value in cursor}
@@ -194,15 +192,17 @@ def _take(txn: ReadTxn, source: Environment) -> _Snapshot:
         proposal = decode_proposal(schema.read_height(meta[schema.META_FLOOR])[2])
         view = schema.view_key(proposal.epoch, proposal.view)
     ended = len(read_epochs(txn, source.db)) - 1
-    if txn.get(schema.META_ARCHIVE, db=source.db.meta) is not None:  # the copy is whole: older software may read it
+    if (
+        txn.get(schema.META_ARCHIVE, db=source.db.meta) is not None
+    ):  # the copy has no archive, so older versions can read it
         meta[schema.META_SCHEMA] = schema.u64(schema.SCHEMA_CHANGED if ended else schema.SCHEMA_FIRST)
     return _Snapshot(meta, tips, schema.read_u64(meta[schema.META_EDGE][:8]), view, schema.u64(ended))
 
 
 def _copy_chunk(
-    source: Environment, copy: Environment, name: str, after: bytes, wanted: Callable[[bytes, memoryview], bool]
+    source: Environment, copy: Environment, name: str, after: bytes, should_copy: Callable[[bytes, memoryview], bool]
 ) -> bytes | None:
-    """Copy rows behind the key *after*, a few megabytes in one read transaction; return where to go on."""
+    """Copy a few megabytes of rows after the key ``after``; return the key to resume from, or None at the end."""
     taken = 0
     database: Database = getattr(source.db, name)
     into: Database = getattr(copy.db, name)
@@ -210,7 +210,7 @@ def _copy_chunk(
         more = cursor.set_range(after + b"\0") if after else cursor.first()
         while more and taken < CHUNK_BYTES:
             after, value = bytes(cursor.key()), cursor.value()
-            if wanted(after, value):
+            if should_copy(after, value):
                 writing.put(after, value, append=True, db=into)
                 taken += len(value) + (_copy_body(txn, writing, source, copy, after, value) if name == "chains" else 0)
             more = cursor.next()
@@ -220,7 +220,7 @@ def _copy_chunk(
 def _copy_body(
     txn: ReadTxn, writing: WriteTxn, source: Environment, copy: Environment, key: bytes, value: memoryview
 ) -> int:
-    """Copy the body that a row of ``chains`` speaks of: both are ordered by author, then number."""
+    """Copy the block body that a ``chains`` row refers to; both tables are sorted by author, then number."""
     chain = schema.ChainValue.decode(bytes(value))
     block_key = schema.block_key(Ref(key[:-9].decode(), chain.seq, chain.hash))
     body = txn.get(block_key, db=source.db.blocks)

@@ -1,5 +1,3 @@
-"""The spool in the writer's transaction: append, close a block, adopt, become final (specs/storage.md, S10 to S12)."""
-
 from __future__ import annotations
 
 from collections.abc import Iterable
@@ -26,8 +24,8 @@ from glasslog_store.spool import (
 )
 
 
-def append(txn: WriteTxn, db: Databases, batch: SpoolBatch) -> Submission:
-    """Spool a batch, or find it spooled already: same key and bytes, same answer (S10).
+def append_batch(txn: WriteTxn, db: Databases, batch: SpoolBatch) -> Submission:
+    """Spool a batch, or return the existing submission if the key and bytes were seen before (S10).
 
     Raises:
         RequestError: SUBMIT-09, the key was used for other bytes. Nothing was written.
@@ -48,8 +46,8 @@ def append(txn: WriteTxn, db: Databases, batch: SpoolBatch) -> Submission:
     return submission
 
 
-def close(txn: WriteTxn, db: Databases, record: CloseBlock) -> None:
-    """Take the next items into a block: body, number, predecessor, positions, all or nothing (S11)."""
+def close_block(txn: WriteTxn, db: Databases, record: CloseBlock) -> None:
+    """Atomically move the next spooled items into a block and advance the author's chain (S11)."""
     own = read_own_chain(txn, db)
     tip = read_own_tip(txn, db)
     author = record.ref.author if own is None else own.author
@@ -59,7 +57,7 @@ def close(txn: WriteTxn, db: Databases, record: CloseBlock) -> None:
         raise RuntimeError(f"block {record.ref.seq} of {record.ref.author} does not follow the closed block {tip.seq}")
     counters = read_counters(txn, db)
     if not 0 < record.count <= counters.next - counters.closed:
-        raise RuntimeError(f"{record.count} items to close a block with, {counters.next - counters.closed} wait")
+        raise RuntimeError(f"a block needs {record.count} items, but {counters.next - counters.closed} are spooled")
     block = ClosedBlock(record.ref.seq, record.ref.hash, counters.closed, record.count, record.first_entry)
     txn.put(schema.block_key(record.ref), schema.body_value(record.header, record.entries), db=db.blocks)
     txn.put(schema.u64(block.seq), block.encode(), db=db.sealed)
@@ -68,8 +66,8 @@ def close(txn: WriteTxn, db: Databases, record: CloseBlock) -> None:
     _put_counters(txn, db, replace(counters, closed=block.position + block.count))
 
 
-def adopt(txn: WriteTxn, db: Databases, record: AdoptTip) -> None:
-    """Go on from a tip that others reported. What was closed here beside that chain goes into blocks anew (S12)."""
+def adopt_tip(txn: WriteTxn, db: Databases, record: AdoptTip) -> None:
+    """Continue from a tip that validators reported; items of local blocks off that chain are requeued (S12)."""
     own = read_own_chain(txn, db)
     if own is not None and own.tip.seq >= record.tip.seq:
         if own.tip == record.tip or _passes_through(txn, db, own.author, record.tip):
@@ -78,8 +76,8 @@ def adopt(txn: WriteTxn, db: Databases, record: AdoptTip) -> None:
     _put_own_chain(txn, db, OwnChain(record.author, record.tip))
 
 
-def begin_anew(txn: WriteTxn, db: Databases) -> None:
-    """Give back to the spool what is in no final block: a block counts in its own epoch only (epochs.md, Y14)."""
+def requeue_unfinalized(txn: WriteTxn, db: Databases) -> None:
+    """Requeue the items of unfinalized blocks, because a block is valid only in its epoch (epochs.md, Y14)."""
     own = read_own_chain(txn, db)
     if own is None:
         return
@@ -90,7 +88,7 @@ def begin_anew(txn: WriteTxn, db: Databases) -> None:
 
 
 def on_final(txn: WriteTxn, db: Databases, refs: Iterable[Ref], tips: Iterable[tuple[str, Tip]]) -> None:
-    """Blocks became final: the own ones' items leave the spool (S12)."""
+    """Remove the items of this author's newly finalized blocks from the spool (S12)."""
     own = read_own_chain(txn, db)
     if own is None:
         return
@@ -104,7 +102,7 @@ def on_final(txn: WriteTxn, db: Databases, refs: Iterable[Ref], tips: Iterable[t
 
 
 def _settle(txn: WriteTxn, db: Databases, ref: Ref) -> None:
-    """One own block number is decided for good: by the block closed here, or (after lost state) by another."""
+    """Settle a finalized block number: drop its items if the block is ours, or requeue them after lost state."""
     key = schema.u64(ref.seq)
     value = txn.get(key, db=db.sealed)
     if value is None:
@@ -127,7 +125,7 @@ def _settle(txn: WriteTxn, db: Databases, ref: Ref) -> None:
 
 
 def _reopen_from(txn: WriteTxn, db: Databases, seq: int) -> None:
-    """Give the items of own blocks ``seq`` and above back to the spool, in their order."""
+    """Requeue, in order, the items of this author's blocks from number ``seq`` on."""
     position: int | None = None
     with txn.cursor(db.sealed) as cursor:
         while cursor.set_range(schema.u64(seq)):
@@ -143,7 +141,7 @@ def _reopen_from(txn: WriteTxn, db: Databases, seq: int) -> None:
 
 
 def _passes_through(txn: WriteTxn, db: Databases, author: str, tip: Tip) -> bool:
-    """Say whether the chain of blocks closed here goes through ``tip``."""
+    """Return whether the chain of locally closed blocks includes ``tip``."""
     at_tip = txn.get(schema.u64(tip.seq), db=db.sealed)
     if at_tip is not None and ClosedBlock.decode(schema.u64(tip.seq), at_tip).hash == tip.hash:
         return True
@@ -156,7 +154,7 @@ def _passes_through(txn: WriteTxn, db: Databases, author: str, tip: Tip) -> bool
 
 
 def _put_era(txn: WriteTxn, db: Databases, block: ClosedBlock) -> None:
-    """Write a row only where positions and entry numbers fall out of step."""
+    """Start a new era if the offset between spool positions and entry numbers has changed."""
     with txn.cursor(db.eras) as cursor:
         if cursor.last():
             expected = block.position - schema.read_u64(cursor.key()) + schema.read_u64(cursor.value())
@@ -166,7 +164,7 @@ def _put_era(txn: WriteTxn, db: Databases, block: ClosedBlock) -> None:
 
 
 def read_counters(txn: ReadTxn | WriteTxn, db: Databases) -> Counters:
-    """Return how far each stage of the spool has come."""
+    """Return the spool's position counters."""
     return Counters.decode(txn.get(schema.META_SPOOL, db=db.meta))
 
 
@@ -175,12 +173,12 @@ def _put_counters(txn: WriteTxn, db: Databases, counters: Counters) -> None:
 
 
 def read_own_chain(txn: ReadTxn | WriteTxn, db: Databases) -> OwnChain | None:
-    """Return where this node's own author has closed its last block."""
+    """Return this node's author and its last closed block, or None before the first."""
     return OwnChain.decode(txn.get(schema.META_SEAL, db=db.meta))
 
 
 def read_own_tip(txn: ReadTxn | WriteTxn, db: Databases) -> Tip:
-    """Return what this node's own author builds its next block on."""
+    """Return the tip that this node's next block extends."""
     own = read_own_chain(txn, db)
     return Tip(0, bytes(txn.get(schema.META_GENESIS, db=db.meta) or b""), 0) if own is None else own.tip
 

@@ -1,7 +1,7 @@
-"""Opening a replica's LMDB environment; LMDB's errors as a fact and what to do (specs/storage.md, S1, S2).
+"""Open a store's LMDB environment and translate LMDB's errors (specs/storage.md, S1, S2).
 
-An environment may be open only once in a process and must never cross a fork: start child processes by
-spawning. Read transactions are short; a forgotten one would keep every page freed since from being reused.
+An environment may be open only once per process and must never cross a fork, so spawn child processes. Keep read
+transactions short: an open one prevents the reuse of every page freed after it began.
 """
 
 from __future__ import annotations
@@ -30,14 +30,14 @@ WriteTxn: TypeAlias = "lmdb.Transaction[bytes]"
 DATA_FILE = "data.mdb"
 LOCK_FILE = "lock.mdb"
 
-LOW_BYTES = 1 << 30  # free on the disk: time to act, weeks at a usual load
-FULL_BYTES = 16 << 20  # one submission of the largest size may no longer fit
+LOW_BYTES = 1 << 30  # free space at which to warn: weeks at typical load
+FULL_BYTES = 16 << 20  # free space below which the largest submission may not fit
 _START_BYTES = 64 << 10
 
 
 @dataclass(frozen=True, slots=True)
 class LedgerDatabases:
-    """What every replica holds. A backup copies these and nothing else (S9)."""
+    """The tables of the log itself, which every store has. A replica copy contains only these (S9)."""
 
     meta: Database  # text -> see schema.META_*
     blocks: Database  # block key -> body
@@ -47,23 +47,23 @@ class LedgerDatabases:
     certificates: Database  # epoch, view, kind -> certificate
     tiles: Database  # level, index -> 256 hashes; full tiles only
     tips: Database  # author -> tip
-    chains: Database  # author, first entry number -> where that final block lies
+    chains: Database  # author, first entry number -> location of that final block
     evidence: Database  # running number -> evidence
-    notes: Database | None  # day -> its first published note; None where older software wrote the store, and reads only
-    epochs: Database | None  # ended epoch -> change height, decision; and signing epoch -> note; None as for ``notes``
+    notes: Database | None  # day -> its first published checkpoint; None in a read-only store of an older version
+    epochs: Database | None  # ended epoch -> height, decision; with signing epoch -> checkpoint; None as ``notes``
 
 
 @dataclass(frozen=True, slots=True)
 class Databases(LedgerDatabases):
-    """Beside the ledger, what only the node that wrote it may have: its own words and its own spool."""
+    """The log's tables plus the node's private ones: its votes, proposals, pending blocks and spool."""
 
     votes: Database  # epoch, view, kind -> own vote
     proposals: Database  # epoch, view, digest -> signed proposal
-    pending: Database  # block key -> did the held record write the body?
+    pending: Database  # block key -> whether the pending record wrote the body
     spool: Database  # position of the first item -> batch
-    submissions: Database  # idempotency key -> where the batch went
+    submissions: Database  # idempotency key -> submission
     sealed: Database  # block number -> own closed block, not yet final
-    eras: Database  # position -> entry number; both run in step from here
+    eras: Database  # spool position -> entry number; the offset is constant from here
 
 
 ALL_NAMES = tuple(field.name for field in fields(Databases))
@@ -75,16 +75,18 @@ _DAMAGE = (lmdb.InvalidError, lmdb.VersionMismatchError, lmdb.CorruptedError, lm
 
 @contextmanager
 def store_errors(doing: str, path: Path) -> Generator[None]:
-    """Turn what LMDB and the operating system raise into a ``StoreError`` that names the store.
+    """Convert LMDB and operating system errors into a ``StoreError`` that names the store.
 
-    A stored value that does not decode is damage too: nothing is stored that was not decoded first.
+    A stored value that fails to decode counts as corruption, because values are validated before they are stored.
     """
     try:
         yield
     except (*_DAMAGE, ProtocolError, struct.error) as e:
-        raise StoreError("STORE-03", f"{path} is not an intact store ({e})") from e
+        raise StoreError("STORE-03", f"{path} is corrupt ({e})") from e
     except (lmdb.Error, OSError) as e:
-        raise StoreError("STORE-05", f"{doing} {path} failed: {e}", "check disk space, permissions and disk") from e
+        raise StoreError(
+            "STORE-05", f"{doing} {path} failed: {e}", "check free space, permissions and the disk's health"
+        ) from e
 
 
 @dataclass(frozen=True, slots=True)
@@ -95,27 +97,27 @@ class Environment:
     env: lmdb.Environment
     db: Databases
 
-    def read(self) -> _Reading:
-        """A short read transaction: values are views into the map and die with it (S8).
+    def read(self) -> _ReadTransaction:
+        """Begin a short read transaction. Values are views into the memory map, valid only until it ends (S8).
 
         Raises:
             StoreError: the store cannot be read.
         """
-        return _Reading(self)
+        return _ReadTransaction(self)
 
     def meta(self, key: bytes) -> bytes | None:
-        """Return one value of ``meta``."""
+        """Return a value from the ``meta`` table."""
         with self.read() as txn:
             value = txn.get(key, db=self.db.meta)
             return None if value is None else bytes(value)
 
     def close(self) -> None:
-        """Close it. Nothing may be reading."""
+        """Close the environment. All reads must have finished."""
         self.env.close()
 
 
-class _Reading:
-    """A class, for two generators would cost more than the transaction: a node reads many times for each request."""
+class _ReadTransaction:
+    """A read transaction's context manager, written as a class because generators cost more than the read."""
 
     __slots__ = ("_environment", "_txn")
 
@@ -138,15 +140,15 @@ class _Reading:
 
 
 def store_exists(path: Path) -> bool:
-    """Say whether *path* is an LMDB folder."""
+    """Return whether ``path`` is an LMDB folder."""
     return (path / DATA_FILE).is_file()
 
 
 def open_environment(path: Path, *, create: bool = False, readonly: bool = False) -> Environment:
-    """Open the environment at *path*, or make an empty one.
+    """Open the environment at ``path``, or create an empty one.
 
     Raises:
-        StoreError: STORE-01 a newer schema, STORE-02 there is none, STORE-03 damaged, STORE-05 the system says no.
+        StoreError: STORE-01 a newer schema, STORE-02 missing, STORE-03 corrupt, STORE-05 an operating system error.
     """
     if not create and not store_exists(path):
         raise StoreError("STORE-02", f"there is no store at {path}")
@@ -154,8 +156,8 @@ def open_environment(path: Path, *, create: bool = False, readonly: bool = False
         if create:
             path.mkdir(mode=0o700, parents=True, exist_ok=True)
         with ExitStack() as stack:
-            with suppress(OSError, ImportError):  # where folders cannot be locked, no store is written anew
-                stack.enter_context(_hold_folder(path, is_shared=True))
+            with suppress(OSError, ImportError):  # without folder locks, archiving cannot replace the file either
+                stack.enter_context(_lock_folder(path, is_shared=True))
             env = lmdb.open(
                 str(path), map_size=MAP_BYTES, max_dbs=len(ALL_NAMES), max_readers=READERS_MAX, mode=0o600,
                 create=create, readonly=readonly, lock=_needs_lock(path, readonly=readonly), readahead=False,
@@ -163,10 +165,10 @@ def open_environment(path: Path, *, create: bool = False, readonly: bool = False
             )  # fmt: skip
     try:
         with store_errors("opening", path):
-            _check_whole(path, env)
+            _check_not_truncated(path, env)
             if not readonly:
                 env.reader_check()
-            _check_schema(path, env, unborn=create)
+            _check_schema(path, env, allow_empty=create)
             db = _open_databases(env, readonly=readonly)
     except BaseException:
         env.close()
@@ -176,31 +178,31 @@ def open_environment(path: Path, *, create: bool = False, readonly: bool = False
 
 @contextmanager
 def hold_unopened(path: Path) -> Generator[None]:
-    """Hold a store that no process has open, this one neither; who opens it meanwhile waits (S15).
+    """Lock a store that no process has open, so that its file can be replaced; openers wait meanwhile (S15).
 
-    Its file may be replaced then. Under a reader it must not: that would keep the old file, and LMDB's table of
-    transactions with it, by which the next writer would misread the new one.
+    An open reader would keep the old file and LMDB's reader table, which would make the next writer misread the new
+    file.
 
     Raises:
-        StoreError: STORE-08 another process has it open, STORE-05 the system says no.
+        StoreError: STORE-08 another process has it open, STORE-05 an operating system error.
     """
     import fcntl
 
     with ExitStack() as stack:
         with store_errors("locking", path):
-            stack.enter_context(_hold_folder(path, is_shared=False))
+            stack.enter_context(_lock_folder(path, is_shared=False))
             try:
                 with suppress(FileNotFoundError), (path / LOCK_FILE).open("r+b") as file:
-                    fcntl.lockf(file, fcntl.LOCK_EX | fcntl.LOCK_NB, 1)  # whoever has it open shares this byte
+                    fcntl.lockf(file, fcntl.LOCK_EX | fcntl.LOCK_NB, 1)  # LMDB's users hold a shared lock on this byte
             except BlockingIOError:
-                step = "stop all that reads it: `glasslog node serve-public`, `glasslog witness feed`, audits, backups"
+                step = "stop its readers: `glasslog node serve-public`, `glasslog log witness feed`, audits, backups"
                 raise StoreError("STORE-08", f"another process has {path} open", step) from None
         yield
 
 
 @contextmanager
-def _hold_folder(path: Path, *, is_shared: bool) -> Generator[None]:
-    import fcntl  # nodes run on Unix alone; their stores are read anywhere
+def _lock_folder(path: Path, *, is_shared: bool) -> Generator[None]:
+    import fcntl  # Unix only, like nodes; stores can be read on any system
 
     descriptor = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
     try:
@@ -211,7 +213,7 @@ def _hold_folder(path: Path, *, is_shared: bool) -> Generator[None]:
 
 
 def _open_databases(env: lmdb.Environment, *, readonly: bool) -> Databases:
-    """All at once where they may have to be made: one commit for each would be one sync for each."""
+    """Open all tables; if writable, in one transaction, so that creating them takes one sync."""
     if readonly:
         found = {name: env.open_db(name.encode(), create=False) for name in ALL_NAMES if name not in _ADDED}
         return Databases(**found, notes=_find_database(env, "notes"), epochs=_find_database(env, "epochs"))
@@ -227,20 +229,20 @@ def _find_database(env: lmdb.Environment, name: str) -> Database | None:
 
 
 def _needs_lock(path: Path, *, readonly: bool) -> bool:
-    """A replica on read-only media has no writer to be guarded against, and cannot hold a lock file."""
+    """Return whether to use LMDB's lock file; read-only media have no writer and cannot hold one."""
     return not readonly or (path / LOCK_FILE).exists() or os.access(path, os.W_OK)
 
 
-def _check_whole(path: Path, env: lmdb.Environment) -> None:
-    """Refuse a file shorter than it says: touching what is missing would end the process by a signal."""
+def _check_not_truncated(path: Path, env: lmdb.Environment) -> None:
+    """Reject a truncated file, because reading a missing page would kill the process with a signal."""
     pages = env.info()["last_pgno"] + 1
     size = (path / DATA_FILE).stat().st_size
     if pages * env.stat()["psize"] > size:
-        raise StoreError("STORE-03", f"{path} is cut short: {size} bytes, {pages} pages")
+        raise StoreError("STORE-03", f"{path} is truncated: {size} bytes for {pages} pages")
 
 
-def _check_schema(path: Path, env: lmdb.Environment, *, unborn: bool) -> None:
-    """Refuse what this program cannot read; ``unborn`` allows a folder in which nothing was ever begun."""
+def _check_schema(path: Path, env: lmdb.Environment, *, allow_empty: bool) -> None:
+    """Reject an unsupported schema; ``allow_empty`` accepts a store that was never initialised."""
     found = 0
     try:
         meta = env.open_db(b"meta", create=False)
@@ -250,13 +252,15 @@ def _check_schema(path: Path, env: lmdb.Environment, *, unborn: bool) -> None:
         with env.begin() as txn:
             found = schema.read_u64(txn.get(schema.META_SCHEMA, schema.u64(0), db=meta))
     if found > schema.SCHEMA_VERSION:
-        raise StoreError("STORE-01", f"{path} has schema {found}, this program knows up to {schema.SCHEMA_VERSION}")
-    if not found and not unborn:
-        raise StoreError("STORE-03", f"{path} is not a whole glasslog store", "check the path, or restore a backup")
+        raise StoreError(
+            "STORE-01", f"{path} has schema {found}, but this version supports up to {schema.SCHEMA_VERSION}"
+        )
+    if not found and not allow_empty:
+        raise StoreError("STORE-03", f"{path} is not a complete glasslog store", "check the path, or restore a backup")
 
 
 def free_bytes(folder: Path) -> int | None:
-    """Return what this process may still write beside this folder, None where the system does not say."""
+    """Return the free space on the folder's file system, or None if it is unknown."""
     try:
         room = os.statvfs(folder if folder.exists() else folder.parent)
     except OSError:
@@ -265,7 +269,7 @@ def free_bytes(folder: Path) -> int | None:
 
 
 def used_bytes(folder: Path) -> int | None:
-    """Return what the files of a store occupy, None where the system does not say."""
+    """Return the disk space that a store's files use, or None if it is unknown."""
     try:
         return sum(entry.stat().st_blocks * 512 for entry in os.scandir(folder))
     except OSError:
@@ -273,7 +277,7 @@ def used_bytes(folder: Path) -> int | None:
 
 
 def check_room(folder: Path) -> None:
-    """Refuse a full disk: opening a store there, LMDB's first write into its lock file would end the process.
+    """Reject a full disk, on which LMDB's first write to its lock file would kill the process.
 
     Raises:
         StoreError: STORE-05.

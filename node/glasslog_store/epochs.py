@@ -1,14 +1,15 @@
-"""The epochs of a log, as a store has them: who was when a member, and who decided that (epochs.md, Y11 and Y15).
+"""Read each epoch's membership and the reconfiguration that ended it (specs/epochs.md, Y11 and Y15).
 
-The members of each epoch lie in the log itself, behind the change that named them. Beside the log stand the height of
-that change, the approvals of it (Y8), and the hand-over.
+Members are stored in the log, after the reconfiguration leaf. Its height, its approvals (Y8) and the epoch transition
+proof are stored in the ``epochs`` table.
 """
 
 from __future__ import annotations
 
 from glasslog.agreement.durable import Epoch
-from glasslog.agreement.messages import Decision, EndingRun, NextMembers, decode_decision
+from glasslog.agreement.messages import EndingRun, NextMembers
 from glasslog.agreement.wire import decode_proposal
+from glasslog.change.decision import Decision, decode_decision
 from glasslog.limits import RUN_HEIGHTS_MAX
 from glasslog.membership import Membership, read_genesis, read_members
 from glasslog.tiles import split_entries
@@ -17,7 +18,7 @@ from glasslog_store.environment import LedgerDatabases, ReadTxn
 
 
 def read_epochs(txn: ReadTxn, db: LedgerDatabases) -> tuple[Epoch, ...]:
-    """Return every epoch that the log had, the present one last."""
+    """Return all epochs, the current one last."""
     _, members = read_genesis(split_entries(_read_leaves(txn, db, schema.u64(0))))
     epochs = [Epoch(members)]
     while (found := read_decision(txn, db, len(epochs))) is not None:
@@ -32,15 +33,16 @@ def read_epochs(txn: ReadTxn, db: LedgerDatabases) -> tuple[Epoch, ...]:
 
 
 def read_decision(txn: ReadTxn, db: LedgerDatabases, ended: int) -> tuple[bytes, Decision] | None:
-    """Return the key of the height that ended an epoch, and who decided that; None where it has not ended here."""
+    """Return the key of the height that ended an epoch and the approved decision; None if it has not ended."""
     value = None if db.epochs is None else txn.get(schema.u64(ended), db=db.epochs)
     return None if value is None else (bytes(value[:8]), decode_decision(bytes(value[8:])))
 
 
 def find_ending(txn: ReadTxn, db: LedgerDatabases, height: int) -> tuple[int, EndingRun, NextMembers] | None:
-    """Return the height of the first change from this height on, and what leads there from the height before (Y13).
+    """Return the first reconfiguration at or above ``height``: its height, final proposals and next members (Y13).
 
-    Who asks has no height from ``height`` on. The run begins there, or with the epoch's last height if it has that.
+    The requester lacks every height from ``height`` on. The proposals start there, or at the epoch's last height if the
+    requester already has that.
     """
     ended = 1
     while (found := read_decision(txn, db, ended)) is not None:
@@ -49,15 +51,15 @@ def find_ending(txn: ReadTxn, db: LedgerDatabases, height: int) -> tuple[int, En
             first, _, _ = schema.read_height(bytes(txn.get(found[0], b"", db=db.heights)))
             members = split_entries(_read_leaves(txn, db, schema.u64(first)))[1:-1]
             heights = range(max(min(height, at - 1), at - RUN_HEIGHTS_MAX), at)
-            encoded = [bytes(txn.get(schema.u64(each), b"", db=db.heights)) for each in heights if each]
-            run = tuple([decode_proposal(schema.read_height(each)[2]) for each in encoded])
+            encoded = [bytes(txn.get(schema.u64(number), b"", db=db.heights)) for number in heights if number]
+            run = tuple([decode_proposal(schema.read_height(row)[2]) for row in encoded])
             return at, EndingRun(run, found[1]), NextMembers(ended + 1, tuple(members))
         ended += 1
     return None
 
 
 def read_handover(txn: ReadTxn, db: LedgerDatabases, ended: int) -> dict[int, bytes]:
-    """Return the notes over the size at which an epoch's last height ended, by the epoch whose members signed."""
+    """Return the signed checkpoints of an epoch transition, keyed by the epoch whose validators signed."""
     if db.epochs is None:
         return {}
     found = {by: txn.get(schema.u64(ended) + schema.u64(by), db=db.epochs) for by in (ended, ended + 1)}

@@ -1,9 +1,9 @@
-"""Reading the final ledger out of a store: leaves, heights, tiles, authors' chains (specs/storage.md, S3 and S8).
+"""Read the finalized log from a store: leaves, heights, tiles and authors' chains (specs/storage.md, S3, S8).
 
-Everything here is final and durable, for it comes from committed transactions, each under a second: long
-iterations take a new one every few megabytes, which is sound because what is final never changes.
-Old entries may lie in an archive (S15). Whatever returns them may be slow then, and raise ``ArchiveError``.
-Absent things are None; the caller knows what an absence means to its client.
+All results are final and durable. Transactions last under a second: long iterations start a new one every few
+megabytes, which is safe because finalized data never changes.
+
+Methods that return archived entries (S15) may be slow and raise ``ArchiveError``. Missing items are None.
 """
 
 from __future__ import annotations
@@ -21,7 +21,6 @@ from glasslog.agreement.messages import (
     BlockBody,
     Certificate,
     Chain,
-    Decision,
     EndingRun,
     FinalizedRun,
     NextMembers,
@@ -31,6 +30,7 @@ from glasslog.agreement.messages import (
 from glasslog.agreement.wire import decode_certificate, decode_proposal
 from glasslog.block import Ref, decode_header_leaf
 from glasslog.bundle.making import read_tenures
+from glasslog.change.decision import Decision
 from glasslog.change.tenure import Tenures
 from glasslog.dating import DateList, read_said
 from glasslog.ledger import Tip
@@ -44,16 +44,16 @@ from glasslog_store.environment import Database, Environment, LedgerDatabases, R
 from glasslog_store.epochs import find_ending, read_decision, read_epochs, read_handover
 
 CHUNK_BYTES = 4 << 20  # copied out in one read transaction: a few milliseconds
-_PLACES_MAX = 1_000  # of blocks, read in one transaction
+_PLACES_MAX = 1_000  # block locations read per transaction
 _ENTRIES_MAX = (1 << 64) - 1
 _RUN_BYTES = MESSAGE_BYTES_MAX - (16 << 10)  # leaves room for the certificate: 64 signers' is 5 KB
 
 
 @dataclass(frozen=True, slots=True)
 class Span:
-    """Consecutive leaves that lie together: a block's (its entries, then its header; ``ref`` names it) or other ones.
+    """Consecutive leaves stored together: the entries and header of the block ``ref``, or leaves outside any block.
 
-    ``bundle`` frames each of the ``leaves`` leaves from log index ``first_index`` with its uint16 length.
+    ``bundle`` holds the ``leaves`` leaves from log index ``first_index``, each prefixed with its uint16 length.
     """
 
     first_index: int
@@ -64,7 +64,7 @@ class Span:
 
 @dataclass(frozen=True, slots=True)
 class Location:
-    """Where a leaf lies: ``position`` in the block ``ref`` (the last is its header), or in no block."""
+    """A leaf's ``position`` in its span; ``ref`` is the span's block, if any, whose last leaf is the header."""
 
     first_index: int
     leaves: int
@@ -74,7 +74,7 @@ class Location:
 
 @dataclass(frozen=True, slots=True)
 class FinalizedHeight:
-    """A height as it was agreed. Its leaves are ``first_index`` to ``proposal.size - 1``."""
+    """A finalized height, whose leaves are ``first_index`` to ``proposal.size - 1``."""
 
     first_index: int
     digest: bytes
@@ -87,9 +87,9 @@ class Ledger:
     def __init__(self, environment: Environment) -> None:
         self.environment = environment
         self._db = environment.db
-        self._said: dict[int, bytes] = {}  # what validators said of their votes, by its place
-        self._read: dict[str, int] = {}  # by validator, the number of its first entry that was not looked at
-        self._tenures: Tenures = ()  # those that were found: none while the log is in its first epoch
+        self._declarations: dict[int, bytes] = {}  # validators' rule declarations, by log index
+        self._next_unscanned: dict[str, int] = {}  # by validator, the number of its first entry that is not scanned yet
+        self._tenures: Tenures = ()  # empty while the log is in its first epoch
 
     # --- leaves -----------------------------------------------------------------------------------
 
@@ -102,7 +102,7 @@ class Ledger:
             return schema.read_u64(bytes(cursor.key())) + schema.read_span(bytes(cursor.value())).leaves
 
     def locate(self, index: int) -> Location | None:
-        """Return where leaf ``index`` lies."""
+        """Return the location of leaf ``index``."""
         with self.environment.read() as txn:
             found = self._span_at(txn, index)
             if found is None:
@@ -126,7 +126,7 @@ class Ledger:
         return self._read_archive(index, index + 1)[0]
 
     def spans(self, start: int, end: int) -> Iterator[Span]:
-        """Yield the spans that hold leaves ``start`` to ``end - 1``: the first and the last may reach beyond."""
+        """Yield the spans that contain leaves ``start`` to ``end - 1``; the first and last may extend beyond them."""
         while start < end:
             chunk = self._chunk(start, end)
             if not chunk:
@@ -136,13 +136,13 @@ class Ledger:
             start = chunk[-1].first_index + chunk[-1].leaves
 
     def leaves(self, start: int, end: int) -> Iterator[bytes]:
-        """Yield the bytes of leaves ``start`` to ``end - 1``, as far as there are any."""
+        """Yield leaves ``start`` to ``end - 1``, stopping at the end of the log."""
         for span in self.spans(start, end):
             leaves = split_entries(span.bundle)
             yield from leaves[max(0, start - span.first_index) : end - span.first_index]
 
     def entry_bundle(self, index: int, width: int = TILE_WIDTH) -> bytes | None:
-        """Return the tlog-tiles entry bundle of leaves ``256 * index`` and the following, ``width`` in all."""
+        """Return the tlog-tiles entry bundle of ``width`` leaves, starting at leaf ``256 * index``."""
         start, parts = index * TILE_WIDTH, list[bytes]()
         end = start + width
         if start < self.archived_size:
@@ -193,23 +193,23 @@ class Ledger:
 
     @cached_property
     def archived(self) -> schema.ArchiveValue | None:
-        """What was moved out of this store, and where to. That does not change while it is open."""
+        """The archive's size and folder, if entries were archived. Constant while the store is open."""
         with self.environment.read() as txn:
             value = txn.get(schema.META_ARCHIVE, db=self._db.meta)
             return None if value is None else schema.ArchiveValue.decode(bytes(value))
 
     @property
     def archived_size(self) -> int:
-        """From this leaf on nothing is read from an archive."""
+        """The index of the first leaf that is not archived."""
         return 0 if self.archived is None else self.archived.size
 
     @cached_property
     def archive(self) -> Archive | None:
-        """What reads the entries that were moved out. Making it touches no file."""
+        """The reader of archived entries, if there are any. Creating it does not touch the disk."""
         return None if self.archived is None else Archive(self.archived.folder, self.archived.size, self.leaf_hashes)
 
     def is_archived(self, index: int) -> bool:
-        """Say whether a leaf's block is without its entries here. None is that says how a validator votes."""
+        """Return whether a leaf's block had its entries archived. Blocks with rule declarations never do."""
         if index >= self.archived_size:
             return False
         with self.environment.read() as txn:
@@ -217,18 +217,18 @@ class Ledger:
             return found is not None and self._lacks_entries(found[0], found[1].leaves, self._bundle(txn, found[1]))
 
     def complete(self, first: int, leaves: int, bundle: bytes) -> bytes:
-        """Return all leaves of a span, of which the store holds ``bundle``. Call it outside a transaction (S8)."""
+        """Return a span's ``bundle`` with its archived entries restored. Call this outside a transaction (S8)."""
         if not self._lacks_entries(first, leaves, bundle):
             return bundle
         return join_entries(self._read_archive(first, first + leaves - 1)) + bundle
 
     def _lacks_entries(self, first: int, leaves: int, bundle: bytes | memoryview) -> bool:
-        """Say whether of an old block only the header is left."""
+        """Return whether only the header of an archived block remains in the store."""
         is_old = 1 < leaves <= BLOCK_ENTRIES_MAX + 1 and first + leaves <= self.archived_size
         return is_old and len(bundle) == 2 + int.from_bytes(bundle[:2])
 
     def _read_archive(self, start: int, end: int) -> list[bytes]:
-        assert self.archive is not None, "without one no leaf is below its size"
+        assert self.archive is not None, "archived_size is 0 without an archive"
         return self.archive.leaves(start, end)
 
     # --- heights ----------------------------------------------------------------------------------
@@ -256,12 +256,12 @@ class Ledger:
                 return schema.read_u64(bytes(cursor.value())) if seek(cursor, schema.u64(index)) else 0
 
     def certificate(self, epoch: int, view: int, kind: VoteKind) -> Certificate | None:
-        """Return an archived certificate."""
+        """Return a stored certificate."""
         value = self._get(self._db.certificates, schema.view_kind_key(epoch, view, kind))
         return None if value is None else decode_certificate(value)
 
     def certificates(self, epoch: int, view: int) -> list[Certificate]:
-        """Return every archived certificate of one view: notarize and nullify may both be there."""
+        """Return the stored certificates of a view, which may be both notarized and nullified."""
         found = (self.certificate(epoch, view, kind) for kind in VoteKind)
         return [certificate for certificate in found if certificate is not None]
 
@@ -272,19 +272,19 @@ class Ledger:
 
     @property
     def published_size(self) -> int:
-        """How many leaves the published checkpoint covers; 0 before the first."""
+        """The size of the published checkpoint; 0 before the first."""
         published = self.published()
         return 0 if published is None else published.size
 
     def evidence(self) -> list[bytes]:
-        """Return all evidence, oldest first."""
+        """Return all evidence of misbehaviour, oldest first."""
         with self.environment.read() as txn, txn.cursor(self._db.evidence) as cursor:
             return [bytes(value) for _, value in cursor]
 
     # --- authors ----------------------------------------------------------------------------------
 
     def tip(self, author: str) -> Tip | None:
-        """Return where an author's final chain ends; None before its first block."""
+        """Return the tip of an author's finalized chain; None before its first block."""
         value = self._get(self._db.tips, author.encode())
         return None if value is None else schema.read_tip(value)
 
@@ -298,14 +298,14 @@ class Ledger:
         return chain.first_index + offset if key[:-9] == author.encode() and offset < chain.entries else None
 
     def blocks_of(self, author: str) -> Iterator[range]:
-        """Yield the places of the leaves of an author's final blocks, their headers included, newest first."""
+        """Yield the log index ranges of an author's finalized blocks, headers included, newest first."""
         before: bytes | None = schema.chain_key(author, _ENTRIES_MAX)
         while before is not None:
             places, before = self._blocks_before(before)
             yield from places
 
     def _blocks_before(self, key: bytes) -> tuple[list[range], bytes | None]:
-        """Return some places up to this key, and the key to go on from."""
+        """Return a batch of block ranges at or before ``key``, and the key to resume from."""
         places: list[range] = []
         with self.environment.read() as txn, txn.cursor(self._db.chains) as cursor:
             more = seek(cursor, key)
@@ -321,12 +321,12 @@ class Ledger:
     # --- tiles ------------------------------------------------------------------------------------
 
     def edge(self) -> Edge:
-        """Return the partial tiles."""
+        """Return the partial tiles at the right edge of the Merkle tree."""
         value = self._get(self._db.meta, schema.META_EDGE)
         return Edge.empty() if value is None else Edge.decode(value)
 
     def tile(self, level: int, index: int, width: int = TILE_WIDTH) -> bytes | None:
-        """Return the first ``width`` hashes of a tile, out of the full tile or the edge; None where it has fewer."""
+        """Return the first ``width`` hashes of a full or partial tile; None if it has fewer."""
         with self.environment.read() as txn:
             value = txn.get(schema.tile_key(level, index), db=self._db.tiles)
             if value is None:
@@ -335,7 +335,7 @@ class Ledger:
             return bytes(value[: width * 32]) if value is not None and 0 < width * 32 <= len(value) else None
 
     def hash_reader(self, size: int) -> HashReader:
-        """Return a reader of subtree hashes and proofs for the log's first ``size`` leaves. Make one for each use."""
+        """Return a single-use reader of subtree hashes and proofs for the first ``size`` leaves."""
         return HashReader(size, self._tile_or_damage)
 
     def leaf_hashes(self, index: int) -> bytes:
@@ -345,23 +345,23 @@ class Ledger:
     def _tile_or_damage(self, level: int, index: int, width: int) -> bytes:
         tile = self.tile(level, index, width)
         if tile is None:
-            raise self._damaged(f"tile {level}/{index} has no {width} hashes")
+            raise self._damaged(f"tile {level}/{index} has fewer than {width} hashes")
         return tile
 
-    # --- what dates rest on beside the log (S14, O5): kept notes, and what validators say of their votes ---
+    # --- timestamp evidence (S14, O5): daily checkpoints and validators' rule declarations ----------
 
     def height_of(self, index: int) -> range | None:
-        """Return the places of all leaves of the height that leaf ``index`` came in; the last ends it."""
+        """Return the log index range of the height that contains leaf ``index``."""
         height = self.height_of_index(index)
         found = self.finalized_height(height) if height else None
         return None if found is None else range(found.first_index, found.proposal.size)
 
     def list_dates(self, size: int) -> DateList:
-        """Return what the dates of the first ``size`` leaves rest on beside them."""
+        """Return the rule declarations and daily checkpoints that support timestamps of the first ``size`` leaves."""
         return DateList(size, tuple([index for index, _ in self.votes_said(size)]), self.kept_notes())
 
     def validators(self) -> Sequence[str]:
-        """Return the names of the validators that the log was founded with."""
+        """Return the names of the founding validators."""
         return self._validators
 
     @cached_property
@@ -370,18 +370,18 @@ class Ledger:
         return list_validators(next(founding, list[bytes]()))
 
     def votes_said(self, end: int) -> Iterable[tuple[int, bytes]]:
-        """Return what validators say below leaf ``end`` of how they vote; each block is looked through once."""
+        """Return validators' rule declarations below leaf ``end``, with their indices. Scans each block once."""
         self._tenures = read_tenures(self, self.size, self._tenures)
-        later = {one.name for tenure in self._tenures for one in tenure.members.validators}
+        later = {validator.name for tenure in self._tenures for validator in tenure.members.validators}
         for name in later | {*self._validators}:
-            self._read_on(name)
-        return sorted(item for item in self._said.copy().items() if item[0] < end)  # other threads add to it
+            self._scan_declarations(name)
+        return sorted(item for item in self._declarations.copy().items() if item[0] < end)  # other threads add to it
 
-    def _read_on(self, author: str) -> None:
-        """Look through the author's blocks since the last time."""
+    def _scan_declarations(self, author: str) -> None:
+        """Scan an author's new blocks for rule declarations."""
         tip = self.tip(author)
-        while tip is not None and self._read.get(author, 0) < tip.next_entry:
-            number = self._read.get(author, 0)
+        while tip is not None and self._next_unscanned.get(author, 0) < tip.next_entry:
+            number = self._next_unscanned.get(author, 0)
             index = self.entry_index(author, number)
             place = None if index is None else self.locate(index)
             if index is None or place is None:
@@ -389,48 +389,48 @@ class Ledger:
             entries = () if self.is_archived(index) else self.leaves(index, place.first_index + place.leaves - 1)
             for at, leaf in enumerate(entries, index):
                 if read_said(leaf) is not None:
-                    self._said[at] = leaf
-            self._read[author] = number + place.first_index + place.leaves - 1 - index
+                    self._declarations[at] = leaf
+            self._next_unscanned[author] = number + place.first_index + place.leaves - 1 - index
 
     def kept_notes(self) -> Mapping[str, int]:
-        """Return the days (UTC, ``YYYY-MM-DD``) of which a note is kept, oldest first, with the notes' sizes."""
+        """Return the size of each day's stored checkpoint by date (UTC, ``YYYY-MM-DD``), oldest first."""
         if self._db.notes is None:
             return {}
         with self.environment.read() as txn, txn.cursor(self._db.notes) as cursor:
             return {bytes(day).decode(): schema.read_u64(bytes(value[:8])) for day, value in cursor}
 
     def note_of_day(self, day: str) -> bytes | None:
-        """Return the first published note of a day, if it is kept."""
+        """Return a day's first published checkpoint, if it is stored."""
         value = None if self._db.notes is None else self._get(self._db.notes, day.encode())
         return None if value is None else value[8:]
 
     def kept_note(self, size: int) -> bytes | None:
-        """Return the earliest kept note over ``size`` leaves or more."""
+        """Return the earliest daily checkpoint that covers at least ``size`` leaves."""
         day = next((day for day, kept in self.kept_notes().items() if kept >= size), None)
         return None if day is None else self.note_of_day(day)
 
     # --- epochs -----------------------------------------------------------------------------------
 
     def epochs(self) -> tuple[Epoch, ...]:
-        """Return every epoch that the log had, with its members, the present one last."""
+        """Return all epochs with their members, the current one last."""
         with self.environment.read() as txn:
             return read_epochs(txn, self._db)
 
     def decision(self, ended: int) -> Decision | None:
-        """Return the change that ended an epoch, with its approvals."""
+        """Return the reconfiguration that ended an epoch, with its approvals."""
         with self.environment.read() as txn:
             found = read_decision(txn, self._db, ended)
         return None if found is None else found[1]
 
     def handover(self, ended: int) -> Mapping[int, bytes]:
-        """Return the notes over the size at which an epoch's last height ended, by whose members signed (Y11)."""
+        """Return the signed checkpoints of an epoch transition, keyed by the signing epoch (Y11)."""
         with self.environment.read() as txn:
             return read_handover(txn, self._db, ended)
 
-    # --- what peers that catch up are answered ----------------------------------------------------
+    # --- responses to peers that are catching up ---------------------------------------------------
 
     def block(self, ref: Ref) -> BlockBody | None:
-        """Return a held block, final or not."""
+        """Return a stored block, finalized or not."""
         key = schema.block_key(ref)
         with self.environment.read() as txn:
             value = txn.get(key, db=self._db.blocks)
@@ -443,9 +443,9 @@ class Ledger:
         return BlockBody(header, entries)
 
     def blocks(self, author: str, first_seq: int, last_seq: int, last_hash: bytes) -> Iterator[BlockBody]:
-        """Yield the held blocks ``first_seq..last_seq`` on the chain that ends in ``last_hash``, oldest first.
+        """Yield the stored blocks ``first_seq..last_seq`` of the chain that ends in ``last_hash``, oldest first.
 
-        Nothing if the last one is not held; the part above it where one in between is not.
+        If a block is missing, only the blocks after it are yielded.
         """
         refs = self._walk_back(Ref(author, last_seq, last_hash), first_seq)
         for ref in reversed(refs):
@@ -466,10 +466,10 @@ class Ledger:
         return refs
 
     def run(self, height: int, *, limit: int = RUN_HEIGHTS_MAX, bytes_max: int = _RUN_BYTES) -> FinalizedRun | None:
-        """Return as many finalized heights from ``height`` on as fit, ending in one that was certified final itself.
+        """Return as many finalized heights from ``height`` as fit in a message, ending with a certified one.
 
-        None where no certified height is among the next ``limit``: heights between are final by their descendants. A
-        run ends with its epoch; ``ending`` has what leads on.
+        Returns None if none of the next ``limit`` heights has its own finalization certificate. A run never crosses an
+        epoch boundary; ``ending`` returns the transition.
         """
         proposals: list[Proposal] = []
         certified = 0
@@ -496,15 +496,15 @@ class Ledger:
         return FinalizedRun(tuple(proposals[:certified]), certificate)
 
     def ending(self, height: int) -> tuple[EndingRun, NextMembers] | tuple[()]:
-        """Return what leads from ``height`` into the next epoch; nothing where the present one has not ended."""
+        """Return the messages that lead from ``height`` into the next epoch; empty if its epoch has not ended."""
         with self.environment.read() as txn:
             found = find_ending(txn, self._db, height)
         return () if found is None else found[1:]
 
     def chain(self, epoch: int, view: int, digest: bytes, *, limit: int = RUN_HEIGHTS_MAX) -> Chain | None:
-        """Return as many finalized heights as fit that end in the one of this view and digest, oldest first (A18).
+        """Return as many finalized heights as fit in a message, ending at this view and digest, oldest first (A18).
 
-        None where that one is not final here.
+        Returns None if that height is not finalized here.
         """
         proposals: list[Proposal] = []
         bytes_left = _RUN_BYTES
@@ -520,7 +520,7 @@ class Ledger:
         return Chain(tuple(reversed(proposals))) if proposals else None
 
     def _seek_view(self, txn: ReadTxn, cursor: lmdb.Cursor[memoryview], epoch: int, view: int) -> bool:
-        """Go to the first height that is not of an earlier view; False where there is none."""
+        """Move the cursor to the first height at or after this view; return False if there is none."""
 
         def place(height: int) -> tuple[int, int]:
             value = txn.get(schema.u64(height), b"", db=self._db.heights)
@@ -543,15 +543,15 @@ class Ledger:
 
 
 def find_final(txn: ReadTxn, db: LedgerDatabases, key: bytes, header: bytes) -> schema.ChainValue | None:
-    """Return where the block with this key and header leaf lies in the log; None where it is not final."""
-    ref, (said, _, _) = schema.read_block_key(key), decode_header_leaf(header)
-    value = txn.get(schema.chain_key(ref.author, said.first), db=db.chains)
+    """Return the log location of the block with this key and header leaf; None if it is not finalized."""
+    ref, (decoded, _, _) = schema.read_block_key(key), decode_header_leaf(header)
+    value = txn.get(schema.chain_key(ref.author, decoded.first), db=db.chains)
     chain = None if value is None else schema.ChainValue.decode(bytes(value))
     return chain if chain is not None and chain.hash == ref.hash else None
 
 
 def seek(cursor: lmdb.Cursor[memoryview], key: bytes) -> bool:
-    """Go to *key*, or else to the last key before it."""
+    """Move the cursor to ``key``, or else to the last key before it."""
     if cursor.set_range(key):
         return bytes(cursor.key()) == key or cursor.prev()
     return cursor.last()

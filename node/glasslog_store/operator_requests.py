@@ -1,11 +1,11 @@
-"""What a person asked of a node for the end of an epoch, until it is done: files beside the mark (epochs.md).
+"""Persist an operator's reconfiguration requests until they are carried out (specs/epochs.md).
 
-    data.closing    this validator is to close its epoch; in it lies the token (Y10)
-    data.change     this change is to be applied, once its tip is reached here (Y9)
-    data.line       what this validator cosigned last in an epoch: the hand-over waits for it (Y11)
+    data.closing    this validator is to close its epoch; contains the closing token (Y10)
+    data.change     this reconfiguration is to be applied once the node reaches its tip (Y9)
+    data.line       this validator's last cosignature in an epoch, for the transition proof (Y11)
 
-They outlive a crash and a lost store. What a person asked for in an ended epoch is deleted before the first word
-in the next one.
+The files are next to the store, so they survive a crash and the store's loss. Requests from an ended epoch are deleted
+before the node sends anything in the next.
 """
 
 from __future__ import annotations
@@ -18,8 +18,9 @@ from pathlib import Path
 
 from glasslog.agreement.change_file import ChangeFile
 from glasslog.agreement.effects import ApplyChange, Cosigned, Drain, Wish
-from glasslog.agreement.messages import Cosignature, Decision
+from glasslog.agreement.messages import Cosignature
 from glasslog.agreement.wire import decode_message, encode_message
+from glasslog.change.decision import Decision
 from glasslog.errors import ProtocolError
 from glasslog.limits import MESSAGE_BYTES_MAX
 from glasslog_host.change_file import load_change, write_change
@@ -31,7 +32,7 @@ _TOKEN = re.compile(r"(\d{1,9}) ([0-9a-f]{64})")
 
 
 class Wishes:
-    """The files of the node whose store lies at a path."""
+    """The pending operator requests of the node whose store is at a given path."""
 
     def __init__(self, store: Path) -> None:
         self._closing = store.with_name(store.name + ".closing")
@@ -39,11 +40,11 @@ class Wishes:
         self._line = store.with_name(store.name + ".line")
 
     def is_closing(self, epoch: int) -> bool:
-        """Say whether somebody asked to close this epoch here."""
+        """Return whether the operator has asked to close this epoch."""
         return self._read_token()[0] == epoch
 
     def ask_to_close(self, epoch: int) -> bytes:
-        """Keep the wish to close an epoch; return the hash of its token, which stays the same.
+        """Record a request to close an epoch; return the hash of its token, which is the same on every call.
 
         Raises:
             OperatingError: FILE-08, or as ``list``.
@@ -55,11 +56,11 @@ class Wishes:
         return sha256(token).digest()
 
     def take_back(self) -> None:
-        """Forget the wish to close."""
+        """Delete the request to close the epoch."""
         _delete(self._closing)
 
     def ask_to_apply(self, change: ChangeFile) -> None:
-        """Keep a decided change until it is applied.
+        """Store a decided reconfiguration until it is applied.
 
         Raises:
             OperatingError: FILE-08.
@@ -67,11 +68,11 @@ class Wishes:
         write_change(self._change, change)
 
     def forget_change(self) -> None:
-        """Forget the change: it cannot be applied here."""
+        """Delete a stored reconfiguration that cannot be applied."""
         _delete(self._change)
 
     def change(self) -> ChangeFile | None:
-        """Return the change that is to be applied here.
+        """Return the pending reconfiguration, if any.
 
         Raises:
             OperatingError: FILE-01 or CHANGE-nn, its file is damaged.
@@ -79,29 +80,29 @@ class Wishes:
         return load_change(self._change) if self._change.exists() else None
 
     def list(self, epoch: int) -> list[Wish]:
-        """Return what is to be done in this epoch still. What is of earlier ones is deleted; later ones may come yet.
+        """Return the pending requests for this epoch. Deletes those for earlier epochs and keeps later ones.
 
         Raises:
-            OperatingError: KEY-02 or KEY-04 the token is open to others or damaged; FILE-nn; CHANGE-nn.
+            OperatingError: KEY-02 or KEY-04 the token is readable by others or damaged; FILE-nn; CHANGE-nn.
         """
-        wishes: list[Wish] = []
+        requests: list[Wish] = []
         closes, token = self._read_token()
         if closes == epoch:
-            wishes.append(Drain(sha256(token).digest()))
+            requests.append(Drain(sha256(token).digest()))
         elif closes < epoch:
             _delete(self._closing)
         change = self.change()
         if change is not None and change.present.epoch == epoch:
-            wishes.append(self.apply(change))
+            requests.append(self.apply(change))
         elif change is not None and change.present.epoch < epoch:
             _delete(self._change)
-        return wishes
+        return requests
 
     def apply(self, change: ChangeFile) -> ApplyChange:
-        """Return the wish to apply a change, with the token that lies here.
+        """Return the replica event that applies a reconfiguration, with this node's closing token.
 
         Raises:
-            ProtocolError: the change is not decided, or what is in it does not hold.
+            ProtocolError: the reconfiguration is undecided or invalid.
         """
         closes, token = self._read_token()
         decision = Decision(change.decided(), change.approvals)
@@ -109,7 +110,7 @@ class Wishes:
         return ApplyChange(decision, change.following.leaves(), change.run, own)
 
     def keep_line(self, line: Cosigned) -> None:
-        """Keep what this validator cosigned last in an epoch: it is told in the next one, after each start.
+        """Store this validator's last cosignature of an epoch, which it resends after each start in the next.
 
         Raises:
             OperatingError: FILE-08.
@@ -117,31 +118,31 @@ class Wishes:
         write_private(self._line, encode_message(line.cosignature), replace=True)
 
     def last_line(self, epoch: int) -> Cosigned | None:
-        """Return what this validator cosigned last in the epoch before this one.
+        """Return this validator's last cosignature of the epoch before ``epoch``.
 
         Raises:
             OperatingError: FILE-01, it cannot be read.
         """
         if not self._line.exists():
             return None
-        with suppress(ProtocolError):  # damaged: then the hand-over has to do without it
+        with suppress(ProtocolError):  # if it is damaged, the transition proof must do without it
             line = decode_message(read_small(self._line, MESSAGE_BYTES_MAX))
             if isinstance(line, Cosignature) and line.epoch == epoch - 1:
                 return Cosigned(line)
         return None
 
     def _read_token(self) -> tuple[int, bytes]:
-        """Return the token, and which epoch it closes; epoch 0 where there is none."""
+        """Return the epoch being closed and its token; epoch 0 if there is none."""
         if not self._closing.exists():
             return 0, b""
-        said = _TOKEN.fullmatch(read_private_file(self._closing).strip())
-        if said is None:
+        parsed = _TOKEN.fullmatch(read_private_file(self._closing).strip())
+        if parsed is None:
             raise OperatingError("KEY-04", f"{self._closing} is damaged", "delete it, and close the epoch again")
-        return int(said[1]), bytes.fromhex(said[2])
+        return int(parsed[1]), bytes.fromhex(parsed[2])
 
 
 def _delete(path: Path) -> None:
-    """Delete a file durably. It is whole until then: a crash must leave none that keeps the node from starting."""
+    """Delete a file durably without overwriting it first: a damaged leftover would block the node's start."""
     try:
         path.unlink()
         sync_folder(path.parent)

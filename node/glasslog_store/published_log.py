@@ -1,4 +1,4 @@
-"""The log as its readers may see it: what is published, straight from the store (specs/storage.md, S9)."""
+"""Read the published part of a store's log, which is all that clients may see (specs/storage.md, S9)."""
 
 from __future__ import annotations
 
@@ -11,28 +11,28 @@ from glasslog_store.ledger import Ledger
 
 
 def make_hand_over(store: Ledger, epoch: int) -> bytes | None:
-    """Return the hand-over from an epoch to the next; None where it did not end, or not both notes are here."""
+    """Return the proof of the transition out of ``epoch``; None unless both signed checkpoints are stored."""
     notes = store.handover(epoch)
     if len(notes) < 2:
         return None
     following = store.epochs()[epoch]
     ending, at = store.entry(following.size - 1), following.size - 1
-    assert ending is not None, "what was handed over is final"
+    assert ending is not None, "an epoch transition is finalized"
     path = tuple(store.hash_reader(following.size).inclusion_proof(at))
     return HandOver(notes[epoch], notes[epoch + 1], ending, path, following.members.leaves()).encode()
 
 
 class StoreReader:
-    """Reads a store, of this process or another's, up to the size of the published checkpoint.
+    """A view of a store, limited to the size of the published checkpoint.
 
-    Reads are of a memory map: short, and made in the calling task. Entries below ``archived_size`` may be slow (S16).
+    Reads use the memory map and run in the calling task. Entries below ``archived_size`` may be slow (S16).
     """
 
     def __init__(self, store: Ledger) -> None:
         self._store = store
 
     def checkpoint(self) -> bytes | None:
-        """Return the published signed note, None before the first."""
+        """Return the published signed checkpoint; None before the first."""
         published = self._store.published()
         return None if published is None else published.note
 
@@ -41,11 +41,11 @@ class StoreReader:
         return self._store.published_size
 
     def archived_size(self) -> int:
-        """Return from which leaf on nothing is read from an archive."""
+        """Return the index of the first leaf that is not archived."""
         return self._store.archived_size
 
     def entry(self, index: int) -> bytes | None:
-        """Return the leaf at this index, None from the published size on."""
+        """Return the leaf at this index, or None if it is not published."""
         return self._store.entry(index) if 0 <= index < self.published_size() else None
 
     def tile(self, path: TilePath) -> bytes | None:
@@ -60,29 +60,29 @@ class StoreReader:
         return self._store.tile(path.level, path.index, path.width)
 
     def dates(self) -> bytes:
-        """Return the list of what the dates of the published log rest on beside it (specs/mirror.md, P9)."""
+        """Return the encoded list of timestamp evidence for the published log (specs/mirror.md, P9)."""
         return self._store.list_dates(self.published_size()).encode()
 
     def note_of_day(self, day: str) -> bytes | None:
-        """Return the first published note of a day, if it is kept."""
+        """Return a day's first published checkpoint, if it is stored."""
         return self._store.note_of_day(day)
 
     def change(self, epoch: int) -> bytes | None:
-        """Return the change that ended an epoch, with its approvals, once its height is published."""
+        """Return the reconfiguration that ended an epoch, with its approvals, once it is published."""
         decision = self._store.decision(epoch)
         if decision is None or self._store.epochs()[epoch].size > self.published_size():
             return None
         return decision.encode()
 
     def hand_over(self, epoch: int) -> bytes | None:
-        """Return what leads light clients from an epoch to the next (specs/light-client.md, U5), once it is whole."""
+        """Return the epoch transition proof for light clients (specs/light-client.md, U5), once it is complete."""
         return make_hand_over(self._store, epoch)
 
     def bundle(self, index: int, *, dated: bool = False) -> bytes:
-        """Return the bundle of a published entry, of version 2 where it is ``dated``.
+        """Return the proof bundle of a published entry; version 2 if ``dated``.
 
         Raises:
-            RequestError: 422, no bundle proves this leaf.
+            RequestError: 422, this kind of leaf has no proof bundle.
         """
         try:
             return (make_dated_bundle if dated else make_bundle)(self._store, index)

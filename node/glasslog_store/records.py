@@ -1,7 +1,7 @@
-"""What durable records write, and what a replica boots from: ``Durable`` and its ``apply`` in LMDB (S3 and S4).
+"""Persist the consensus replica's records in LMDB, and load its state at start-up (S3 and S4).
 
-What writes runs inside the writer's transaction. A record that contradicts the store is a bug of ours and raises
-``RuntimeError``: the transaction is abandoned and the store refuses to go on.
+Writes run inside the writer's transaction. A record that contradicts the store is a bug and raises ``RuntimeError``,
+which aborts the transaction and stops all further writes.
 """
 
 from __future__ import annotations
@@ -59,13 +59,13 @@ def apply_records(txn: WriteTxn, db: Databases, records: Iterable[Record | Spool
 def _apply(txn: WriteTxn, db: Databases, record: Record | SpoolRecord) -> None:  # noqa: C901, PLR0912 - one branch for each
     match record:
         case CloseBlock():
-            closing.close(txn, db, record)
+            closing.close_block(txn, db, record)
         case AdoptTip():
-            closing.adopt(txn, db, record)
+            closing.adopt_tip(txn, db, record)
         case HeldBlock():
-            _hold(txn, db, record)
+            _save_pending_block(txn, db, record)
         case DroppedBlocks():
-            _drop(txn, db, record)
+            _drop_pending_blocks(txn, db, record)
         case OwnVote(vote):
             key = schema.view_kind_key(vote.epoch, vote.view, vote.kind)
             txn.put(key, encode_message(vote), db=db.votes)
@@ -92,18 +92,18 @@ def _apply(txn: WriteTxn, db: Databases, record: Record | SpoolRecord) -> None: 
             _end_epoch(txn, db, record)
 
 
-def _hold(txn: WriteTxn, db: Databases, record: HeldBlock) -> None:
-    """A body is written once (S3): an author's node wrote it already, a slow peer may send it again."""
+def _save_pending_block(txn: WriteTxn, db: Databases, record: HeldBlock) -> None:
+    """Store a pending block. Its body is written only once (S3), even if the node authored it or a peer resends it."""
     key = schema.block_key(record.ref)
     if txn.get(key, db=db.pending) is None:
         new = txn.put(key, schema.body_value(record.header, record.entries), overwrite=False, db=db.blocks)
         txn.put(key, _WROTE_BODY if new else _FOUND_BODY, db=db.pending)
 
 
-def _drop(txn: WriteTxn, db: Databases, record: DroppedBlocks) -> None:
+def _drop_pending_blocks(txn: WriteTxn, db: Databases, record: DroppedBlocks) -> None:
     for ref in record.refs:
         key = schema.block_key(ref)
-        # A body that was there before it was held is a final one or our own: not this record's to remove.
+        # A body that predates the pending record is finalized or our own, so it stays.
         if txn.pop(key, db=db.pending) == _WROTE_BODY:
             txn.delete(key, db=db.blocks)
 
@@ -125,14 +125,14 @@ def _save_certificate(txn: WriteTxn, db: Databases, certificate: Certificate) ->
 
 
 def _read_view(certificate: bytes) -> int:
-    """Return the view of a stored certificate, its second field, without reading all of its signatures."""
+    """Return a stored certificate's view without decoding its signatures."""
     *_, after_array = read_head(certificate, 0)
     *_, after_epoch = read_head(certificate, after_array)
     return read_head(certificate, after_epoch)[1]
 
 
 def _finalize(txn: WriteTxn, db: Databases, record: FinalHeight) -> None:
-    """Everything that moves with a height, and nothing of it without the rest (A8, S4)."""
+    """Write a finalized height and everything that depends on it in the same transaction (A8, S4)."""
     proposal = record.proposal
     index = _append_blocks(txn, db, record)
     txn.put(schema.u64(index), schema.leaf_span(1, schema.frame(record.ending)), append=True, db=db.spans)
@@ -152,8 +152,8 @@ def _finalize(txn: WriteTxn, db: Databases, record: FinalHeight) -> None:
 
 
 def _end_epoch(txn: WriteTxn, db: Databases, record: OwnClosing | EpochBegun | HandoverNote) -> None:
-    """From here on older software refuses the store (S2): it would vote in an epoch that is closed."""
-    if txn.get(schema.META_ARCHIVE, db=db.meta) is None:  # else its number is higher already
+    """Write an end-of-epoch record, raising the schema so that older versions cannot vote in a closed epoch (S2)."""
+    if txn.get(schema.META_ARCHIVE, db=db.meta) is None:  # an archived store has a higher schema already
         txn.put(schema.META_SCHEMA, schema.u64(schema.SCHEMA_CHANGED), db=db.meta)
     match record:
         case OwnClosing(statement):
@@ -165,11 +165,11 @@ def _end_epoch(txn: WriteTxn, db: Databases, record: OwnClosing | EpochBegun | H
 
 
 def _begin_epoch(txn: WriteTxn, db: Databases, record: EpochBegun) -> None:
-    """End an epoch and begin the next, in one transaction (epochs.md, Y9): its height, and what is said no more."""
+    """Append the reconfiguration's height and clear the old epoch's state in one transaction (epochs.md, Y9)."""
     for final in record.made_final:
         _finalize(txn, db, final)
     if record.first_index != log_size(txn, db):
-        raise RuntimeError(f"a change begins at leaf {record.first_index}, the log ends at another")
+        raise RuntimeError(f"a reconfiguration starts at leaf {record.first_index}, which is not the end of the log")
     proposal = record.proposal
     at, first = schema.u64(proposal.height), schema.u64(record.first_index)
     height = schema.height_value(record.first_index, record.digest, proposal.encode())
@@ -183,32 +183,36 @@ def _begin_epoch(txn: WriteTxn, db: Databases, record: EpochBegun) -> None:
     gone = [schema.META_FINALIZE, schema.META_CLOSING, schema.META_CLOSED]
     for key in gone + [schema.META_LOST] * record.is_state_found:
         txn.delete(key, db=db.meta)
-    _drop(txn, db, DroppedBlocks(tuple([schema.read_block_key(key) for key, _ in _rows(txn, db.pending)])))
+    _drop_pending_blocks(
+        txn, db, DroppedBlocks(tuple([schema.read_block_key(key) for key, _ in _rows(txn, db.pending)]))
+    )
     for database in (db.votes, db.proposals):
         _delete_up_to(txn, database, schema.view_key(proposal.epoch, schema.VIEW_MAX))
-    closing.begin_anew(txn, db)
+    closing.requeue_unfinalized(txn, db)
 
 
 def _keep_handover(txn: WriteTxn, db: Databases, record: HandoverNote) -> None:
-    """Keep a note over the size at which the present epoch began, for good (epochs.md, Y11)."""
+    """Permanently store a signed checkpoint of the transition into the current epoch (epochs.md, Y11)."""
     with txn.cursor(db.epochs) as cursor:
         if not cursor.last():
-            raise RuntimeError("a hand-over before the first change")
+            raise RuntimeError("an epoch transition proof arrived before the first reconfiguration")
         ended = cursor.key()[:8]
     txn.put(ended + schema.u64(record.by), record.note, db=db.epochs)
 
 
 def _append_blocks(txn: WriteTxn, db: Databases, record: FinalHeight) -> int:
-    """Map the height's leaf ranges to bodies already there; return the index of the leaf that ends it."""
+    """Map a height's leaf ranges to stored block bodies; return the index of the height's last leaf."""
     index = record.first_index
     if index != log_size(txn, db):
-        raise RuntimeError(f"height {record.proposal.height} starts at leaf {index}, the log ends at another")
+        raise RuntimeError(f"height {record.proposal.height} starts at leaf {index}, which is not the end of the log")
     tips: dict[str, Tip] = {}
     with txn.cursor(db.blocks) as bodies:
         for ref, leaves in zip(record.blocks, record.block_leaves, strict=True):
             key = schema.block_key(ref)
             if not bodies.set_key(key):
-                raise RuntimeError(f"height {record.proposal.height} needs block {ref.seq} of {ref.author}: not held")
+                raise RuntimeError(
+                    f"height {record.proposal.height} needs block {ref.seq} of {ref.author}, which is not stored"
+                )
             txn.put(schema.u64(index), schema.block_span(leaves, key), append=True, db=db.spans)
             first = (tips.get(ref.author) or _tip(txn, db, ref.author)).next_entry
             chain = schema.ChainValue(index, leaves - 1, ref.seq, ref.hash)
@@ -217,7 +221,7 @@ def _append_blocks(txn: WriteTxn, db: Databases, record: FinalHeight) -> int:
             tips[ref.author] = Tip(ref.seq, ref.hash, first + leaves - 1)
             index += leaves
     if tips != dict(record.tips):
-        raise RuntimeError(f"height {record.proposal.height} moves tips elsewhere than its blocks lead")
+        raise RuntimeError(f"the tips of height {record.proposal.height} do not match its blocks")
     return index
 
 
@@ -227,27 +231,27 @@ def _tip(txn: WriteTxn, db: Databases, author: str) -> Tip:
 
 
 def log_size(txn: WriteTxn, db: Databases) -> int:
-    """Return the number of leaves that the log has, as its spans say."""
+    """Return the number of leaves in the log, computed from its spans."""
     with txn.cursor(db.spans) as cursor:
         return schema.read_u64(cursor.key()) + schema.read_span(cursor.value()).leaves if cursor.last() else 0
 
 
 def put_tiles(txn: WriteTxn, db: Databases, tiles: Iterable[Tile]) -> None:
-    """Write full tiles. One that is there is never written again (S3)."""
+    """Write full tiles, which are never overwritten (S3)."""
     for tile in tiles:
         if not txn.put(schema.tile_key(tile.level, tile.index), tile.hashes, overwrite=False, db=db.tiles):
-            raise RuntimeError(f"tile {tile.level}/{tile.index} is full for the second time")
+            raise RuntimeError(f"tile {tile.level}/{tile.index} was already written")
 
 
 def _keep_note(txn: WriteTxn, db: Databases, size: int, note: bytes) -> None:
-    """Keep the first note of each day (S14)."""
+    """Store the first checkpoint of each day (S14)."""
     time = read_note_time(note)
     if time is not None:
         txn.put(day_of(time * 1_000).encode(), schema.u64(size) + note, overwrite=False, db=db.notes)
 
 
 def _delete_up_to(txn: WriteTxn, database: Database, view: bytes) -> None:
-    """Delete every row of this view and of those below it (A5: nothing is signed there any more)."""
+    """Delete all rows up to and including this view, in which nothing is signed any more (A5)."""
     with txn.cursor(database) as cursor:
         while cursor.first() and cursor.key()[: len(view)] <= view:
             cursor.delete()
@@ -259,7 +263,7 @@ def _next_number(txn: WriteTxn, database: Database) -> bytes:
 
 
 def load(environment: Environment) -> Durable:
-    """Read everything a replica needs at boot, in one transaction: what lies above the floor, not the ledger.
+    """Load the replica's start-up state in one transaction: everything above the last finalized height.
 
     Raises:
         StoreError: the store cannot be read.
@@ -313,7 +317,7 @@ def _floor(txn: ReadTxn, db: Databases, epoch: Epoch) -> Floor | None:
         return None
     _, digest, encoded = schema.read_height(value)
     proposal = decode_proposal(encoded)
-    if proposal.epoch < epoch.members.epoch:  # the change's own height, on which the next epoch begins (Y8)
+    if proposal.epoch < epoch.members.epoch:  # the reconfiguration's height, on which the next epoch starts (Y8)
         return Floor(epoch.members.epoch, 0, proposal.height, digest, proposal.time)
     return Floor(proposal.epoch, proposal.view, proposal.height, digest, proposal.time)
 
@@ -337,7 +341,7 @@ def _proposals(txn: ReadTxn, db: Databases) -> dict[bytes, SignedProposal]:
 
 
 def _certificates(txn: ReadTxn, db: Databases, floor: Floor) -> dict[tuple[int, VoteKind], Certificate]:
-    """Those above the floor; the archive below it stays on disk."""
+    """Return the certificates above the last finalized height; older ones stay on disk."""
     start = schema.view_key(floor.epoch, floor.view + 1)
     found = (decode_certificate(value) for _, value in _rows(txn, db.certificates, start))
     return {(certificate.view, certificate.kind): certificate for certificate in found}

@@ -1,10 +1,3 @@
-"""A copy in the place of a lost store (specs/storage.md, S7 and S9): written there, looked at, then given its name.
-
-What lies in the copy need not be the node's own. Other replicas hold their own votes and their clients' submissions,
-so only the ledger is taken from them. Of the node's own full copy all is. Either way the store says that it is a copy,
-and the mark is left alone: the node has to learn what it may have signed before it signs again (A10).
-"""
-
 from __future__ import annotations
 
 import os
@@ -27,7 +20,7 @@ _STAGING = ".restored"
 
 @dataclass(frozen=True, slots=True)
 class StagedCopy:
-    """A copy that is whole and has no name yet. ``waiting`` entries in it were not final; ``left_out`` stay behind."""
+    """A complete copy awaiting installation. It has ``waiting`` unfinalized entries; ``left_out`` were dropped."""
 
     folder: Path
     size: int
@@ -36,7 +29,7 @@ class StagedCopy:
     left_out: int
 
     def put_in_place(self) -> None:
-        """Make it the node's store. If root does, it belongs to whoever has the folder around it: the node's user.
+        """Install the copy as the node's store. Run as root, it gives the files to the parent folder's owner.
 
         Raises:
             StoreError: STORE-05.
@@ -53,26 +46,26 @@ class StagedCopy:
 
 @contextmanager
 def stage_copy(copy: Path, data: Path, owner: str, *, ledger_only: bool = False) -> Generator[StagedCopy]:
-    """Write a copy into the folder of a lost store, and keep nodes from starting there meanwhile.
+    """Write a copy into the folder of a lost store, locked so that no node starts there meanwhile.
 
-    ``owner`` is the member whose store this is. What is not put in place is gone afterwards.
+    If the copy is not a full copy from the member ``owner``, only its log is taken, without votes or submissions. The
+    rollback guard is untouched. A copy that is not installed is deleted on exit.
 
     Raises:
-        StoreError: STORE-10 there is a store already, STORE-08 a node has it; STORE-nn the copy cannot be read, or not
-            be written here.
+        StoreError: STORE-10 a store exists, STORE-08 a node has it open; STORE-nn the copy cannot be read or written.
     """
     if store_exists(data):
-        raise StoreError("STORE-10", f"{data} holds a store already")
+        raise StoreError("STORE-10", f"{data} already contains a store")
     is_new = not data.exists()
     with store_errors("making", data):
         data.mkdir(mode=0o700, parents=True, exist_ok=True)
     staging = data / _STAGING
     try:
-        with _owned(data):
-            for left in data.glob(f"*{_STAGING}*"):  # of runs that were cut off
-                shutil.rmtree(left, ignore_errors=True)
+        with _lock_store(data):
+            for leftover in data.glob(f"*{_STAGING}*"):  # left by interrupted runs
+                shutil.rmtree(leftover, ignore_errors=True)
             try:
-                yield _write(copy, staging, owner, ledger_only=ledger_only)
+                yield _write_staged(copy, staging, owner, ledger_only=ledger_only)
             finally:
                 shutil.rmtree(staging, ignore_errors=True)
     finally:
@@ -81,7 +74,7 @@ def stage_copy(copy: Path, data: Path, owner: str, *, ledger_only: bool = False)
 
 
 @contextmanager
-def _owned(data: Path) -> Generator[None]:
+def _lock_store(data: Path) -> Generator[None]:
     try:
         with hold_lock(data / OWNER_FILE, wait=False):
             yield
@@ -89,7 +82,7 @@ def _owned(data: Path) -> Generator[None]:
         raise StoreError("STORE-08", f"another process owns {data}") from None
 
 
-def _write(copy: Path, staging: Path, owner: str, *, ledger_only: bool) -> StagedCopy:
+def _write_staged(copy: Path, staging: Path, owner: str, *, ledger_only: bool) -> StagedCopy:
     with closing(open_replica(copy).environment) as environment:
         source = Ledger(environment)
         with environment.read() as txn:

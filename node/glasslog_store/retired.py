@@ -1,6 +1,6 @@
-"""Network keys that let nobody in any more: their members have come with new ones (specs/epochs.md, Y13).
+"""Remember peers' old network keys, which are rejected once the peer has used its new one (epochs.md, Y13).
 
-Each is an empty file in ``data.retired/``, named by the key. They lie beside the mark, so they outlive a lost store.
+Each key is an empty file in ``data.retired/``. The folder is outside the store, so it survives the store's loss.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ log = logging.getLogger(__name__)
 
 
 class RetiredKeys:
-    """Those of the node whose store lies at a path."""
+    """The retired network keys of the node whose store is at a given path."""
 
     def __init__(self, store: Path) -> None:
         self._folder = store.with_name(store.name + ".retired")
@@ -23,11 +23,11 @@ class RetiredKeys:
         return (self._folder / key.hex()).exists()
 
     def add(self, key: bytes) -> None:
-        """Keep a key durably. Where that fails the node goes on: it learns it again after its next start."""
+        """Durably record a retired key. A failure is only logged, since the node learns it again after a restart."""
         try:
             self._folder.mkdir(exist_ok=True)
             (self._folder / key.hex()).touch()
             sync_folder(self._folder)
             sync_folder(self._folder.parent)
         except OSError as error:
-            log.warning("cannot note in %s that a network key is retired: %s", self._folder, error.strerror)
+            log.warning("cannot record a retired network key in %s: %s", self._folder, error.strerror)

@@ -1,7 +1,7 @@
-"""The high-water mark: proof, outside the LMDB folder, that a store is not older than what this node has said (S6).
+"""Detect a store that was rolled back, using a commit counter kept outside its folder (S6).
 
-The file has two fixed slots written in turn, each with a checksum: a torn write costs the newer slot only,
-and the older one is still a lower bound. Text, so that a person can read it.
+The guard file (``data.mark``) has two checksummed text slots that are written alternately. A torn write loses only the
+newer slot, and the older one is still a lower bound.
 """
 
 from __future__ import annotations
@@ -15,19 +15,19 @@ from glasslog_host.errors import StoreError
 from glasslog_host.files import sync_folder, write_private
 
 NEW_KEYS = bytes(32)
-"""In the place of the genesis-hash, in the mark of keys that are in no network yet."""
+"""The placeholder genesis hash in the rollback guard of keys that have not joined a network."""
 _SLOT_BYTES = 128
 _MAGIC = "glasslog-mark-1"
 
 
 def default_mark_path(store: Path) -> Path:
-    """Return where a store's mark lies unless configured: beside its folder."""
+    """Return the default path of a store's rollback guard, next to its folder."""
     return store.with_name(store.name + ".mark")
 
 
 @dataclass(frozen=True, slots=True)
 class Mark:
-    """The store of the network ``genesis_hash`` has reached at least ``generation`` commits."""
+    """A guard's content: the store of the network ``genesis_hash`` has made at least ``generation`` commits."""
 
     genesis_hash: bytes
     generation: int
@@ -43,14 +43,14 @@ def _split(data: bytes) -> tuple[bytes, bytes]:
     return data[:_SLOT_BYTES], data[_SLOT_BYTES : 2 * _SLOT_BYTES]
 
 
-def _is_whole(slot: bytes) -> bool:
-    """Say whether a slot is not torn, of whatever network it is."""
+def _is_intact(slot: bytes) -> bool:
+    """Return whether a slot's checksum is valid, for any network."""
     body, _, check = slot.decode("ascii", "replace").strip().rpartition(" ")
     return body.startswith(_MAGIC) and sha256(body.encode()).hexdigest()[:16] == check
 
 
 def _read_slot(slot: bytes, genesis_hash: bytes) -> int | None:
-    """Return the slot's generation, or None when it is torn, or of another network."""
+    """Return the slot's generation, or None if it is torn or belongs to another network."""
     parts = slot.decode("ascii", "replace").split()
     if len(parts) != 4 or not parts[2].isdecimal():
         return None
@@ -59,10 +59,10 @@ def _read_slot(slot: bytes, genesis_hash: bytes) -> int | None:
 
 
 def create_mark(path: Path, genesis_hash: bytes) -> None:
-    """Write the mark of a node that has never said anything; part of making a node's keys.
+    """Create the rollback guard for new keys, which have never signed anything.
 
     Raises:
-        StoreError: STORE-09 there is one already, STORE-05 it cannot be written.
+        StoreError: STORE-09 it already exists, STORE-05 it cannot be written.
     """
     try:
         with path.open("xb") as file:
@@ -71,13 +71,13 @@ def create_mark(path: Path, genesis_hash: bytes) -> None:
             os.fsync(file.fileno())
         sync_folder(path.parent)
     except FileExistsError:
-        raise StoreError("STORE-09", f"{path} exists already") from None
+        raise StoreError("STORE-09", f"{path} already exists") from None
     except OSError as e:
         raise StoreError("STORE-05", f"writing {path} failed: {e}", "check disk space and permissions") from e
 
 
 def read_mark(path: Path, genesis_hash: bytes) -> Mark | None:
-    """Return the mark, or None when there is none that can be believed.
+    """Read the rollback guard; return None if it is missing, corrupt or from another network.
 
     Raises:
         StoreError: the file cannot be read.
@@ -94,23 +94,23 @@ def read_mark(path: Path, genesis_hash: bytes) -> Mark | None:
 
 
 def adopt_mark(path: Path, genesis_hash: bytes) -> bool:
-    """Make the mark of new keys, or of another network, that of this one; what it says of this one stays.
+    """Bind the rollback guard of new keys, or of another network, to this network. Never lowers its counter.
 
-    False where there is no mark: these keys may have spoken here, and their node has to take its state for lost.
+    Returns False if there is no guard: the keys may have signed before, so the node must treat its state as lost.
 
     Raises:
         OperatingError: the file cannot be read or written.
     """
     if read_mark(path, genesis_hash) is not None:
         return True
-    if not path.exists() or not any(map(_is_whole, _split(path.read_bytes()))):
+    if not path.exists() or not any(map(_is_intact, _split(path.read_bytes()))):
         return False
     write_private(path, _slot(Mark(genesis_hash, 0)) * 2, replace=True)
     return True
 
 
 class MarkFile:
-    """The mark of a running node, overwritten in place after every commit."""
+    """A running node's rollback guard, overwritten in place after every commit."""
 
     def __init__(self, path: Path, genesis_hash: bytes) -> None:
         self._path = path
@@ -118,10 +118,10 @@ class MarkFile:
         self._fd: int | None = None
 
     def write(self, generation: int) -> None:
-        """Make *generation* durable. Once this returns, an older store is known for what it is.
+        """Durably record ``generation``, so that any older store is detected.
 
         Raises:
-            OSError: it could not be made durable.
+            OSError: the write or sync failed.
         """
         if self._fd is None:
             self._fd = self._open()

@@ -1,7 +1,7 @@
-"""What lies where in a replica's LMDB environment (specs/storage.md, S2): databases, keys, fixed-width values.
+"""Encode and decode the keys and values of the store's LMDB tables (specs/storage.md, S2).
 
-Integers are big-endian, so that byte order is number order. Anything with a canonical encoding of its own
-(proposals, certificates, votes, edge) is kept in exactly that encoding.
+Integers are big-endian, so that byte order is numeric order. Proposals, certificates, votes and the tree's edge are
+stored in their canonical encodings.
 """
 
 from __future__ import annotations
@@ -15,9 +15,9 @@ from glasslog import codec
 from glasslog.block import Ref
 from glasslog.ledger import Tip
 
-SCHEMA_FIRST = 1  # of a store that never closed an epoch: older software reads it too
+SCHEMA_FIRST = 1  # until the first epoch is closed, so that older versions can read the store
 SCHEMA_CHANGED = 2
-SCHEMA_ARCHIVED = 3  # old blocks are without their entries (S15)
+SCHEMA_ARCHIVED = 3  # old blocks have no entries (S15)
 SCHEMA_VERSION = SCHEMA_ARCHIVED
 
 VIEW_MAX = (1 << 64) - 1
@@ -30,12 +30,12 @@ META_FLOOR = b"floor"  # height_value of the last finalized proposal
 META_FINALIZE = b"finalize"  # the finalize certificate of the highest view
 META_COSIGN = b"cosign"
 META_PUBLISHED = b"published"
-META_LOST = b"lost"  # why this store's memory cannot be trusted (S7); absent when it can
+META_LOST = b"lost"  # why the store may lack something that the node signed (S7); normally absent
 META_CLOSING = b"closing"  # the statement by which this validator closed the present epoch (Y5)
-META_CLOSED = b"closed"  # the view up to which nothing is signed after lost state (A10); absent when none was lost
+META_CLOSED = b"closed"  # after lost state, the view up to which nothing is signed (A10); normally absent
 META_SPOOL = b"spool"
 META_SEAL = b"seal"
-META_ARCHIVE = b"archive"  # ArchiveValue; absent where no entry was ever moved out (S15)
+META_ARCHIVE = b"archive"  # ArchiveValue; absent if nothing was archived (S15)
 
 _U64 = struct.Struct(">Q")
 _VIEW_KIND = struct.Struct(">QQB")
@@ -60,7 +60,7 @@ def u64(value: int) -> bytes:
 
 
 def read_u64(data: bytes) -> int:
-    """Return the number that eight big-endian bytes state."""
+    """Decode eight big-endian bytes."""
     return int(_U64.unpack(data)[0])
 
 
@@ -68,42 +68,42 @@ def read_u64(data: bytes) -> int:
 
 
 def block_key(ref: Ref) -> bytes:
-    """Author, zero byte, block number, hash: an author's blocks lie together, oldest first."""
+    """Encode author, zero byte, block number and hash, so that an author's blocks sort together, oldest first."""
     return chain_key(ref.author, ref.seq) + ref.hash
 
 
 def read_block_key(key: bytes) -> Ref:
-    """Return the reference that ``block_key`` wrote."""
+    """Decode a ``block_key``."""
     return Ref(key[:-41].decode(), read_u64(key[-40:-32]), key[-32:])
 
 
 def chain_key(author: str, number: int) -> bytes:
-    """Author, zero byte, number. Names hold no zero byte, so no author's keys run into another's."""
+    """Encode author, zero byte and number. Names contain no zero byte, so authors' key ranges never overlap."""
     return author.encode() + b"\0" + u64(number)
 
 
 def view_kind_key(epoch: int, view: int, kind: int) -> bytes:
-    """Key of an own vote or a certificate."""
+    """Return the key of a vote or certificate."""
     return _VIEW_KIND.pack(epoch, view, kind)
 
 
 def certificate_head(key: bytes) -> bytes:
-    """Return how the certificate under a key begins: an array of six, first epoch, view and kind."""
+    """Return the expected CBOR prefix of the certificate under ``key``: array header, epoch, view and kind."""
     return b"\x86" + b"".join(map(codec.encode, _VIEW_KIND.unpack(key)))
 
 
 def view_key(epoch: int, view: int) -> bytes:
-    """Prefix of everything at one view."""
+    """Return the key prefix of all rows of a view."""
     return _VIEW.pack(epoch, view)
 
 
 def tile_key(level: int, index: int) -> bytes:
-    """Key of a full tile."""
+    """Return the key of a full tile."""
     return _TILE.pack(level, index)
 
 
 def tile_end(key: bytes) -> int:
-    """Return the number of leaves that a tile's log must have for it to be full."""
+    """Return the log size at which a tile is full."""
     level, index = _TILE.unpack(key)
     return int((index + 1) << 8 * (level + 1))
 
@@ -112,7 +112,7 @@ def tile_end(key: bytes) -> int:
 
 
 def body_value(header: bytes, entries: bytes) -> bytes:
-    """Length of the entries, then the block's leaves as one entry bundle: its entries, then its header (S3)."""
+    """Encode a block body: the length of its entries, then entries and header as one entry bundle (S3)."""
     return b"".join((_BODY.pack(len(entries)), entries, _LENGTH.pack(len(header)), header))
 
 
@@ -134,7 +134,7 @@ def body_bundle(value: memoryview) -> memoryview:
 
 @dataclass(frozen=True, slots=True)
 class SpanValue:
-    """``leaves`` leaves of the log: a block's (``key``) or, where ``key`` is None, those in ``bundle``."""
+    """A span of ``leaves`` leaves: those of the block ``key``, or those in ``bundle`` if ``key`` is None."""
 
     leaves: int
     key: bytes | None
@@ -147,22 +147,22 @@ def block_span(leaves: int, key: bytes) -> bytes:
 
 
 def leaf_span(leaves: int, bundle: bytes) -> bytes:
-    """Return the value of a span that carries its leaves itself (genesis, membership, ends of heights)."""
+    """Return the value of a span that stores its leaves inline (genesis, membership, ends of heights)."""
     return _SPAN.pack(_SPAN_LEAVES, leaves) + bundle
 
 
 def read_span(value: bytes) -> SpanValue:
-    """Return what ``block_span`` or ``leaf_span`` wrote; raises ``struct.error``, as for a row that is too short."""
+    """Decode a ``block_span`` or ``leaf_span``; raise ``struct.error`` if it is malformed."""
     tag, leaves = _SPAN.unpack_from(value)
     if tag == _SPAN_BLOCK:
         return SpanValue(leaves, value[_SPAN.size :], b"")
     if tag != _SPAN_LEAVES:
-        raise struct.error(f"a span of kind {tag}")
+        raise struct.error(f"unknown span kind {tag}")
     return SpanValue(leaves, None, value[_SPAN.size :])
 
 
 def height_value(first_index: int, digest: bytes, proposal: bytes) -> bytes:
-    """First leaf index, digest, canonical proposal."""
+    """Encode a height's first leaf index, digest and canonical proposal."""
     return _HEIGHT.pack(first_index, digest) + proposal
 
 
@@ -173,18 +173,18 @@ def read_height(value: bytes) -> tuple[int, bytes, bytes]:
 
 
 def tip_value(tip: Tip) -> bytes:
-    """Block number, hash, next entry number."""
+    """Encode a tip's block number, hash and next entry number."""
     return _TIP.pack(tip.seq, tip.hash, tip.next_entry)
 
 
 def read_tip(value: bytes | memoryview) -> Tip:
-    """Return what ``tip_value`` wrote."""
+    """Decode a ``tip_value``."""
     return Tip(*_TIP.unpack(value))
 
 
 @dataclass(frozen=True, slots=True)
 class ChainValue:
-    """Where a final block lies: its first leaf's index, its number of entries, its number and hash."""
+    """A finalized block's first log index, entry count, number and hash."""
 
     first_index: int
     entries: int
@@ -197,34 +197,34 @@ class ChainValue:
 
     @classmethod
     def decode(cls, value: bytes) -> ChainValue:
-        """Return what ``encode`` wrote."""
+        """Decode a stored row."""
         return cls(*_CHAIN.unpack(value))
 
 
 @dataclass(frozen=True, slots=True)
 class ArchiveValue:
-    """The entry tiles below ``size`` lie in ``folder``; ``moved_bytes`` of entries have left the store."""
+    """The archive setting: entry tiles below ``size`` are in ``folder``, and ``moved_bytes`` left the store."""
 
     size: int
     moved_bytes: int
     folder: Path
 
     def encode(self) -> bytes:
-        """Return both numbers, then the path."""
+        """Encode both numbers, then the path."""
         return _ARCHIVE.pack(self.size, self.moved_bytes) + os.fsencode(self.folder)
 
     @classmethod
     def decode(cls, value: bytes) -> ArchiveValue:
-        """Return what ``encode`` wrote; raises ``struct.error`` where it is something else."""
+        """Decode a stored row; raise ``struct.error`` if it is malformed."""
         size, moved = _ARCHIVE.unpack_from(value)
         folder = value[_ARCHIVE.size :]
         if size % 256 or b"\0" in folder:
-            raise struct.error("an archive that ends within a tile, or has no path")
+            raise struct.error("the archive's size or path is invalid")
         return cls(size, moved, Path(os.fsdecode(folder)))
 
 
 def cosign_value(size: int, root: bytes, time: int) -> bytes:
-    """Size, root, time in seconds."""
+    """Encode a cosigned checkpoint's size, root and time in seconds."""
     return _COSIGN.pack(size, root, time)
 
 
@@ -235,7 +235,7 @@ def read_cosign(value: bytes) -> tuple[int, bytes, int]:
 
 
 def edge_tile(edge: memoryview, level: int, index: int) -> memoryview | None:
-    """Return the partial tile ``index`` of ``level`` out of an encoded edge, without rebuilding the edge."""
+    """Extract the partial tile ``index`` of ``level`` from an encoded edge, without decoding the rest."""
     size = read_u64(bytes(edge[:8]))
     if index != size >> 8 * (level + 1):
         return None
@@ -259,5 +259,5 @@ def bundle_slice(bundle: bytes | memoryview, start: int, stop: int) -> bytes:
 
 
 def frame(leaf: bytes) -> bytes:
-    """Return the leaf behind its uint16 length."""
+    """Prefix a leaf with its uint16 length."""
     return _LENGTH.pack(len(leaf)) + leaf

@@ -1,7 +1,7 @@
-"""Search beside the log: subject digest, predicate type and author to log indices (specs/storage.md, S13).
+"""Index log entries by subject digest, predicate type and author (specs/storage.md, S13).
 
-An environment of its own, never on the commit path, derived from the ledger alone: delete it at any time and
-``catch_up`` builds it again. Rows go in sorted and by the ten thousand, for one at a time costs three times as much.
+The index is a separate LMDB environment, off the commit path and derived only from the log: delete it at any time and
+``catch_up`` rebuilds it. Rows are inserted in large sorted batches, which is three times faster.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ from glasslog_store import schema
 from glasslog_store.environment import Database, store_errors
 from glasslog_store.ledger import Ledger, Span
 
-INDEX_SUFFIX = ".index"  # of its folder, which lies beside the store's
+INDEX_SUFFIX = ".index"  # appended to the store's path to name the index folder
 _MAP_BYTES = 1 << 40
 _ROWS_MAX = 20_000  # sorted together: neighbours share pages
 _TRANSACTION_ROWS_MAX = 1_000  # LMDB keeps the pages of its largest transaction in memory, at worst one for a row
@@ -36,10 +36,10 @@ Row = tuple[int, bytes]
 
 
 class Index:
-    """A rebuildable index of one store. One thread at a time may ``catch_up``; any number may search."""
+    """A rebuildable search index of a store. One thread at a time may ``catch_up``; any number may search."""
 
     def __init__(self, path: Path, *, readonly: bool = False) -> None:
-        """``readonly``: as another process reads what a node keeps."""
+        """Open the index; use ``readonly`` to read a running node's index from another process."""
         self.path = path
         if not readonly:
             self._open()
@@ -52,7 +52,7 @@ class Index:
     def _open(self) -> None:
         with store_errors("opening", self.path):
             self.path.mkdir(mode=0o700, parents=True, exist_ok=True)
-            # Without metasync a crash may cost the last transaction, never the file: it is simply done again.
+            # Without metasync a crash may lose the last transaction, which is then redone, but never corrupts the file.
             self._env = lmdb.open(
                 str(self.path), map_size=_MAP_BYTES, max_dbs=4, metasync=False, mode=0o600, lib_version=0
             )
@@ -64,10 +64,10 @@ class Index:
         self._env.close()
 
     def rebuild(self) -> None:
-        """Throw everything away; ``catch_up`` begins from leaf 0.
+        """Empty the index, so that ``catch_up`` starts from leaf 0.
 
         Raises:
-            StoreError: the folder cannot be made anew.
+            StoreError: the folder cannot be recreated.
         """
         self._env.close()
         with store_errors("removing", self.path):
@@ -81,15 +81,15 @@ class Index:
             return schema.read_u64(txn.get(_NEXT, schema.u64(0), db=self._meta))
 
     def catch_up(self, store: Ledger, until: int | None = None) -> int:
-        """Index the final leaves up to ``until``, or all there are; return the index's size. Resumes after a crash.
+        """Index finalized leaves up to ``until`` (default: all); return the index's size. Resumes after a crash.
 
-        An index of another ledger, or of a longer one than the store now has, is thrown away first.
+        An index of a different or longer log is discarded first.
 
         Raises:
-            StoreError: the store cannot be read, or the index not written.
+            StoreError: the store cannot be read, or the index cannot be written.
         """
         until = store.size if until is None else min(until, store.size)
-        if not self._is_of(store):
+        if not self._belongs_to(store):
             self.rebuild()
         rows: list[Row] = []
         reached = self.size
@@ -103,50 +103,50 @@ class Index:
             self._write(rows, reached, store)
         return reached
 
-    def _is_of(self, store: Ledger) -> bool:
+    def _belongs_to(self, store: Ledger) -> bool:
         with self._env.begin() as txn:
             aim = txn.get(_AIM, db=self._meta)
-        return self.size == 0 if aim is None else aim == self._mark(store, schema.read_u64(aim[:8]))
+        return self.size == 0 if aim is None else aim == self._tag(store, schema.read_u64(aim[:8]))
 
     @staticmethod
-    def _mark(store: Ledger, size: int) -> bytes:
-        """What the last leaf below ``size`` looks like: leaves are unique, so this names the ledger and the place."""
+    def _tag(store: Ledger, size: int) -> bytes:
+        """Return a tag that identifies the log at ``size``, from the hash of its last leaf, which is unique."""
         leaf = store.entry(size - 1)
         return schema.u64(size) + _VERSION + sha256(b"" if leaf is None else leaf).digest()
 
     def _write(self, rows: list[Row], reached: int, store: Ledger) -> None:
-        """Write a batch in several transactions, the last of which moves ``size``; cut short, it is done again.
+        """Write a batch in several transactions, of which only the last advances ``size``, so a retry is safe.
 
-        Each says how far rows may reach by now, so that rows of another ledger are found out in any case.
+        Every transaction stores the batch's tag, so that rows from a different log are always detected.
         """
-        mark = self._mark(store, reached)
+        tag = self._tag(store, reached)
         rows.sort()
         with store_errors("writing", self.path):
             for start in range(0, len(rows), _TRANSACTION_ROWS_MAX):
-                self._put(rows[start : start + _TRANSACTION_ROWS_MAX], mark)
+                self._put(rows[start : start + _TRANSACTION_ROWS_MAX], tag)
             with self._env.begin(write=True) as txn:
                 txn.put(_NEXT, schema.u64(reached), db=self._meta)
-                txn.put(_AIM, mark, db=self._meta)
+                txn.put(_AIM, tag, db=self._meta)
 
-    def _put(self, rows: list[Row], mark: bytes) -> None:
+    def _put(self, rows: list[Row], tag: bytes) -> None:
         with self._env.begin(write=True) as txn:
             for kind, database in enumerate(self._rows):
                 with txn.cursor(database) as cursor:
                     cursor.putmulti([(key, b"") for of, key in rows if of == kind])
-            txn.put(_AIM, mark, db=self._meta)
+            txn.put(_AIM, tag, db=self._meta)
 
     # --- searching --------------------------------------------------------------------------------
 
     def by_subject(self, digest: bytes, *, start: int = 0, limit: int = 100) -> list[int]:
-        """Return log indices, ascending from ``start``, of statements about a subject with this digest."""
+        """Return log indices, ascending from ``start``, of attestations about a subject with this digest."""
         return self._search(_SUBJECTS, _subject_key(digest), start, limit)
 
     def by_predicate(self, predicate_type: str, *, start: int = 0, limit: int = 100) -> list[int]:
-        """Return log indices, ascending from ``start``, of statements of this predicate type."""
+        """Return log indices, ascending from ``start``, of attestations of this predicate type."""
         return self._search(_PREDICATES, _predicate_key(predicate_type), start, limit)
 
     def newest_by_predicate(self, predicate_type: str, before: int, *, limit: int = 1_000) -> list[int]:
-        """Return log indices, descending from below ``before``, of statements of this predicate type."""
+        """Return log indices, descending from below ``before``, of attestations of this predicate type."""
         prefix, found = _predicate_key(predicate_type), list[int]()
         with (
             store_errors("reading", self.path),
@@ -160,8 +160,8 @@ class Index:
         return found
 
     def covered(self, store: Ledger) -> int:
-        """Return up to which size of this store it is whole; 0 where it is another one's."""
-        return self.size if self._is_of(store) else 0
+        """Return the number of this store's leaves that are indexed; 0 if the index belongs to another log."""
+        return self.size if self._belongs_to(store) else 0
 
     def by_author(self, author: str, *, start: int = 0, limit: int = 100) -> list[int]:
         """Return log indices, ascending from ``start``, of the header leaves of an author's blocks."""
@@ -187,16 +187,16 @@ def _predicate_key(predicate_type: str) -> bytes:
 
 
 def _rows_of(span: Span) -> Iterator[Row]:
-    """Yield the index rows of one block; other spans have nothing to search for."""
+    """Yield a block's index rows; other spans have none."""
     if span.ref is None:
         return
     author: Ref = span.ref
     yield _AUTHORS, author.author.encode() + b"\0" + schema.u64(span.first_index + span.leaves - 1)
     for offset, leaf in enumerate(split_entries(span.bundle)):
         at = schema.u64(span.first_index + offset)
-        if leaf[:1] == SIGNED_START:  # a third party's is found by the digest of its bytes (specs/scrapi.md, E2)
+        if leaf[:1] == SIGNED_START:  # a SCITT Signed Statement is indexed by its hash (specs/scrapi.md, E2)
             yield _SUBJECTS, _subject_key(sha256(leaf).digest()) + at
-        elif leaf[:2] == STATEMENT_START:  # [0, author, seq, statement]; sealed entries say nothing here
+        elif leaf[:2] == STATEMENT_START:  # [0, author, seq, statement]; sealed entries are not indexed
             statement: dict[str, Any] = cbor2.loads(leaf)[3]
             yield _PREDICATES, _predicate_key(statement["predicateType"]) + at
             for digest in _digests(statement):

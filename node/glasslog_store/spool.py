@@ -1,9 +1,8 @@
-"""An author's spool: what was acknowledged to a client and is not yet in the ledger (specs/storage.md, S10 to S12).
+"""The spool: a durable queue of submissions that are acknowledged but not yet final (storage.md, S10 to S12).
 
-Items wait in order and are known by their *position*, a running number of this store. A block takes the next
-items in and gives them their entry numbers; from then on positions and entry numbers run in step
-until the next *era*, which begins only when the author's chain had to be taken up elsewhere than it was left.
-One row for a batch, however many items it has; nothing is written again when an item moves on.
+Each item has a *position*, a running number in this store, and gets its entry number when it goes into a block.
+Positions and entry numbers keep a constant offset within an *era*; a new era starts only when the author's chain
+resumes from a different tip. A batch is one row, which is never rewritten as its items advance.
 """
 
 from __future__ import annotations
@@ -32,10 +31,10 @@ _COUNTERS = struct.Struct(">QQQQ")
 
 @dataclass(frozen=True, slots=True)
 class SpoolBatch:
-    """A client's batch. ``key`` is its idempotency key, ``digest`` the SHA-256 of the request it came in.
+    """A client's batch, with its idempotency ``key`` and the SHA-256 ``digest`` of the request.
 
-    ``items`` are opaque here, at most 65,535 bytes each: what the author needs to make each entry once
-    its number is known (for a sealed entry its salt and content root, which must never reach a replica copy).
+    ``items`` are opaque here, at most 65,535 bytes each. Each becomes an entry once its number is known. A sealed item
+    includes its salt and content root, which must never reach a replica copy.
     """
 
     key: bytes
@@ -45,7 +44,7 @@ class SpoolBatch:
 
 @dataclass(frozen=True, slots=True)
 class CloseBlock:
-    """The next ``count`` items became this block: its number, its predecessor and its entries move together."""
+    """A record that moves the next ``count`` spooled items into this block."""
 
     ref: Ref
     prev: bytes
@@ -57,7 +56,7 @@ class CloseBlock:
 
 @dataclass(frozen=True, slots=True)
 class AdoptTip:
-    """After lost state, n-f validators said where this author's chain ends: its next block goes on from there (A10)."""
+    """A record that resumes an author's chain, after lost state, from the tip that n-f validators reported (A10)."""
 
     author: str
     tip: Tip
@@ -66,21 +65,21 @@ class AdoptTip:
 SpoolRecord: TypeAlias = CloseBlock | AdoptTip
 
 
-# --- answers --------------------------------------------------------------------------------------
+# --- query results --------------------------------------------------------------------------------
 
 
 class Stage(IntEnum):
-    """How far a submission has come; every stage implies those before it. The last is for whoever knows checkpoints."""
+    """A submission's progress; each stage implies the earlier ones. The node, not the store, sets ``PUBLISHED``."""
 
     SPOOLED = 0
-    SEALED = 1  # all of it is in closed blocks
+    SEALED = 1  # all its items are in closed blocks
     FINAL = 2
     PUBLISHED = 3
 
 
 @dataclass(frozen=True, slots=True)
 class Submission:
-    """An acknowledged batch. ``entries`` maps what blocks hold of it to ``(first entry number, count)``, in order."""
+    """An acknowledged batch. ``entries`` lists ``(first entry number, count)`` for its items that are in blocks."""
 
     key: bytes
     digest: bytes
@@ -90,7 +89,7 @@ class Submission:
     stage: Stage = Stage.SPOOLED
 
     def require(self, digest: bytes) -> None:
-        """Require that a batch under the same key is the same batch.
+        """Check that a batch sent again under this key has the same digest.
 
         Raises:
             RequestError: SUBMIT-09 (409).
@@ -101,7 +100,7 @@ class Submission:
 
 @dataclass(frozen=True, slots=True)
 class SpoolDepth:
-    """How much there is: items that wait for a block, items not final, bytes held."""
+    """The spool's size: items waiting for a block, items not yet final, and bytes stored."""
 
     waiting: int
     unfinal: int
@@ -110,7 +109,7 @@ class SpoolDepth:
 
 @dataclass(frozen=True, slots=True)
 class ClosedBlock:
-    """An own block that is closed and not final."""
+    """A block of this node's author that is closed but not yet final."""
 
     seq: int
     hash: bytes
@@ -119,12 +118,12 @@ class ClosedBlock:
     first_entry: int
 
     def encode(self) -> bytes:
-        """Return the row's value; the number is its key."""
+        """Encode the row's value; the block number is its key."""
         return _CLOSED.pack(self.hash, self.position, self.count, self.first_entry)
 
     @classmethod
     def decode(cls, key: bytes, value: bytes) -> ClosedBlock:
-        """Return what ``encode`` wrote."""
+        """Decode a stored row."""
         return cls(schema.read_u64(key), *_CLOSED.unpack(value))
 
 
@@ -133,7 +132,7 @@ class ClosedBlock:
 
 @dataclass(frozen=True, slots=True)
 class Counters:
-    """Positions: of the next item to come, the next for a block, the first that is not final; and bytes held."""
+    """Spool positions of the next new item, the next item for a block and the first unfinalized one; bytes stored."""
 
     next: int = 0
     closed: int = 0
@@ -146,13 +145,13 @@ class Counters:
 
     @classmethod
     def decode(cls, value: bytes | memoryview | None) -> Counters:
-        """Return what ``encode`` wrote, or the counters of an unused spool."""
+        """Decode a stored row; None gives the counters of an unused spool."""
         return cls() if value is None else cls(*_COUNTERS.unpack(value))
 
 
 @dataclass(frozen=True, slots=True)
 class OwnChain:
-    """Where this node's own author has closed its last block."""
+    """The local author's name and the tip of its last closed block."""
 
     author: str
     tip: Tip
@@ -163,23 +162,23 @@ class OwnChain:
 
     @classmethod
     def decode(cls, value: bytes | memoryview | None) -> OwnChain | None:
-        """Return what ``encode`` wrote, or None before the first."""
+        """Decode a stored row, or return None before the first block."""
         return None if value is None else cls(bytes(value[48:]).decode(), schema.read_tip(value[:48]))
 
 
 def submission_value(submission: Submission) -> bytes:
-    """Digest, position, count."""
+    """Encode a submission's digest, position and item count."""
     return _SUBMISSION.pack(submission.digest, submission.position, submission.count)
 
 
 def read_submission(key: bytes, value: bytes) -> Submission:
-    """Return the row of ``submissions``, without its way through blocks."""
+    """Decode a ``submissions`` row, leaving ``entries`` and ``stage`` at their defaults."""
     digest, position, count = _SUBMISSION.unpack(value)
     return Submission(key, digest, position, count)
 
 
 def batch_value(items: tuple[bytes, ...]) -> bytes:
-    """Number of items, then the items as an entry bundle."""
+    """Encode the number of items, then the items as an entry bundle."""
     return _BATCH.pack(len(items)) + join_entries(items)
 
 

@@ -1,7 +1,7 @@
-"""A node's store: one LMDB environment, one writer, the durability contract of specs/storage.md.
+"""A node's durable store: one LMDB environment with a single writer (specs/storage.md).
 
-``commit`` returns when its records and the high-water mark are on stable storage, and not before; the outbox
-carries out a step's later effects after that (A8). A failure stops the store: never vote when persisting failed.
+``commit`` returns only when its records and the rollback guard are on stable storage, and the outbox sends nothing that
+depends on them before that (A8). A failure stops all writes, so a node never votes after failing to persist.
 """
 
 from __future__ import annotations
@@ -46,7 +46,7 @@ _T = TypeVar("_T")
 
 
 class Store(Ledger):
-    """An open store. Reads work from any thread; writes go through its writer thread, if it is not read-only."""
+    """An open store. Reads work from any thread; writes go through the writer thread."""
 
     def __init__(self, environment: Environment, mark: MarkFile | None = None, owner: int | None = None) -> None:
         super().__init__(environment)
@@ -64,21 +64,25 @@ class Store(Ledger):
         genesis: Sequence[bytes] | None = None,
         mark: Path | None = None,
     ) -> Store:
-        """Open the store at *path*.
+        """Open the store at ``path``.
 
-        ``genesis`` are the network's first leaves: with ``create`` an absent store is begun with them, and a
-        store of another network is refused. ``mark`` is the high-water mark's path, by default beside the folder.
+        ``genesis`` is the network's first leaves: they initialise a missing store if ``create`` is set, and a store of
+        another network is rejected. ``mark`` is the rollback guard's path, by default next to the folder.
 
         Raises:
-            StoreError: STORE-01 newer schema, STORE-02 none there, STORE-03 damaged, STORE-04 another network's,
-                STORE-05 the system says no, STORE-08 another process owns it.
+            StoreError: STORE-01 newer schema, STORE-02 missing, STORE-03 corrupt, STORE-04 another network's, STORE-05
+                an operating system error, STORE-08 another process owns it.
         """
         path, mark = Path(path), mark or default_mark_path(Path(path))
         if readonly:
             store = cls(open_environment(path, readonly=True))
         else:
             if genesis is None and create and not store_exists(path):
-                raise StoreError("STORE-02", f"there is no store at {path}, nor a genesis to begin it", "give both")
+                raise StoreError(
+                    "STORE-02",
+                    f"there is no store at {path}, and no genesis to create one from",
+                    "pass an existing store or a genesis",
+                )
             owner = own_store(path, create=create)
             try:
                 store = cls._open_owned(path, owner, genesis if create else None, mark)
@@ -89,7 +93,7 @@ class Store(Ledger):
             if genesis is not None:
                 store._check_network(genesis)  # noqa: SLF001 - still its own constructor
             if not readonly:
-                store._compare_mark(mark)  # noqa: SLF001 - still its own constructor
+                store._check_rollback(mark)  # noqa: SLF001 - still its own constructor
         except BaseException:
             store.close()
             raise
@@ -100,7 +104,7 @@ class Store(Ledger):
         environment = open_environment(path, create=begin is not None)
         try:
             if begin is not None and environment.meta(schema.META_SCHEMA) is None:
-                with store_errors("beginning", path):
+                with store_errors("initialising", path):
                     _begin(environment, begin)
             genesis_hash = environment.meta(schema.META_GENESIS) or b""
         except BaseException:
@@ -112,22 +116,22 @@ class Store(Ledger):
 
     @property
     def genesis_hash(self) -> bytes:
-        """SHA-256 of the genesis leaf: which network this is."""
+        """The SHA-256 of the genesis leaf, which identifies the network."""
         return self.environment.meta(schema.META_GENESIS) or b""
 
     @property
     def generation(self) -> int:
-        """Number of commits this node has made, by this store and by the mark."""
+        """The number of commits so far, which the rollback guard also records."""
         return schema.read_u64(self.environment.meta(schema.META_GENERATION) or schema.u64(0))
 
     @property
     def state_lost(self) -> bool:
-        """Say whether this node may have said things that the store does not hold (S7)."""
+        """True if the node may have signed messages that the store lacks (S7)."""
         return self.lost_reason is not None
 
     @property
     def lost_reason(self) -> str | None:
-        """Return why the store cannot vouch for the node's past, in words."""
+        """The reason why the node's state counts as lost, if it does."""
         reason = self.environment.meta(schema.META_LOST)
         return None if reason is None else reason.decode()
 
@@ -136,11 +140,12 @@ class Store(Ledger):
         if found != expected:
             raise StoreError(
                 "STORE-04",
-                f"{self.environment.path} is of the network {found.hex()[:16]}, the genesis is {expected.hex()[:16]}",
+                f"{self.environment.path} belongs to network {found.hex()[:16]}, but the genesis is "
+                f"{expected.hex()[:16]}",
             )
 
-    def _compare_mark(self, path: Path) -> None:
-        """S7: a store that is older than its mark, or has none, must not vouch for what this node has said."""
+    def _check_rollback(self, path: Path) -> None:
+        """Flag the state as lost if the store is older than its rollback guard, or has no guard (S7)."""
         mark = read_mark(path, self.genesis_hash)
         if mark is None:
             reason = f"no high-water mark at {path}"
@@ -151,8 +156,8 @@ class Store(Ledger):
         reached = 0 if mark is None else mark.generation
 
         def work(txn: WriteTxn) -> None:
-            # Written down, for the commits to come overtake the mark; which itself must never go back.
-            txn.put(schema.META_LOST, reason.encode(), db=self._db.meta, overwrite=False)  # a first cause stays
+            # Persist the flag, because later commits will overtake the guard, which must never decrease.
+            txn.put(schema.META_LOST, reason.encode(), db=self._db.meta, overwrite=False)  # keep the first cause
             txn.put(schema.META_GENERATION, schema.u64(max(reached, self.generation)), db=self._db.meta)
 
         self._submit(work).result()
@@ -160,10 +165,10 @@ class Store(Ledger):
     # --- writing ----------------------------------------------------------------------------------
 
     def commit(self, records: Iterable[Record | SpoolRecord]) -> int:
-        """Make all records durable, or none; return the generation they became durable with (S4).
+        """Commit records atomically and durably; return the commit's generation (S4).
 
         Raises:
-            StoreError: STORE-05 it cannot be made durable, STORE-06 an earlier commit could not, STORE-07 a bug.
+            StoreError: STORE-05 the write failed, STORE-06 an earlier write failed, STORE-07 a bug.
         """
         return self.submit(records).result()
 
@@ -180,19 +185,19 @@ class Store(Ledger):
     def spool_submit(self, batch: SpoolBatch) -> Future[Submission]:
         """Queue a client's batch for the next group commit (S10).
 
-        The future raises ``RequestError``, SUBMIT-09 (409), where the idempotency key was used for other bytes, and
+        The future raises ``RequestError`` SUBMIT-09 (409) if the idempotency key was used for other bytes, and
         ``StoreError`` as ``commit``.
         """
-        return self._submit(lambda txn: closing.append(txn, self._db, batch))
+        return self._submit(lambda txn: closing.append_batch(txn, self._db, batch))
 
     def _submit(self, work: Callable[[WriteTxn], _T]) -> Future[_T]:
         if self._writer is None:
-            raise StoreError("STORE-06", f"{self.environment.path} was opened for reading")
+            raise StoreError("STORE-06", f"{self.environment.path} was opened read-only")
         return self._writer.submit(work)
 
     @property
     def failure(self) -> StoreError | None:
-        """Return why nothing more is written, if so."""
+        """The error that stopped all writes, if any."""
         return None if self._writer is None else self._writer.failure
 
     @property
@@ -200,10 +205,10 @@ class Store(Ledger):
         """Seconds that the commit in progress has taken so far; 0 if there is none. Never touches the disk."""
         return 0.0 if self._writer is None else self._writer.write_seconds
 
-    # --- the spool (S10 to S12): what waits to go into a block, and what became of a submission ------
+    # --- the spool (S10 to S12) -------------------------------------------------------------------
 
     def spool_depth(self) -> SpoolDepth:
-        """Return how much waits; cheap enough to ask before every submission."""
+        """Return the spool's size; cheap enough to call before every submission."""
         with self.environment.read() as txn:
             counters = closing.read_counters(txn, self._db)
         return SpoolDepth(counters.next - counters.closed, counters.next - counters.final, counters.held)
@@ -211,9 +216,9 @@ class Store(Ledger):
     def spool_pending(
         self, *, items_max: int = BLOCK_ENTRIES_MAX, bytes_max: int = BLOCK_BYTES_MAX, overhead: int = 2
     ) -> Sequence[bytes]:
-        """Return the next items for a block, in order; at least one where any waits.
+        """Return the next items for a block, in order; at least one unless none is waiting.
 
-        ``overhead`` is what each takes in the block beside its own bytes.
+        ``overhead`` is the number of bytes that each item needs in the block besides its own.
         """
         items: list[bytes] = []
         with self.environment.read() as txn, txn.cursor(self._db.spool) as cursor:
@@ -223,14 +228,14 @@ class Store(Ledger):
                 start = schema.read_u64(bytes(cursor.key()))
                 if start + batch_count(cursor.value()) > position:
                     waiting = batch_items(bytes(cursor.value()))[max(0, position - start) :]
-                    fits = _fitting(waiting, items_max - len(items), bytes_max, overhead)
+                    fits = _count_fitting(waiting, items_max - len(items), bytes_max, overhead)
                     bytes_max = 0 if fits < len(waiting) else bytes_max - sum(len(item) + overhead for item in waiting)
                     items += waiting[: max(fits, 0 if items else 1)]
                 more = cursor.next()
         return tuple(items)
 
     def submission(self, key: bytes) -> Submission | None:
-        """Return what became of a batch. ``entry_index`` gives the log index of a final entry number."""
+        """Return a submission's progress by idempotency key. ``entry_index`` maps its entry numbers to log indices."""
         with self.environment.read() as txn:
             value = txn.get(key, db=self._db.submissions)
             if value is None:
@@ -243,27 +248,27 @@ class Store(Ledger):
         return replace(submission, entries=entries, stage=stage)
 
     def own_tip(self) -> Tip:
-        """Return what the own author's next block builds on: its last one, or the genesis."""
+        """Return the tip that this node's next block extends: its last block, or the genesis."""
         with self.environment.read() as txn:
             return closing.read_own_tip(txn, self._db)
 
     def unfinal_blocks(self) -> list[HeldBlock]:
-        """Return the own blocks that are closed and not final, oldest first: what is published until it is final."""
-        held: list[HeldBlock] = []
+        """Return this node's closed but unfinalized blocks, oldest first, for rebroadcasting."""
+        blocks: list[HeldBlock] = []
         with self.environment.read() as txn, txn.cursor(self._db.sealed) as cursor:
             own = closing.read_own_chain(txn, self._db)
             for key, value in cursor:
                 block = ClosedBlock.decode(bytes(key), bytes(value))
-                assert own is not None, "a block was closed by nobody"
+                assert own is not None, "a closed block has no author"
                 ref = Ref(own.author, block.seq, block.hash)
                 body = txn.get(schema.block_key(ref), db=self._db.blocks)
                 if body is None:
                     raise self._damaged(f"the body of own block {ref.seq} is missing")
-                held.append(HeldBlock(ref, *schema.read_body(body)))
-        return held
+                blocks.append(HeldBlock(ref, *schema.read_body(body)))
+        return blocks
 
     def _entry_numbers(self, txn: ReadTxn, position: int, end: int) -> tuple[tuple[int, int], ...]:
-        """Map positions to entry numbers, era by era: nearly always one range."""
+        """Map a range of spool positions to ranges of entry numbers, one per era and nearly always just one."""
         ranges: list[tuple[int, int]] = []
         with txn.cursor(self._db.eras) as cursor:
             more = cursor.last()
@@ -276,10 +281,10 @@ class Store(Ledger):
                 more = cursor.prev()
         return tuple(reversed(ranges))
 
-    # --- life -------------------------------------------------------------------------------------
+    # --- lifecycle --------------------------------------------------------------------------------
 
     def load(self) -> Durable:
-        """Return what a replica boots from: the pure fold of every record committed.
+        """Return the replica's start-up state, which results from applying every committed record.
 
         Raises:
             StoreError: the store cannot be read.
@@ -287,12 +292,12 @@ class Store(Ledger):
         return load(self.environment)
 
     def check_readers(self) -> int:
-        """Free the slots of readers that died; call it every few minutes. Return how many."""
+        """Free the reader slots of dead processes and return their number. Call this every few minutes."""
         with store_errors("checking the readers of", self.environment.path):
             return self.environment.env.reader_check()
 
     def close(self) -> None:
-        """Finish what is queued and close. Reads must have ended."""
+        """Finish queued writes and close the store. All reads must have finished."""
         if self._writer is not None:
             self._writer.close()
         if self._mark is not None:
@@ -310,13 +315,13 @@ class Store(Ledger):
 
 
 def own_store(path: Path, *, create: bool) -> int:
-    """Take the lock that keeps a second process from speaking with this store's keys; the kernel frees it."""
+    """Take the lock that keeps a second node off this store; return its descriptor. It is released on exit."""
     if create:
         with store_errors("making", path):
             path.mkdir(mode=0o700, parents=True, exist_ok=True)
     elif not store_exists(path):
         raise StoreError("STORE-02", f"there is no store at {path}")
-    import fcntl  # nodes run on Unix alone; their stores are read anywhere
+    import fcntl  # Unix only, like nodes; stores can be read on any system
 
     with store_errors("opening", path):
         fd = os.open(path / OWNER_FILE, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
@@ -329,7 +334,7 @@ def own_store(path: Path, *, create: bool) -> int:
 
 
 def _begin(environment: Environment, genesis: Sequence[bytes]) -> None:
-    """Write the genesis leaves as generation 1, and the schema with them: a store is whole or not there."""
+    """Write the genesis leaves and the schema version in one transaction, as generation 1."""
     founded, membership = read_genesis(genesis)
     state, tiles = genesis_state(genesis, founded.time)
     db = environment.db
@@ -342,7 +347,7 @@ def _begin(environment: Environment, genesis: Sequence[bytes]) -> None:
         put_tiles(txn, db, tiles)
 
 
-def _fitting(items: list[bytes], count_max: int, bytes_max: int, overhead: int) -> int:
+def _count_fitting(items: list[bytes], count_max: int, bytes_max: int, overhead: int) -> int:
     """Return how many of the items fit both bounds."""
     for count, item in enumerate(items[:count_max]):
         bytes_max -= len(item) + overhead

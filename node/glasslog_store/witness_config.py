@@ -12,26 +12,28 @@ from glasslog.errors import DecodeError
 from glasslog.identity import VerifierKey
 from glasslog.policy import WITNESS_TYPES
 
-WITNESSES_MAX = 16  # with two keys each, and a quorum of the largest network, they fit a note that stock clients read
+WITNESSES_MAX = 16  # so that two keys each, plus the largest quorum, fit in a checkpoint that standard clients accept
 KEYS_MAX = 2
 
 
 def check_name(value: str) -> str:
-    """Return a member's name unchanged, or refuse it (specs/log.md, names)."""
+    """Validate and return a member name (specs/log.md, names)."""
     if not is_name(value):
-        raise ValueError("a member name is 1 to 63 of a-z, 0-9, '.', '-', not at either end")
+        raise ValueError(
+            "a member name has 1 to 63 of a-z, 0-9, '.' and '-', and starts and ends with a letter or digit"
+        )
     return value
 
 
 def _check_url(value: str) -> str:
     try:
         parts = urlsplit(value)
-        whole = parts.scheme in ("http", "https") and parts.hostname and not parts.query and not parts.fragment
-        whole = whole and (parts.port is None or parts.port > 0)
+        is_valid = parts.scheme in ("http", "https") and parts.hostname and not parts.query and not parts.fragment
+        is_valid = is_valid and (parts.port is None or parts.port > 0)
     except ValueError:
-        whole = False
-    if not whole or not value.isascii() or not value.isprintable() or " " in value:
-        raise ValueError("not an http or https address, without query or fragment")
+        is_valid = False
+    if not is_valid or not value.isascii() or not value.isprintable() or " " in value:
+        raise ValueError("not an http or https URL without a query or fragment")
     return value.rstrip("/")
 
 
@@ -41,7 +43,7 @@ def _check_key(value: str) -> str:
     except DecodeError as error:
         raise ValueError(error.fact) from None
     if key.type not in WITNESS_TYPES:
-        raise ValueError("a key for notes, not for cosignatures (0x04 or 0x06)")
+        raise ValueError("not a cosignature key (type 0x04 or 0x06)")
     return value
 
 
@@ -57,43 +59,43 @@ class Section(BaseModel):
 
 
 class WitnessSettings(Section):
-    """One witness."""
+    """The address and keys of one witness."""
 
-    url: Prefix = Field(description="its submission prefix: add-checkpoint lies below it")
+    url: Prefix = Field(description="URL prefix of its add-checkpoint endpoint")
     keys: Annotated[list[Vkey], Field(min_length=1, max_length=KEYS_MAX)] = Field(
         description="its verifier keys (C2SP vkeys), as its operator publishes them"
     )
-    monitoring_url: Prefix | None = Field(default=None, description="its monitoring prefix, where it is another")
+    monitoring_url: Prefix | None = Field(default=None, description="its monitoring prefix, if different")
 
     @property
     def verifier_keys(self) -> tuple[VerifierKey, ...]:
-        """The keys, read."""
+        """The parsed verifier keys."""
         return tuple([VerifierKey.parse(key) for key in self.keys])
 
 
 class Witnessing(Section):
-    """Public witnesses that this log's checkpoints are offered to by ``glasslog witness feed``."""
+    """The public witnesses to which ``glasslog log witness feed`` sends this log's checkpoints."""
 
     witnesses: dict[Name, WitnessSettings] = Field(
-        default_factory=dict, max_length=WITNESSES_MAX, description="by a name of your choice"
+        default_factory=dict, max_length=WITNESSES_MAX, description="witnesses, under names of your choice"
     )
     quorum: Annotated[int, Field(ge=1, le=WITNESSES_MAX)] | None = Field(
-        default=None, description="a witnessed checkpoint is served once so many cosigned it; default: most of them"
+        default=None, description="cosignatures needed before a witnessed checkpoint is served; default: a majority"
     )
     interval_ms: Annotated[int, Field(ge=100, le=86_400_000)] = Field(
-        default=10_000, description="at least this between two checkpoints that one witness is asked for"
+        default=10_000, description="minimum time between two requests to the same witness"
     )
 
     @property
     def needed(self) -> int:
-        """How many distinct witnesses make a witnessed checkpoint."""
+        """The number of distinct witnesses that must cosign a checkpoint."""
         return self.quorum or len(self.witnesses) // 2 + 1
 
     @model_validator(mode="after")
     def _counts_each_once(self) -> Self:
         keys = [key.key for witness in self.witnesses.values() for key in witness.verifier_keys]
         if len(set(keys)) < len(keys):
-            raise ValueError("one key is listed twice: its witness would count twice")
+            raise ValueError("a key is listed twice, so its witness would count twice")
         if self.witnesses and self.needed > len(self.witnesses):
-            raise ValueError("the quorum is more than there are witnesses")
+            raise ValueError("the quorum exceeds the number of witnesses")
         return self

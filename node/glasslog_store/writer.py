@@ -1,7 +1,6 @@
-"""The one writer: jobs of many callers, one transaction, one sync (specs/storage.md, S4 and S5).
+"""Group commit: one thread writes many callers' jobs in one transaction with one sync (storage.md, S4, S5).
 
-A thread of its own writes the groups. While one is being synced the next one gathers: the busier the node, the larger
-the groups.
+The next group accumulates while the current one is synced, so groups grow with the load.
 """
 
 from __future__ import annotations
@@ -25,11 +24,11 @@ T = TypeVar("T")
 Job: TypeAlias = tuple[Callable[[WriteTxn], Any], "Future[Any]"]
 
 GROUP_JOBS_MAX = 256
-_ROOM_BYTES = 1 << 20  # with less, LMDB's I/O error is a write that the full disk cut short
+_ROOM_BYTES = 1 << 20  # with less free space, an I/O error from LMDB means that the disk is full
 
 
 class Writer:
-    """Owns the write side of one environment. After any failure it refuses everything until reopened (S5)."""
+    """The single writer of an environment. After any failure it rejects all jobs until it is reopened (S5)."""
 
     def __init__(self, environment: Environment, mark: MarkFile | None) -> None:
         self._environment = environment
@@ -44,7 +43,7 @@ class Writer:
 
     @property
     def failure(self) -> StoreError | None:
-        """Why nothing more is written, if so."""
+        """The error that stopped all writes, if any."""
         return self._failure
 
     @property
@@ -54,10 +53,10 @@ class Writer:
         return 0.0 if started_at is None else time.monotonic() - started_at
 
     def submit(self, work: Callable[[WriteTxn], T]) -> Future[T]:
-        """Queue *work*; the future is done when its transaction and the mark are on stable storage.
+        """Queue ``work``; the future completes when its transaction and the rollback guard are on stable storage.
 
-        The work may raise ``RequestError``, before it has written anything: it fails alone. Whatever else it
-        raises fails its whole group and the store.
+        ``work`` may raise ``RequestError`` before writing anything, which fails only that job. Any other exception
+        fails the whole group and stops the store.
         """
         if os.getpid() != self._pid:
             raise RuntimeError("the store was opened before a fork")
@@ -69,7 +68,7 @@ class Writer:
         return future
 
     def close(self) -> None:
-        """Write what is queued, then end the thread."""
+        """Write the queued jobs, then stop the thread."""
         if not self._closed:
             self._closed = True
             self._queue.put(None)
@@ -84,7 +83,7 @@ class Writer:
                 self._commit(jobs)
 
     def _gather(self, jobs: list[Job]) -> bool:
-        """Wait for a job, take all that are there; False once the writer is closed."""
+        """Wait for a job, then add all queued ones to ``jobs``; return False once the writer is closed."""
         job = self._queue.get()
         while job is not None:
             jobs.append(job)
@@ -101,7 +100,7 @@ class Writer:
         done: list[tuple[Future[Any], Any]] = []
         if self._failure is not None:
             earlier = self._failure
-            error = StoreError("STORE-06", f"refused after {earlier.code} {earlier.fact}", earlier.next_step)
+            error = StoreError("STORE-06", f"writes stopped after {earlier.code} {earlier.fact}", earlier.next_step)
             error.__cause__ = earlier
         else:
             self._write_started_at = time.monotonic()
@@ -124,7 +123,7 @@ class Writer:
         if isinstance(e, lmdb.Error | OSError):
             free = free_bytes(path)
             reason = "the disk is full" if free is not None and free < _ROOM_BYTES else e
-            fact = f"writing {path} failed, nothing of it was acknowledged: {reason}"
+            fact = f"writing {path} failed, and the write was not acknowledged: {reason}"
             error = StoreError("STORE-05", fact, "free disk space or replace the disk, then restart the node")
         else:
             error = StoreError("STORE-07", f"a record contradicts {path}: {e!r}")
@@ -132,7 +131,7 @@ class Writer:
         return error
 
     def _write(self, jobs: list[Job]) -> list[tuple[Future[Any], Any]]:
-        """One transaction, one sync, then the mark (S4). Only then does anyone hear of it."""
+        """Commit the jobs in one transaction, then write the rollback guard (S4); return their results."""
         done: list[tuple[Future[Any], Any]] = []
         meta = self._environment.db.meta
         with self._environment.env.begin(write=True) as txn:
@@ -144,6 +143,6 @@ class Writer:
             generation = schema.read_u64(txn.get(schema.META_GENERATION, schema.u64(0), db=meta)) + 1
             txn.put(schema.META_GENERATION, schema.u64(generation), db=meta)
             lost = txn.get(schema.META_LOST, db=meta) is not None
-        if self._mark is not None and not lost:  # a lost store must not overtake its mark unnoticed (S7)
+        if self._mark is not None and not lost:  # a store with lost state must not advance its guard (S7)
             self._mark.write(generation)
         return done

@@ -21,11 +21,10 @@ from glasslog_node.config import (
     NodeConfig,
     Pacing,
     Timers,
-    Witnessing,
-    WitnessSettings,
     load_config,
     parse_config,
 )
+from glasslog_store.witness_config import Witnessing, WitnessSettings
 
 PATH = Path("/etc/glasslog/config.toml")
 MINIMAL: dict[str, Any] = {

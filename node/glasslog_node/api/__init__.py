@@ -1,1 +1,1 @@
-"""The HTTP interface: submission for this institute's own clients, the log for everyone (specs/log.md, L10)."""
+"""The node's HTTP API: submissions from the operator's own clients, and public reads (specs/log.md, L10)."""

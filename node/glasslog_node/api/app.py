@@ -1,8 +1,8 @@
-"""The ASGI application, and serving it on loopback or a unix socket, with every wait bounded.
+"""Build the node's ASGI applications and serve them on a TCP or Unix socket.
 
-``public_app`` is what strangers may reach: tlog-tiles, entries, bundles and the explorer, nothing that writes and
-nothing about the node itself; it runs in a process of its own, so that strangers' load and strangers' bytes stay away
-from the validator. ``node_app`` adds the rest. Both are made of the same routes, so that they answer alike.
+``public_app`` is read-only and unauthenticated: tiles, entries, proof bundles and the explorer. It runs in a separate
+process, which keeps untrusted load and input away from the validator. ``node_app`` adds the private routes. Both share
+the same public routes, so they respond identically.
 """
 
 from __future__ import annotations
@@ -39,7 +39,7 @@ _BACKLOG = 256
 
 
 def public_app(reader: StoreReader, more: Sequence[BaseRoute] = (), *, witnessed: Path | None = None) -> ASGIApp:
-    """Return the read-only application with ``more`` routes."""
+    """Return the public read-only application, with ``more`` routes added."""
     return _guarded([*read_routes(reader, witnessed), *more], (), str)
 
 
@@ -51,7 +51,7 @@ def node_app(
     public: Sequence[BaseRoute] = (),
     witnessed: Path | None = None,
 ) -> ASGIApp:
-    """Return the whole application, with ``more`` private and further ``public`` routes: for own clients."""
+    """Return the node's full application, with ``more`` private routes and extra ``public`` ones."""
     counter = writes.metrics.refused
 
     def refused(code: str) -> None:
@@ -61,9 +61,9 @@ def node_app(
 
 
 def _guarded(public: Sequence[BaseRoute], private: Sequence[BaseRoute], refused: Callable[[str], object]) -> ASGIApp:
-    # The bare router: Starlette's application would add handlers that answer in plain text before the guard hears
-    # of an error. Without redirects, because their target's host would be of the client's choice.
-    # Routes are tried in order, and most requests to a node submit.
+    # Use the bare router: Starlette's application would answer errors in plain text before our middleware sees them.
+    # Redirects are off because the client would control their host. Private routes come first, since most requests are
+    # submissions.
     return Guard(Router([*private, *public], redirect_slashes=False, default=_no_such_path), refused, private)
 
 
@@ -72,10 +72,10 @@ async def _no_such_path(_scope: Scope, _receive: Receive, _send: Send) -> None:
 
 
 def open_listener(bind: str) -> socket.socket:
-    """Bind ``host:port`` or ``unix:/path``; the latter is opened to its owner only.
+    """Bind ``host:port`` or ``unix:/path``. A Unix socket is accessible only to its owner.
 
     Raises:
-        OperatingError: HTTP-20, the address is in use; HTTP-21, it cannot be had.
+        OperatingError: HTTP-20, the address is in use; HTTP-21, it cannot be bound.
     """
     try:
         if bind.startswith(UNIX_PREFIX):
@@ -99,15 +99,15 @@ def open_listener(bind: str) -> socket.socket:
 
 
 def _open_unix(path: Path) -> socket.socket:
-    """Bind a unix socket, replacing the file of a process that is gone, never that of one that answers."""
+    """Bind a Unix socket, replacing a stale socket file but never a live one."""
     listener = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
     try:
         if path.exists() and stat.S_ISSOCK(path.stat().st_mode):
             with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as probe:
                 in_use = probe.connect_ex(str(path)) == 0
-            if not in_use:  # else bind says so
+            if not in_use:  # otherwise bind reports the conflict
                 path.unlink()
-        # The mask, not a later chmod: there is to be no moment at which others can connect.
+        # Use the umask rather than a later chmod, so that other users can never connect.
         mask = os.umask(0o177)
         try:
             listener.bind(str(path))
@@ -127,9 +127,9 @@ async def serve(
     is_last: bool = True,
     task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED,
 ) -> None:
-    """Serve until ``stop`` returns, then let requests in progress finish for a moment. Started when listening.
+    """Serve until ``stop`` returns, then briefly let requests in progress finish.
 
-    Unless it ``is_last``, the address stays: whoever connects meanwhile is served by the next.
+    Unless ``is_last``, a Unix socket's file is kept, so that the next server accepts clients that connect meanwhile.
     """
     address = listener.getsockname()
     listener.listen(_BACKLOG)
@@ -144,17 +144,17 @@ async def serve(
 
 
 def remove_unix(address: object) -> None:
-    """Remove the file of a unix socket, so that the next one does not have to ask whether somebody answers."""
+    """Remove a Unix socket's file, so that the next start finds no stale one."""
     if isinstance(address, str):
         Path(address).unlink(missing_ok=True)
 
 
 async def run_public(config: NodeConfig) -> None:
-    """Serve the replica in ``config.data`` read-only at ``http.public_bind`` until cancelled.
+    """Serve the store in ``config.data`` read-only at ``http.public_bind`` until cancelled.
 
     Raises:
-        OperatingError: HTTP-22 no public_bind, HTTP-20 or HTTP-21 it cannot be had.
-        StoreError: the replica cannot be opened.
+        OperatingError: HTTP-22 public_bind is not set, HTTP-20 or HTTP-21 it cannot be bound.
+        StoreError: the store cannot be opened.
     """
     if config.http.public_bind is None:
         raise OperatingError("HTTP-22", "http.public_bind is not configured")
@@ -163,6 +163,6 @@ async def run_public(config: NodeConfig) -> None:
         async with relay_to(store, config.http.bind) as service:
             more = [*scitt_read_routes(store, service), *site_routes(open_site(config, store, genesis.genesis))]
             app = public_app(StoreReader(store), more, witnessed=config.witnessed)
-            with open_listener(config.http.public_bind) as listener:  # last: who sees the socket is answered at once
+            with open_listener(config.http.public_bind) as listener:  # last, so that an open socket means ready
                 structlog.get_logger().info("public reads", bind=config.http.public_bind, size=store.size)
                 await serve(app, listener, stop=trio.sleep_forever)

@@ -45,10 +45,10 @@ _QUOTED_INPUT = re.compile(r": (?:bytearray\()?b['\"].*", re.DOTALL)
 
 
 class Server:
-    """Serves an application. At a limit it drops the connections that have waited longest for their clients."""
+    """An HTTP server for an ASGI application. At a limit it drops the connections that have waited longest."""
 
     def __init__(self, app: ASGIApp) -> None:
-        import resource  # nodes run on Unix alone, but this module is imported anywhere
+        import resource  # Unix only, like nodes, but this module is imported on any system
 
         self.app = app
         self.is_stopping = False

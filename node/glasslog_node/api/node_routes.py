@@ -1,4 +1,4 @@
-"""What the institute's own clients may do: submit batches, follow them, ask the node about itself."""
+"""HTTP routes for the operator's own clients: submissions, status, metrics and reconfiguration."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ from glasslog_node.telemetry import METRICS_CONTENT_TYPE, Metrics
 from glasslog_store.published_log import StoreReader
 from glasslog_store.spool import Stage
 
-BODIES_AT_ONCE = 8  # bounds the memory that bodies take: this many times the body limit
+BODIES_AT_ONCE = 8  # limits the memory for request bodies to this many times the body limit
 _JSON = json.JSONEncoder(ensure_ascii=False)
 _STAGES = {stage.name.lower(): stage for stage in Stage}
 
@@ -44,7 +44,7 @@ class Writes:
     ``status`` and ``published_size`` never touch the disk; ``refresh`` first updates the readings that need it.
     """
 
-    desk: Desk
+    submissions: Desk
     status: Callable[[], NodeStatus]
     metrics: Metrics
     token: str = field(repr=False)
@@ -55,21 +55,21 @@ class Writes:
 
 
 def node_routes(writes: Writes, reader: StoreReader) -> list[Route]:
-    """Return the routes that only this institute's own clients may reach."""
+    """Return the routes for submissions, status, readiness and metrics."""
     slots = trio.Semaphore(BODIES_AT_ONCE)
 
     async def submit(request: Request) -> Response:
-        # Everything that costs nothing is refused before a byte of the body is read.
+        # Run the cheap checks before reading any of the body.
         check_token(request, writes.token)
         media_type = read_media_type(request)
         key, as_is, waivers = read_idempotency_key(request), read_as_is(request), read_waive(request)
         await acquire(slots)
         try:
             body = await read_body(request, writes.limits)
-            if not as_is and (key is None or writes.desk.state(key) is None):
+            if not as_is and (key is None or writes.submissions.state(key) is None):
                 refuse_token(body, writes.token)
-            batch = read_batch(body, media_type, writes.desk.rules)
-            receipt = await writes.desk.submit(replace(batch, as_is=as_is, waivers=waivers), key=key)
+            batch = read_batch(body, media_type, writes.submissions.rules)
+            receipt = await writes.submissions.submit(replace(batch, as_is=as_is, waivers=waivers), key=key)
         finally:
             slots.release()
         if not receipt.repeated:
@@ -79,17 +79,17 @@ def node_routes(writes: Writes, reader: StoreReader) -> list[Route]:
 
     async def follow(request: Request) -> Response:
         submission = request.path_params["submission"]
-        state = _state(writes.desk, submission)
+        state = _state(writes.submissions, submission)
         stage, seconds = _read_wait(request, writes.wait_seconds_max)
         if state.stage < stage:
             reached = None
             with trio.move_on_after(seconds):
-                reached = await writes.desk.wait(submission, stage)
-            state = reached or writes.desk.state(submission) or state
+                reached = await writes.submissions.wait(submission, stage)
+            state = reached or writes.submissions.state(submission) or state
         return _json(state_value(state))
 
     async def prove(request: Request) -> Response:
-        state = _state(writes.desk, request.path_params["submission"])
+        state = _state(writes.submissions, request.path_params["submission"])
         position = read_number(request.path_params["position"], "the position")
         if position >= state.count:
             fact = f"the submission has {state.count} entries, none at position {position}"
@@ -105,7 +105,7 @@ def node_routes(writes: Writes, reader: StoreReader) -> list[Route]:
         node = writes.status()
         if (cause := node.unready) is not None:
             fact = f"the node is {node.state}: {cause.code} {cause.fact}"
-            members = {"state": node.state, "causes": [cause_value(each) for each in node.causes]}
+            members = {"state": node.state, "causes": [cause_value(problem) for problem in node.causes]}
             raise RequestError("HTTP-08", fact, cause.next_step, status=503, members=members)
         return _json({"ready": True, "published": writes.published_size()})
 
@@ -123,16 +123,16 @@ def node_routes(writes: Writes, reader: StoreReader) -> list[Route]:
     ]
 
 
-def _state(desk: Desk, submission: str) -> SubmissionState:
-    state = desk.state(submission)
+def _state(submissions: Desk, submission: str) -> SubmissionState:
+    state = submissions.state(submission)
     if state is None:
         fact = "there is no such submission"
-        raise RequestError("HTTP-10", fact, "use the `submission` of a 202 answer", status=404)
+        raise RequestError("HTTP-10", fact, "use the `submission` field of a 202 response", status=404)
     return state
 
 
 def _read_wait(request: Request, seconds_max: float) -> tuple[Stage, float]:
-    """Return the stage that ``?wait=`` names and the seconds that ``?timeout=`` grants."""
+    """Return the stage in ``?wait=`` and the capped seconds in ``?timeout=``."""
     wait = request.query_params.get("wait")
     if wait is None:
         return Stage.SPOOLED, 0.0

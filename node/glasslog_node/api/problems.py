@@ -1,4 +1,4 @@
-"""Every way a request can fail, turned in one place into an HTTP status and ``{code, fact, next}`` (RFC 9457)."""
+"""Convert request errors to HTTP problem documents with ``code``, ``fact`` and ``next`` (RFC 9457)."""
 
 from __future__ import annotations
 
@@ -20,17 +20,17 @@ from glasslog_host.errors import OperatingError, RequestError
 RETRY_SECONDS = 1  # a height and its checkpoint take less
 CONCISE = "application/concise-problem-details+cbor"
 PUBLIC = {"access-control-allow-origin": "*", "x-content-type-options": "nosniff"}
-"""Any page may read it, and no browser takes what members wrote for a page."""
+"""Headers that allow cross-origin reads and stop browsers from sniffing log content as HTML."""
 _TITLE, _DETAIL = -1, -2
 
 
 def speaks_cbor(path: str) -> bool:
-    """Tell whether a path is one of SCRAPI's, whose clients read problems in CBOR (specs/scrapi.md, E7)."""
+    """Return whether a path belongs to SCRAPI, whose clients expect errors in CBOR (specs/scrapi.md, E7)."""
     return path == "/entries" or path.startswith(("/entries/", "/.well-known/scitt-keys"))
 
 
 def concise_problem(error: RequestError, headers: Mapping[str, str]) -> Response:
-    """Return the concise problem details (RFC 9290) of an error: title and detail are its line, cut in two."""
+    """Return an error as concise problem details (RFC 9290): code and fact as title, next step as detail."""
     body = codec.encode({_TITLE: _plain(f"{error.code} {error.fact}"), _DETAIL: _plain(f"Next: {error.next_step}")})
     return Response(body, error.status, _headers(error, headers), media_type=CONCISE)
 
@@ -56,7 +56,7 @@ def problem(error: RequestError, headers: Mapping[str, str]) -> Response:
 
 def _headers(error: RequestError, headers: Mapping[str, str]) -> dict[str, str]:
     status = error.status
-    extra = {"cache-control": "no-store", **headers}  # caches keep a 404 else, and the tile is there soon
+    extra = {"cache-control": "no-store", **headers}  # or caches would keep a 404 for a tile that soon exists
     if status in (401, 408, 413, 415):
         # The rest of the body is not going to be read, so the connection cannot carry another request.
         extra["connection"] = "close"
@@ -68,19 +68,19 @@ def _headers(error: RequestError, headers: Mapping[str, str]) -> dict[str, str]:
 
 
 def describe(error: Exception) -> RequestError | None:
-    """Return what to tell the client about this error, or None where the error is our own bug."""
+    """Return the error to send to the client, or None if the exception is a bug in glasslog."""
     match error:
         case RequestError():
             return error
         case ProtocolError():
             return RequestError(error.code, error.fact, "correct the request", status=422)
         case OperatingError():
-            # The node's own trouble: the client hears that, the details stay in the log.
-            return RequestError("HTTP-08", f"the node cannot do this now ({error.code})", status=503)
+            # A server-side fault: the client gets the code, and the details go to the log.
+            return RequestError("HTTP-08", f"the node cannot handle this request now ({error.code})", status=503)
         case HTTPException(status_code=404):
             return RequestError("HTTP-10", "no such path", status=404)
         case HTTPException(status_code=405):
-            return RequestError("HTTP-11", "this path does not take this method", status=405)
+            return RequestError("HTTP-11", "this path does not support this method", status=405)
         case HTTPException():
             return RequestError("HTTP-13", error.detail, "correct the request", status=error.status_code)
         case _:
@@ -88,9 +88,9 @@ def describe(error: Exception) -> RequestError | None:
 
 
 class Guard:
-    """The outermost application: no exception leaves it, and every refusal is counted.
+    """The outermost ASGI middleware, which turns every exception into a response and counts rejections.
 
-    Pages may read refusals, and so tell "it is not there" from "no network"; but none of a ``private`` route.
+    Errors of public routes allow cross-origin reads, so that a page can tell "not found" from a network failure.
     """
 
     def __init__(self, app: ASGIApp, refused: Callable[[str], object], private: Sequence[BaseRoute] = ()) -> None:
@@ -100,7 +100,7 @@ class Guard:
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         """Run the application for one request (ASGI)."""
-        scope["app"] = self._app  # so that the router raises what it refuses, instead of answering in plain text
+        scope["app"] = self._app  # makes the router raise its errors instead of answering in plain text
         started = False
 
         async def send_once(message: Message) -> None:
@@ -121,7 +121,7 @@ class Guard:
                 await _log_bug(error, scope)
 
     async def answer(self, error: Exception, scope: Scope, receive: Receive, send: Send) -> None:
-        """Answer a request with the problem that ended it."""
+        """Send the problem document for an exception."""
         fault = describe(error)
         if fault is None:
             await _log_bug(error, scope)

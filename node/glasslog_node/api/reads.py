@@ -1,10 +1,10 @@
-"""What anyone may read: checkpoint, tiles and entry bundles by their C2SP tlog-tiles paths, entries, proofs.
+"""Public HTTP routes: checkpoint, tiles (C2SP tlog-tiles), entries, proofs and the explorer.
 
-Everything here is at or below the published size, so that no answer shows what a checkpoint does not cover.
-A tile never changes and is served as immutable; the checkpoint is asked about each time.
+No response shows data beyond the published checkpoint. Tiles are served as immutable, and the checkpoint is revalidated
+on each request.
 
-C2SP tlog-tiles wants bundles compressed at the HTTP layer; hashes do not compress. Strangers could make that expensive,
-so it happens one at a time, once for a bundle while it is remembered, and whoever asks meanwhile gets it plain.
+C2SP tlog-tiles asks for entry bundles to be compressed by HTTP. Unauthenticated clients could make that expensive, so
+only one bundle is compressed at a time, results are cached, and concurrent requests get uncompressed data.
 """
 
 from __future__ import annotations
@@ -36,12 +36,12 @@ from glasslog_node.aside import read_aside
 from glasslog_store.published_log import StoreReader
 
 IMMUTABLE = {"cache-control": "public, max-age=31536000, immutable", **PUBLIC}
-CHANGING = {"cache-control": "no-cache", **PUBLIC}  # to be kept, and asked about each time
+CHANGING = {"cache-control": "no-cache", **PUBLIC}  # cacheable, but revalidated on each request
 OCTETS = "application/octet-stream"
 
 REMEMBERED_BYTES_MAX = 32 << 20
-_COMPRESSED_FROM = 512  # bytes; below that the headers weigh more
-_FAST = 1  # half the size of JSON-like entries for a tenth of the time that the best level takes
+_COMPRESSED_FROM = 512  # bytes; below this the headers dominate
+_FAST = 1  # gzip level: halves the entries in a tenth of the best level's time
 _QUALITY = re.compile(r"\s*q\s*=\s*(0(?:\.[0-9]{0,3})?|1(?:\.0{0,3})?)\s*", re.ASCII | re.IGNORECASE)
 
 _FRESH = {"cache-control": "no-store", **PUBLIC}
@@ -51,9 +51,10 @@ _KINDS = {0: "statement", 1: "sealed", 2: "height seal", 3: "block header", 4: "
 
 
 def read_routes(reader: StoreReader, witnessed: Path | None = None) -> list[Route]:
-    """Return the read-only routes over this log.
+    """Return the read-only routes of a log.
 
-    The same tiles lie below ``/witnessed``, beside the checkpoint in the folder *witnessed* (specs/witnessing.md, N4).
+    The same tiles are also served under ``/witnessed``, with the checkpoint from the folder ``witnessed``
+    (specs/witnessing.md, N4).
     """
     bundles = BundleAnswers()
 
@@ -66,9 +67,9 @@ def read_routes(reader: StoreReader, witnessed: Path | None = None) -> list[Rout
     async def witnessed_checkpoint(request: Request) -> Response:
         note = None if witnessed is None else LogFolder(witnessed).note("checkpoint")
         if note is None:
-            fact = "no checkpoint was cosigned by witnesses yet"
+            fact = "no checkpoint has been cosigned by witnesses yet"
             raise RequestError(
-                "HTTP-14", fact, "read /checkpoint, or ask the operator to run `glasslog witness feed`", status=404
+                "HTTP-14", fact, "read /checkpoint, or ask the operator to run `glasslog log witness feed`", status=404
             )
         return answer_file(request, note.format(), CHANGING, "text/plain; charset=utf-8")
 
@@ -120,7 +121,7 @@ def read_routes(reader: StoreReader, witnessed: Path | None = None) -> list[Rout
 
 
 def _date_routes(reader: StoreReader) -> list[Route]:
-    """Return the routes of what dates rest on beside the log, under a mirror's paths (specs/mirror.md, P9)."""
+    """Return the routes for timestamp evidence, at the same paths as in a mirror (specs/mirror.md, P9)."""
 
     async def dates(request: Request) -> Response:
         return answer_file(request, reader.dates(), CHANGING, "application/json")
@@ -129,39 +130,44 @@ def _date_routes(reader: StoreReader) -> list[Route]:
         day = request.path_params["day"]
         note = reader.note_of_day(day) if _DAY.fullmatch(day) else None
         if note is None:
-            raise RequestError("HTTP-10", "no note is kept of that day", "read /dates/list for the days", status=404)
+            raise RequestError(
+                "HTTP-10", "there is no checkpoint for that day", "read /dates/list for the days", status=404
+            )
         return answer_file(request, note, IMMUTABLE, "text/plain; charset=utf-8")
 
     return [Route("/dates/list", dates), Route("/dates/{day}", note_of_day)]
 
 
 def _epoch_routes(reader: StoreReader) -> list[Route]:
-    """Return the routes of what leads from an epoch to the next one (specs/epochs.md, Y8 and Y11)."""
+    """Return the routes for reconfigurations and epoch transition proofs (specs/epochs.md, Y8 and Y11)."""
 
     async def change(request: Request) -> Response:
         epoch = read_number(request.path_params["epoch"], "the epoch")
         if (found := reader.change(epoch)) is None:
-            raise RequestError("HTTP-10", f"epoch {epoch} has not ended in what is published here", status=404)
+            raise RequestError("HTTP-10", f"epoch {epoch} has not ended in the published log", status=404)
         return answer_file(request, found, CHANGING, "application/cbor")
 
     async def hand_over(request: Request) -> Response:
         epoch = read_number(request.path_params["epoch"], "the epoch")
         if (found := reader.hand_over(epoch)) is None:
-            fact = f"there is no whole hand-over from epoch {epoch} here"
-            step = "ask later; where an epoch ended by a repair there is none, and people name the new policy"
+            fact = f"this node has no complete transition proof for epoch {epoch}"
+            step = (
+                "try again later; if the epoch was ended by a repair there is none, so get the new trust policy "
+                "from the operators"
+            )
             raise RequestError("HTTP-10", fact, step, status=404)
         return answer_file(request, found, CHANGING, "application/cbor")
 
     return [
         Route("/v1/changes/{epoch}", change),
         Route("/v1/handovers/{epoch}", hand_over),
-        Route("/change/{epoch}", change),  # as a mirror has them (specs/mirror.md, P10)
+        Route("/change/{epoch}", change),  # the paths in a mirror (specs/mirror.md, P10)
         Route("/handover/{epoch}", hand_over),
     ]
 
 
 def entry_value(index: int, leaf: bytes) -> dict[str, object]:
-    """Return a leaf as the JSON object clients see; ``leaf`` in it is what the tree hashes."""
+    """Return a leaf as a JSON object, whose ``leaf`` field has the bytes that the Merkle tree hashes."""
     kind = "signed statement" if leaf[0] >> 5 == 6 else _KINDS[leaf[1]]
     value: dict[str, object] = {"index": index, "kind": kind}
     decoded = decode_leaf(leaf)
@@ -178,10 +184,10 @@ def entry_value(index: int, leaf: bytes) -> dict[str, object]:
 
 
 async def bundle_response(request: Request, reader: StoreReader, index: int | None) -> Response:
-    """Answer with the bundle of the entry at ``index``, of the version that ``?version=`` names: 1 unless it is 2.
+    """Respond with the proof bundle of entry ``index``, in the version that ``?version=`` selects (default 1).
 
     Raises:
-        RequestError: HTTP-13 (400), there is no such version; HTTP-14 (409), the entry is not published yet.
+        RequestError: HTTP-13 (400), an unknown version; HTTP-14 (409), the entry is not published yet.
     """
     version = request.query_params.get("version", "1")
     if version not in ("1", "2"):
@@ -197,34 +203,34 @@ async def bundle_response(request: Request, reader: StoreReader, index: int | No
 
 
 def answer_file(request: Request, data: bytes, headers: Mapping[str, str], media_type: str) -> Response:
-    """Return the file, or 304 where the client has these very bytes (RFC 9110, 13.1.2)."""
+    """Respond with a file and its ETag, or with 304 if the client already has it (RFC 9110, 13.1.2)."""
     tag = f'"{sha256(data).hexdigest()[:32]}"'
     tagged = {**headers, "etag": tag}
-    known = {one.strip().removeprefix("W/") for one in request.headers.get("if-none-match", "").split(",")}
+    known = {candidate.strip().removeprefix("W/") for candidate in request.headers.get("if-none-match", "").split(",")}
     if known & {tag, "*"}:
         return Response(status_code=304, headers=tagged)
     return Response(data, headers=tagged, media_type=media_type)
 
 
 def prefers_gzip(accept_encoding: str) -> bool:
-    """Tell whether an Accept-Encoding header wants gzip at least as much as plain bytes (RFC 9110, 12.5.3)."""
+    """Return whether an Accept-Encoding header prefers gzip at least as much as identity (RFC 9110, 12.5.3)."""
     qualities: dict[str, float] = {}
     for item in accept_encoding.split(","):
         coding, _, weight = item.partition(";")
         found = _QUALITY.fullmatch(weight) if weight else None
         if weight and found is None:
-            continue  # a weight that is none: as if the coding were not named
+            continue  # ignore a coding with a malformed weight
         qualities[coding.strip().lower()] = float(found[1]) if found else 1.0
-    wanted = qualities.get("gzip", qualities.get("x-gzip", qualities.get("*", 0.0)))
-    return wanted > 0 and wanted >= qualities.get("identity", 0.0)
+    gzip_quality = qualities.get("gzip", qualities.get("x-gzip", qualities.get("*", 0.0)))
+    return gzip_quality > 0 and gzip_quality >= qualities.get("identity", 0.0)
 
 
 class BundleAnswers:
-    """Answers with entry bundles, compressed for who asks for it."""
+    """A cache that serves entry bundles, with gzip for clients that accept it."""
 
     def __init__(self) -> None:
         self._compressing = False
-        self._remembered: OrderedDict[TilePath, bytes | None] = OrderedDict()  # None: not worth it
+        self._cache: OrderedDict[TilePath, bytes | None] = OrderedDict()  # None: compression does not help
         self._bytes = 0
 
     async def answer(self, request: Request, path: TilePath, data: bytes) -> Response:
@@ -238,9 +244,9 @@ class BundleAnswers:
 
     async def _compress(self, path: TilePath, data: bytes) -> bytes | None:
         """Return the compressed bundle; None where it would not be smaller, or another is being compressed."""
-        if path in self._remembered:
-            self._remembered.move_to_end(path)
-            return self._remembered[path]
+        if path in self._cache:
+            self._cache.move_to_end(path)
+            return self._cache[path]
         if self._compressing:
             return None
         self._compressing = True
@@ -249,14 +255,14 @@ class BundleAnswers:
         finally:
             self._compressing = False
         found = compressed if len(compressed) < len(data) else None
-        self._remembered[path] = found
+        self._cache[path] = found
         self._bytes += len(found or b"")
-        while self._bytes > REMEMBERED_BYTES_MAX or len(self._remembered) > REMEMBERED_BYTES_MAX >> 12:
-            self._bytes -= len(self._remembered.popitem(last=False)[1] or b"")
+        while self._bytes > REMEMBERED_BYTES_MAX or len(self._cache) > REMEMBERED_BYTES_MAX >> 12:
+            self._bytes -= len(self._cache.popitem(last=False)[1] or b"")
         return found
 
 
 def compress(data: bytes) -> bytes:
-    """Return a file as gzip has it."""
-    packer = zlib.compressobj(_FAST, wbits=16 + zlib.MAX_WBITS)  # writes no time, so that equal bundles stay equal
+    """Compress data with gzip."""
+    packer = zlib.compressobj(_FAST, wbits=16 + zlib.MAX_WBITS)  # no timestamp, so the output is deterministic
     return packer.compress(data) + packer.flush()

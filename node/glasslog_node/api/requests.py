@@ -1,4 +1,4 @@
-"""Reading requests: who may write, how much, how slowly, in which media type. All of it before any work."""
+"""Validate a request's token, media type, query parameters and body size before doing any work."""
 
 from __future__ import annotations
 
@@ -26,20 +26,20 @@ _ALIASES = {
     SEALED: SEALED,
 }
 KEY_CHARS_MAX = 64
-_KEY = re.compile(r"[A-Za-z0-9._~-]{1,64}")  # so that it can stand in a path, as the submission's name
+_KEY = re.compile(r"[A-Za-z0-9._~-]{1,64}")  # safe in a URL path, where it names the submission
 ENTRY_NUMBER_MAX = (1 << 63) - 1
 
 
 @dataclass(frozen=True, slots=True)
 class BodyLimits:
-    """How large a body may be, in bytes, and how long it may take to arrive, in seconds."""
+    """A request body's maximum size in bytes and maximum transfer time in seconds."""
 
     bytes_max: int
     seconds_max: float
 
 
 def check_token(request: Request, token: str) -> None:
-    """Refuse a request that does not carry the bearer token (RFC 6750), in time that tells nothing about it.
+    """Check the request's bearer token (RFC 6750) in constant time.
 
     Raises:
         RequestError: HTTP-02 (401).
@@ -51,15 +51,15 @@ def check_token(request: Request, token: str) -> None:
 
 
 def read_media_type(request: Request) -> str:
-    """Return which of ``JSON``, ``NDJSON``, ``CBOR``, ``COSE``, ``SEALED`` the body is in.
+    """Return the body's media type: ``JSON``, ``NDJSON``, ``CBOR``, ``COSE`` or ``SEALED``.
 
     Raises:
         RequestError: HTTP-05 (415).
     """
-    stated = request.headers.get("content-type", "")
-    media_type = _ALIASES.get(stated.partition(";")[0].strip().lower())
+    content_type = request.headers.get("content-type", "")
+    media_type = _ALIASES.get(content_type.partition(";")[0].strip().lower())
     if media_type is None or request.headers.get("content-encoding", "identity").lower() != "identity":
-        fact = f"the body is {stated[:80] or 'of no stated type'!r}, or compressed"
+        fact = f"the body is compressed or has the unsupported type {content_type[:80] or 'none'!r}"
         raise RequestError(
             "HTTP-05", fact, f"send {JSON}, {NDJSON}, {CBOR}, {COSE} or {SEALED}, uncompressed", status=415
         )
@@ -67,7 +67,7 @@ def read_media_type(request: Request) -> str:
 
 
 def read_idempotency_key(request: Request) -> str | None:
-    """Return the Idempotency-Key header, None where there is none.
+    """Return the Idempotency-Key header, or None if it is absent.
 
     Raises:
         RequestError: HTTP-13 (400), not 1 to 64 unreserved characters.
@@ -75,24 +75,24 @@ def read_idempotency_key(request: Request) -> str | None:
     key = request.headers.get("idempotency-key")
     if key is None:
         return None
-    if not _KEY.fullmatch(key) or key.isdigit():  # a number names a place in the log
+    if not _KEY.fullmatch(key) or key.isdigit():  # a number would be mistaken for a log index
         fact = f"Idempotency-Key is not 1 to {KEY_CHARS_MAX} of A-Z a-z 0-9 . _ ~ -, or is a number"
         raise RequestError("HTTP-13", fact, "use a UUID", status=400)
     return key
 
 
 def refuse_token(body: bytes, token: str) -> None:
-    """Refuse a body that holds the node's own token: it may be any text, so that only the node can tell (V15).
+    """Reject a body that contains the node's bearer token, a secret that only the node can recognise (V15).
 
     Raises:
         HeldBackError: GATE-05.
     """
     if token.encode() in body:
-        raise HeldBackError(GateError([Fault("GATE-05", "", "a text in it is the token of this node")]))
+        raise HeldBackError(GateError([Fault("GATE-05", "", "it contains this node's bearer token")]))
 
 
 def read_as_is(request: Request) -> bool:
-    """Return ``?as_is=``: whoever sends statements means them as they stand (specs/statements.md, V14).
+    """Return ``?as_is=``, which skips the pre-submission check (specs/statements.md, V14).
 
     Raises:
         RequestError: HTTP-13 (400), neither true nor false.
@@ -104,7 +104,7 @@ def read_as_is(request: Request) -> bool:
 
 
 def read_waive(request: Request) -> frozenset[str]:
-    """Return ``?waive=``: the findings of the pre-submission check that may pass (specs/statements.md, V14).
+    """Return ``?waive=``, the pre-submission findings to ignore (specs/statements.md, V14).
 
     Raises:
         RequestError: GATE-06 (400), a malformed waiver.
@@ -116,13 +116,13 @@ def read_waive(request: Request) -> frozenset[str]:
 
 
 async def read_body(request: Request, limits: BodyLimits) -> bytes:
-    """Return the whole body. A stated length over the limit is refused before any of it is read.
+    """Read the request body. A Content-Length over the limit is rejected before anything is read.
 
     Raises:
         RequestError: HTTP-04 (413) too large, HTTP-12 (408) too slow.
     """
-    stated = request.headers.get("content-length", "")
-    if stated.isascii() and stated.isdigit() and int(stated[:20]) > limits.bytes_max:
+    length = request.headers.get("content-length", "")
+    if length.isascii() and length.isdigit() and int(length[:20]) > limits.bytes_max:
         raise _too_large(limits)
     parts: list[bytes] = []
     size = 0
@@ -144,7 +144,7 @@ def _too_large(limits: BodyLimits) -> RequestError:
 
 
 def read_number(text: str, what: str) -> int:
-    """Return a decimal number in its only spelling.
+    """Parse a canonical decimal number below 2^63; ``what`` names it in errors.
 
     Raises:
         RequestError: HTTP-13 (400).

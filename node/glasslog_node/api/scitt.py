@@ -1,6 +1,6 @@
-"""SCRAPI (draft-ietf-scitt-scrapi-11): receipts and their keys for everyone, registration for own clients.
+"""SCITT HTTP routes (draft-ietf-scitt-scrapi-11): public receipts and keys, and private registration.
 
-``specs/scrapi.md`` has the rules. What is asked here is answered in CBOR, problems too (``problems.speaks_cbor``).
+The rules are in specs/scrapi.md. All responses, including errors, are CBOR.
 """
 
 from __future__ import annotations
@@ -55,21 +55,21 @@ _HALVES = re.compile(r"(0|[1-9][0-9]{0,38})\.(0|[1-9][0-9]{0,38})")
 
 
 def scitt_read_routes(log: Ledger, service: TransparencyService) -> list[Route]:
-    """Return the routes that anyone may ask: receipts of published entries, and the keys that verify them."""
+    """Return the public routes for receipts of published entries and the keys that verify them."""
 
     async def receipt(request: Request) -> Response:
         size, index = await _find(request, log, service)
         if index is None:
-            return _running(302, request.url.path + (f"?{request.url.query}" if request.url.query else ""))
+            return _pending_response(302, request.url.path + (f"?{request.url.query}" if request.url.query else ""))
         return _receipt(200, prove_inclusion(log, await service.sign(size), index), index)
 
     async def statement(request: Request) -> Response:
         size, index = await _find(request, log, service)
         if index is None:
-            return _running(302, request.url.path)
+            return _pending_response(302, request.url.path)
         leaf = await read_entry(log, index) or b""
         if not leaf.startswith(SIGNED_START):
-            fact = f"entry {index} is no Signed Statement of a third party"
+            fact = f"entry {index} is not a SCITT Signed Statement"
             raise RequestError("SCITT-03", fact, f"GET /v1/entries/{index}, or its bundle", status=404)
         receipt = prove_inclusion(log, await service.sign(size), index)
         return _receipt(200, TransparentStatement(leaf, (receipt,)).encode(), index)
@@ -79,9 +79,9 @@ def scitt_read_routes(log: Ledger, service: TransparencyService) -> list[Route]:
 
     async def key(request: Request) -> Response:
         kid = request.path_params["kid"]
-        for each in await service.keys():
-            if each.kid == _read_kid(kid):
-                return Response(codec.encode(each.to_cose()), headers=_HEADERS, media_type=CBOR)
+        for receipt_key in await service.keys():
+            if receipt_key.kid == _read_kid(kid):
+                return Response(codec.encode(receipt_key.to_cose()), headers=_HEADERS, media_type=CBOR)
         fact = f"no receipt key here has the id {kid[:64]!r}"
         raise RequestError("SCITT-04", fact, status=404)
 
@@ -90,7 +90,7 @@ def scitt_read_routes(log: Ledger, service: TransparencyService) -> list[Route]:
         published = log.published_size
         size = _read_size(request) or published
         if not 0 < older <= size <= published:
-            fact = f"there is no published log of {size} leaves with {older} before"
+            fact = f"there is no consistency proof from size {older} to size {size} in the published log"
             raise RequestError("SCITT-03", fact, status=404)
         return _receipt(200, prove_consistency(log, await service.sign(size), older))
 
@@ -105,74 +105,76 @@ def scitt_read_routes(log: Ledger, service: TransparencyService) -> list[Route]:
 
 @dataclass(frozen=True, slots=True)
 class Door:
-    """Who may register: whoever has the node's token, or anyone where it ``is_open`` (E5); statements of whom (E3)."""
+    """The registration policy: ``is_open`` waives the bearer token (E5), and ``issuers`` limits the signers (E3)."""
 
     is_open: bool = False
     issuers: Issuers | None = None
 
 
-def scitt_write_routes(writes: Writes, log: Ledger, service: TransparencyService, door: Door) -> list[Route]:
+def scitt_write_routes(writes: Writes, log: Ledger, service: TransparencyService, policy: Door) -> list[Route]:
     """Return the route that registers a Signed Statement."""
     slots = trio.CapacityLimiter(BODIES_AT_ONCE)
     limits = BodyLimits(min(writes.limits.bytes_max, TRANSPARENT_BYTES_MAX), writes.limits.seconds_max)
 
     async def register(request: Request) -> Response:
-        if not door.is_open:
+        if not policy.is_open:
             check_token(request, writes.token)
-        elif "origin" in request.headers:  # a page that a browser shows is no client of this node
-            raise RequestError("HTTP-02", "a browser asks on behalf of a web page", "use a SCITT client", status=401)
+        elif "origin" in request.headers:  # web pages must not use the unauthenticated route
+            raise RequestError("HTTP-02", "the request comes from a web page", "use a SCITT client", status=401)
         if read_media_type(request) != COSE:
-            raise RequestError("HTTP-05", "the body is no COSE", f"send {COSE}", status=415)
+            raise RequestError("HTTP-05", "the body is not COSE", f"send {COSE}", status=415)
         as_is, waivers = read_as_is(request), read_waive(request)
-        await service.keys()  # who cannot give a receipt takes no statement for one
+        await service.keys()  # reject early if this node cannot issue receipts
         async with slots:
             leaf = read_statement(await read_body(request, limits))
-            if door.issuers is not None:
-                door.issuers.check(leaf)
+            if policy.issuers is not None:
+                policy.issuers.check(leaf)
             digest = sha256(leaf).digest()
-            standing = await service.find(digest)
-            if standing is None:
+            registration = await service.find(digest)
+            if registration is None:
                 if not as_is:
                     refuse_token(leaf, writes.token)
                 batch = replace(read_cose_batch(leaf), as_is=as_is, waivers=waivers)
-                taken = await writes.desk.submit(batch, key=submission_key(digest))
-                writes.metrics.accepted.inc(0 if taken.repeated else 1)  # two may have sent it at once
-                standing = Registration(None)
+                acknowledgement = await writes.submissions.submit(batch, key=submission_key(digest))
+                writes.metrics.accepted.inc(
+                    0 if acknowledgement.repeated else 1
+                )  # two clients may have sent it at once
+                registration = Registration(None)
         seconds = min(_read_wait(request), writes.wait_seconds_max)
         if not seconds:
-            return _running(303, locate_running(digest))
-        if standing.index is None:
+            return _pending_response(303, locate_pending_response(digest))
+        if registration.index is None:
             with trio.move_on_after(seconds):
-                await writes.desk.wait(submission_key(digest), Stage.PUBLISHED)
-            standing = await service.find(digest) or standing
+                await writes.submissions.wait(submission_key(digest), Stage.PUBLISHED)
+            registration = await service.find(digest) or registration
         size = log.published_size
-        if standing.index is None or standing.index >= size:
-            return _running(303, locate_running(digest))
-        return _receipt(201, prove_inclusion(log, await service.sign(size), standing.index), standing.index)
+        if registration.index is None or registration.index >= size:
+            return _pending_response(303, locate_pending_response(digest))
+        return _receipt(201, prove_inclusion(log, await service.sign(size), registration.index), registration.index)
 
     return [Route("/entries", register, methods=["POST"])]
 
 
 def read_statement(body: bytes) -> bytes:
-    """Return the leaf that a posted Signed Statement becomes (E3).
+    """Return the log leaf for a posted Signed Statement (E3).
 
     Raises:
-        RequestError: 400, CBOR-nn or COSE-nn, it is none that the log takes.
+        RequestError: 400, CBOR-nn or COSE-nn, it is invalid.
     """
     try:
         leaf = TransparentStatement.parse(body).leaf
         check_claims(leaf)
     except DecodeError as error:
-        step = "correct the statement: RFC 9943 section 6 has its form"
+        step = "correct the statement; RFC 9943 section 6 gives its format"
         raise RequestError(error.code, error.fact, step, status=400) from error
     return leaf
 
 
 def read_entry_id(text: str) -> int | bytes:
-    """Return what a path names (specs/scrapi.md, E2): a log index, or the SHA-256 of a leaf.
+    """Parse an entry ID from a path (specs/scrapi.md, E2): a log index, or the SHA-256 of a leaf.
 
     Raises:
-        RequestError: SCITT-02 (400), neither.
+        RequestError: SCITT-02 (400), it is neither.
     """
     if _INDEX.fullmatch(text):
         return int(text)
@@ -182,14 +184,14 @@ def read_entry_id(text: str) -> int | bytes:
         halves = [int(half) for half in found.groups()]
         if max(halves) < 1 << 128:
             return b"".join(half.to_bytes(16) for half in halves)
-    fact = f"{text[:80]!r} names no entry"
+    fact = f"{text[:80]!r} is not a valid entry ID"
     raise RequestError("SCITT-02", fact, status=400)
 
 
-def locate_running(digest: bytes) -> str:
-    """Return the path of an entry that has no place yet: the digest's two halves as decimal numbers.
+def locate_pending_response(digest: bytes) -> str:
+    """Return the path of a pending entry: the two halves of its digest as decimal numbers.
 
-    pyscitt follows no location but ``/entries/NUMBER.NUMBER``; to every other client a location is opaque.
+    pyscitt follows only locations of the form ``/entries/NUMBER.NUMBER``; other clients treat them as opaque.
     """
     return f"/entries/{int.from_bytes(digest[:16])}.{int.from_bytes(digest[16:])}"
 
@@ -200,17 +202,17 @@ def locate_final(index: int) -> str:
 
 
 async def _find(request: Request, log: Ledger, service: TransparencyService) -> tuple[int, int | None]:
-    """Return the size of the log that a receipt is to be of, and the entry's index; None while that is not published.
+    """Return the log size for a receipt and the entry's index, which is None until it is published.
 
     Raises:
-        RequestError: SCITT-02 (400) not an id, SCITT-03 (404) not known here, or not in a log of that size.
+        RequestError: SCITT-02 (400) an invalid ID, SCITT-03 (404) unknown here, or beyond the requested size.
     """
     text = request.path_params["id"]
-    wanted, size, final = read_entry_id(text), _read_size(request), log.size
-    standing = Registration(wanted) if isinstance(wanted, int) else await service.find(wanted)
-    index = None if standing is None else standing.index
+    entry_id, size, final = read_entry_id(text), _read_size(request), log.size
+    registration = Registration(entry_id) if isinstance(entry_id, int) else await service.find(entry_id)
+    index = None if registration is None else registration.index
     until = final if size is None else min(size, final)
-    if standing is None or (size or 0) > final or (index is not None and index >= until):
+    if registration is None or (size or 0) > final or (index is not None and index >= until):
         where = "" if size is None else f" in a log of {size} leaves"
         fact = f"this node knows of no entry {text}{where}"
         raise RequestError("SCITT-03", fact, "check the id; another node may know it already", status=404)
@@ -220,7 +222,7 @@ async def _find(request: Request, log: Ledger, service: TransparencyService) -> 
 
 
 def _read_size(request: Request) -> int | None:
-    """Return ``?size=``: validators asked at one size sign one root, so that their receipts can be counted (E6)."""
+    """Return ``?size=``, which lets a client collect several validators' receipts for the same root (E6)."""
     text = request.query_params.get("size")
     return None if text is None else read_number(text, "size")
 
@@ -237,7 +239,7 @@ def _read_kid(text: str) -> bytes:
         return b""
 
 
-def _running(status: int, location: str) -> Response:
+def _pending_response(status: int, location: str) -> Response:
     headers = {**_HEADERS, "location": location, "retry-after": str(RETRY_SECONDS)}
     return Response(b"", status, headers, media_type=COSE)
 

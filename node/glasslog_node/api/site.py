@@ -1,5 +1,3 @@
-"""The explorer under a mirror's paths: the page, the policy, the search index (specs/mirror.md, P14)."""
-
 from __future__ import annotations
 
 from functools import lru_cache
@@ -8,14 +6,14 @@ from starlette.requests import Request
 from starlette.responses import Response
 from starlette.routing import Route
 
-from glasslog_explorer.index import judge_path
+from glasslog_explorer.search_index import classify_index_path
 from glasslog_explorer.site import PAGE, POLICY
 from glasslog_host.errors import RequestError
 from glasslog_node.api.reads import CHANGING, IMMUTABLE, OCTETS, answer_file, compress, prefers_gzip
 from glasslog_node.site import Site
 
 _HTML = "text/html; charset=utf-8"
-# What a page cannot say of itself: nobody shows it inside their own, with other words around it.
+# Forbid framing, which a page cannot do itself, so that no other site can present it in a false context.
 _PAGE_HEADERS = {
     **CHANGING,
     "content-security-policy": "frame-ancestors 'none'",
@@ -25,7 +23,7 @@ _PAGE_HEADERS = {
 
 
 def site_routes(site: Site) -> list[Route]:
-    """Return the routes that make a node's address one for browsers."""
+    """Return the routes of the explorer's page, trust policy and search index (specs/mirror.md, P14)."""
     compressed = lru_cache(1)(compress)
 
     async def page(request: Request) -> Response:
@@ -39,11 +37,13 @@ def site_routes(site: Site) -> list[Route]:
 
     async def index(request: Request) -> Response:
         path = f"index/{request.path_params['path']}"
-        kind = judge_path(path)
+        kind = classify_index_path(path)
         data = None if kind is None else site.read(path)
         if data is None:
             fact = "the search index here has no such file"
-            raise RequestError("HTTP-10", fact, "read /index/head; without one, read the entries", status=404)
+            raise RequestError(
+                "HTTP-10", fact, "read /index/head; if it is missing, read the entries directly", status=404
+            )
         return answer_file(request, data, IMMUTABLE if kind == "immutable" else CHANGING, OCTETS)
 
     return [Route("/", page), Route(f"/{PAGE}", page), Route(f"/{POLICY}", policy), Route("/index/{path:path}", index)]

@@ -1,1 +1,1 @@
-"""Getting whole messages from member to member."""
+"""The peer-to-peer transport between members: libp2p connections, framing, gossip and rate limits."""

@@ -1,10 +1,10 @@
-"""How messages are cut into frames on a member link, and put together again (specs/wire.md, W3).
+"""Split messages into frames on a member link, and reassemble them (specs/wire.md, W3).
 
-A frame is ``flags (1 byte) || length (3 bytes, big-endian) || data``, 1 <= length <= FRAME_BYTES_MAX. Bit 0 of
-``flags`` marks the last frame of its message, bit 1 the bulk lane; other bits are refused. The frames of one
-lane are in order; those of the two lanes may alternate, so that a vote need not wait for a body.
+A frame is ``flags (1 byte) || length (3 bytes, big-endian) || data``, with 1 <= length <= FRAME_BYTES_MAX. Bit 0 of
+``flags`` marks a message's last frame and bit 1 the bulk lane; other bits are rejected. Frames are ordered within a
+lane, but the two lanes may interleave, so a vote need not wait for a block body.
 
-Several payloads make one gossip message: ``(uint32 length || payload)*``, big-endian (W6).
+A gossip message packs several payloads as ``(uint32 length || payload)*``, big-endian (W6).
 """
 
 from __future__ import annotations
@@ -22,17 +22,17 @@ _BULK = 2
 
 
 def frame_header(length: int, lane: Lane, *, last: bool) -> bytes:
-    """The four bytes in front of ``length`` bytes of a message."""
+    """Return the four-byte header of a frame with ``length`` bytes of data."""
     flags = (_LAST if last else 0) | (_BULK if lane is Lane.BULK else 0)
     return (flags << 24 | length).to_bytes(FRAME_HEADER_BYTES, "big")
 
 
 class FrameReader:
-    """Turns what arrives, in whatever pieces, into whole messages; never buffers past the message bound."""
+    """An incremental parser of frames into messages, which never buffers more than the message size limit."""
 
     def __init__(self) -> None:
-        self._held: list[bytes] = []  # an incomplete frame, in pieces: joined once, however small they are
-        self._held_bytes = 0
+        self._buffered: list[bytes] = []  # the pieces of an incomplete frame, joined only once
+        self._buffered_bytes = 0
         self._needed = FRAME_HEADER_BYTES
         self._parts: tuple[list[bytes], list[bytes]] = ([], [])
         self._sizes = [0, 0]
@@ -43,12 +43,12 @@ class FrameReader:
         Raises:
             DecodeError: WIRE-20 unknown flags, WIRE-21 a frame or message over its bound, WIRE-22 an empty frame.
         """
-        self._held.append(chunk)
-        self._held_bytes += len(chunk)
-        if self._held_bytes < self._needed:
+        self._buffered.append(chunk)
+        self._buffered_bytes += len(chunk)
+        if self._buffered_bytes < self._needed:
             return
-        data = b"".join(self._held) if len(self._held) > 1 else chunk
-        self._held.clear()
+        data = b"".join(self._buffered) if len(self._buffered) > 1 else chunk
+        self._buffered.clear()
         at = 0
         self._needed = FRAME_HEADER_BYTES
         while len(data) - at >= FRAME_HEADER_BYTES:
@@ -62,15 +62,15 @@ class FrameReader:
             at = end
             if message is not None:
                 yield message
-        self._held_bytes = len(data) - at
-        if self._held_bytes:
-            self._held.append(data[at:])
+        self._buffered_bytes = len(data) - at
+        if self._buffered_bytes:
+            self._buffered.append(data[at:])
 
     def _check(self, flags: int, length: int) -> None:
         if flags & ~(_LAST | _BULK):
             raise DecodeError("WIRE-20", f"frame with unknown flags {flags:#04x}")
         if length > FRAME_BYTES_MAX:
-            raise DecodeError("WIRE-21", f"frame of {length} bytes, at most {FRAME_BYTES_MAX}")
+            raise DecodeError("WIRE-21", f"frame of {length} bytes exceeds the limit of {FRAME_BYTES_MAX}")
         if length == 0:
             raise DecodeError("WIRE-22", "empty frame")
         if self._sizes[1 if flags & _BULK else 0] + length > MESSAGE_BYTES_MAX:
@@ -96,7 +96,7 @@ BATCH_BYTES_MAX = 256 << 10
 
 
 def join_payloads(payloads: Iterable[bytes]) -> bytes:
-    """One message of these payloads."""
+    """Pack payloads into one gossip message."""
     return b"".join(part for payload in payloads for part in (len(payload).to_bytes(4, "big"), payload))
 
 
@@ -111,6 +111,6 @@ def split_payloads(data: bytes) -> Iterator[bytes]:
         size = int.from_bytes(data[at : at + 4], "big")
         end = at + 4 + size
         if len(data) - at < 4 or size == 0 or end > len(data):
-            raise DecodeError("GOSSIP-04", "announcement whose lengths do not add up")
+            raise DecodeError("GOSSIP-04", "gossip message with inconsistent payload lengths")
         yield data[at + 4 : end]
         at = end

@@ -1,8 +1,8 @@
-"""Announcements to all members by gossipsub: small, signed by their author's network key, best effort.
+"""Broadcast small signed announcements to all members over gossipsub, best effort.
 
-A gossip message costs every receiver a good part of a millisecond, so payloads that wait together leave as one
-message: at once while there are few, a few messages a second under load. The library's classes are subclassed
-where one bad message would end the process, a queue would drop silently, or memory would grow.
+A gossip message costs each receiver most of a millisecond, so queued payloads are batched: sent at once under light
+load, and a few messages a second under heavy load. The library's classes are subclassed where a bad message would crash
+the process, a queue would drop silently, or memory would grow.
 """
 
 from __future__ import annotations
@@ -49,7 +49,7 @@ _MESH = (6, 4, 12)  # degree, low, high
 
 
 def read_varint(data: bytearray) -> tuple[int, int] | None:
-    """The unsigned varint ``data`` starts with and how many bytes it takes; None: not all there yet.
+    """Return the unsigned varint at the start of ``data`` and its length, or None if it is incomplete.
 
     Raises:
         DecodeError: GOSSIP-01, longer than 64 bits.
@@ -65,9 +65,9 @@ def read_varint(data: bytearray) -> tuple[int, int] | None:
 
 
 class SafeGossipSub(GossipSub):
-    """Gossipsub without scores, spam limits, peer exchange, and per-message state that is never freed.
+    """Gossipsub without scoring, spam limits, peer exchange, or per-message state that is never freed.
 
-    Its heart beats only for a while after something happened: a network whose links all stand gossips nothing.
+    The heartbeat runs only for a while after activity, because a fully connected network does not gossip.
     """
 
     def __init__(self) -> None:
@@ -82,13 +82,13 @@ class SafeGossipSub(GossipSub):
             eclipse_protection_enabled=False,  # members only
         )
         self.scorer = None
-        # One float per message for ever, where adaptive gossip does not trim it.
+        # Without adaptive gossip, the library would keep one float per message forever.
         self.recent_message_deliveries = cast("Any", defaultdict(lambda: deque[float](maxlen=1)))
         self._beating = trio.CancelScope()
         self._stirred = trio.Event()
 
     async def heartbeat(self) -> None:
-        """Mend the mesh and tell of recent messages once a second, until all has been quiet for a while."""
+        """Maintain the mesh and announce recent messages once a second, pausing after a quiet period."""
         while True:
             with trio.move_on_after(QUIET_SECONDS) as self._beating:
                 await super().heartbeat()
@@ -96,37 +96,37 @@ class SafeGossipSub(GossipSub):
             await self._stirred.wait()
 
     def stir(self) -> None:
-        """Note that something was said or heard, or that a peer has gone."""
+        """Keep the heartbeat running after a message or a disconnection."""
         self._beating.deadline = trio.current_time() + QUIET_SECONDS
         self._stirred.set()
 
     async def publish(self, msg_forwarder: ID, pubsub_msg: rpc_pb2.Message) -> None:
-        """As the library does; whoever is outside the mesh hears of it by the next heartbeats."""
+        """Publish a message and wake the heartbeat, which announces it to peers outside the mesh."""
         self.stir()
         await super().publish(msg_forwarder, pubsub_msg)
 
     def remove_peer(self, peer_id: ID) -> None:
-        """As the library does; the mesh may need another."""
+        """Remove a peer and wake the heartbeat, which may replace it in the mesh."""
         super().remove_peer(peer_id)
         self.stir()
 
     async def handle_rpc(self, rpc: rpc_pb2.RPC, sender_peer_id: ID) -> None:
-        """Without the sender's address record and exchanged peers: addresses come from the membership."""
+        """Handle an RPC, ignoring address records and peer exchange: addresses come from the membership."""
         rpc.ClearField("senderRecord")
         for prune in rpc.control.prune:
             prune.ClearField("peers")
         await super().handle_rpc(rpc, sender_peer_id)
 
     def _check_equivocation(self, msg: rpc_pb2.Message) -> bool:  # noqa: ARG002 - the library's signature
-        """Whole messages were kept for this; forks are the agreement's business, on signed bytes."""
+        """Skip the library's check, which retains whole messages; consensus detects equivocation itself."""
         return True
 
 
 class SafePubsub(Pubsub):
-    """Pubsub that ends a peer's connection, never the process, over what the peer sends."""
+    """Pubsub in which bad input closes the peer's connection instead of crashing the process."""
 
     async def continuously_read_stream(self, stream: INetStream) -> None:
-        """Read RPCs, one after another: a flooder waits for its own messages to be checked."""
+        """Process a peer's RPCs sequentially, so that a flooding peer delays only itself."""
         peer_id = stream.muxed_conn.peer_id
         try:
             async for data in self._rpcs(stream):
@@ -172,9 +172,9 @@ class SafePubsub(Pubsub):
 
 
 def patch_library() -> None:
-    """Raise the queue bounds that drop silently, and sign the address record once instead of per message.
+    """Raise the library's queue limits, which drop silently, and sign the address record only once.
 
-    Three module globals of 0.8.1 (``no_fastecdsa.check_version``); everything else is done by subclassing.
+    This patches module globals of the pinned libp2p version; everything else is done by subclassing.
     """
     pubsub_any, gossipsub_any = cast("Any", pubsub_module), cast("Any", gossipsub_module)
     pubsub_any.SUBSCRIPTION_CHANNEL_SIZE = QUEUE_MESSAGES
@@ -192,7 +192,7 @@ def patch_library() -> None:
 
 
 class Gossip:
-    """Announces on, and listens to, a network's topic; survives the library's failures by starting it anew."""
+    """The publisher and subscriber of a network's gossip topic, which restarts the library if it fails."""
 
     def __init__(
         self,
@@ -212,10 +212,10 @@ class Gossip:
         self._wake = trio.Event()
 
     def announce(self, data: bytes) -> None:
-        """Queue one payload; when too many wait the oldest is dropped, since gossip is best effort.
+        """Queue a payload. If the queue is full the oldest is dropped, since gossip is best effort.
 
         Raises:
-            ValueError: a payload over the bound: a bug of the caller.
+            ValueError: the payload is empty or too large, which is a bug in the caller.
         """
         if not 0 < len(data) <= BATCH_BYTES_MAX // 2:
             raise ValueError(f"payload of {len(data)} bytes, 1..{BATCH_BYTES_MAX // 2} allowed")
@@ -223,12 +223,12 @@ class Gossip:
         self._wake.set()
 
     async def run(self, deliver: Deliver) -> None:
-        """Run until cancelled. ``deliver`` is given an origin and a payload."""
+        """Run until cancelled, calling ``deliver`` with the origin and payload of each announcement."""
         while True:
             try:
                 await self._run_once(deliver)
             except Exception:
-                log.exception("gossip failed; starting it anew")
+                log.exception("gossip failed; restarting it")
             self._host.forget_notifees()
             await trio.sleep(self._waits.gossip_restart)
 
@@ -270,20 +270,20 @@ class Gossip:
                 await deliver(origin, payload)
 
     async def _publish(self, pubsub: Pubsub) -> None:
-        """At once while the allowance lasts, which refills at ``per_second``; what waits meanwhile leaves together."""
-        allowance = burst = max(2.0, self._per_second / 2)
+        """Publish queued payloads in batches, limited by a token bucket that refills at ``per_second``."""
+        tokens = burst = max(2.0, self._per_second / 2)
         refilled_at = trio.current_time()
         while True:
             while not self._waiting:
                 self._wake = trio.Event()
                 await self._wake.wait()
             now = trio.current_time()
-            allowance = min(burst, allowance + (now - refilled_at) * self._per_second)
+            tokens = min(burst, tokens + (now - refilled_at) * self._per_second)
             refilled_at = now
-            if allowance < 1:
-                await trio.sleep((1 - allowance) / self._per_second)
-                allowance, refilled_at = 1.0, trio.current_time()  # not computed: rounding must not make it spin
-            allowance -= 1
+            if tokens < 1:
+                await trio.sleep((1 - tokens) / self._per_second)
+                tokens, refilled_at = 1.0, trio.current_time()  # not computed: rounding must not make it spin
+            tokens -= 1
             await pubsub.publish(self._topic, join_payloads(_take(self._waiting)))
 
 

@@ -1,8 +1,8 @@
-"""A node's libp2p host: listens, dials, shakes hands, negotiates streams. Members only (wire.md, W1).
+"""A minimal libp2p host for members only: listen, dial, handshake and negotiate streams (wire.md, W1).
 
-The library's own host leaks an inbound slot per connection, shares its port with a second process (SO_REUSEPORT),
-retries, prunes and dials by rules of its own, and lets an exception in a stream handler end the process. This
-one does less. It also answers the few calls the library's ``Pubsub`` makes of a host and a network.
+The library's own host leaks an inbound slot per connection, shares its port with a second process (SO_REUSEPORT), has
+its own dialling and pruning rules, and crashes on an exception in a stream handler. This host also implements the few
+host and network methods that the library's ``Pubsub`` calls.
 """
 
 from __future__ import annotations
@@ -39,7 +39,7 @@ if TYPE_CHECKING:
 
 log = logging.getLogger(__name__)
 
-HANDSHAKES_MAX = 64  # strangers may hold this many sockets; the oldest gives way to the newest
+HANDSHAKES_MAX = 64  # concurrent unauthenticated connections; a new one evicts the oldest
 ACCEPTED_PER_KEY_MAX = 4  # a member needs one, and another while a dead one times out
 _SEND_BUFFER_BYTES = 256 << 10  # unsent bytes the kernel holds per peer: a vote waits behind no more than these
 
@@ -53,7 +53,7 @@ class MemberConnection:
         self.address = address
         self.dialled = dialled
         self.yamux = YamuxConnection(wire, initiator=dialled, accept=self._accept)
-        self.established = trio.Event()  # both sides said hello: other protocols may start
+        self.established = trio.Event()  # both hellos were accepted, so other protocols may start
         self._nursery: trio.Nursery | None = None
         self._link_offered = False
         self._offer_link, self._offered_link = trio.open_memory_channel[tuple[YamuxStream, int]](1)
@@ -69,15 +69,15 @@ class MemberConnection:
                 finally:
                     self.yamux.close("closed by us")
                     nursery.cancel_scope.cancel()
-        except Exception:  # our bug, met by this peer's bytes: its connection ends, not the process
+        except Exception:  # a bug triggered by this peer closes its connection, not the process
             log.exception("the connection with %s failed", self.address)
 
     async def link_stream(self) -> tuple[YamuxStream, int]:
-        """The member link's stream and version: opened by the side that dialled. The caller sets a deadline.
+        """Return the link's stream, which the dialling side opens, and its version. The caller sets a deadline.
 
         Raises:
-            StreamEnded: the connection is over.
-            RefusedError: the peer does not speak the link protocol.
+            StreamEnded: the connection is closed.
+            RefusedError: the peer does not support the link protocol.
         """
         if self.dialled:
             stream, protocol = await self.negotiate([*LINK_PROTOCOLS])
@@ -103,7 +103,7 @@ class MemberConnection:
         return stream, str(chosen)
 
     def offer_link(self, stream: YamuxStream, version: int) -> bool:
-        """Hand the link stream the peer opened to whoever waits for it; False for a second one, or an unasked one."""
+        """Accept a link stream that the peer opened; return False if it is a duplicate or we dialled."""
         if self.dialled or self._link_offered:
             return False
         self._link_offered = True
@@ -114,21 +114,21 @@ class MemberConnection:
         if self._nursery is not None:
             self._nursery.start_soon(self._host.serve_stream, self, stream)
 
-    # --- as Pubsub wants it ---------------------------------------------------------------------
+    # --- the interface that Pubsub expects ------------------------------------------------------
 
     @property
     def muxed_conn(self) -> MemberConnection:
-        """Itself: there is nothing in between."""
+        """The connection itself, which is already multiplexed."""
         return self
 
     @property
     def is_closed(self) -> bool:
-        """Whether it is over."""
+        """True once the connection has closed."""
         return self.yamux.reason is not None
 
 
 class LibraryStream:
-    """A stream as the library's negotiation and Pubsub want it: its method names and its exceptions."""
+    """An adapter that gives a Yamux stream the methods and exceptions that libp2p expects."""
 
     metric_send_channel = None
 
@@ -138,7 +138,7 @@ class LibraryStream:
         self._protocol = protocol
 
     async def read(self, n: int | None = None) -> bytes:
-        """What has arrived, at most ``n`` bytes."""
+        """Read at most ``n`` bytes."""
         try:
             data = await self.plain.receive_some()
         except StreamEnded as end:
@@ -151,28 +151,28 @@ class LibraryStream:
         return data
 
     async def write(self, data: bytes) -> None:
-        """Send everything."""
+        """Write all of ``data``."""
         try:
             await self.plain.send_all(data)
         except StreamEnded as end:
             raise StreamClosed(str(end)) from None
 
     async def reset(self) -> None:
-        """End the stream at once."""
+        """Reset the stream."""
         try:
             await self.plain.reset()
         except StreamEnded:
             return
 
     async def close(self) -> None:
-        """Send no more."""
+        """Close the stream for writing."""
         try:
             await self.plain.finish()
         except StreamEnded:
             return
 
     def get_protocol(self) -> str | None:
-        """What was agreed on."""
+        """Return the negotiated protocol."""
         return self._protocol
 
 
@@ -209,7 +209,7 @@ class MemberHost:
             raise OperatingError("NET-01", fact) from error
 
     async def accept(self, stream: trio.SocketStream, serve: Callable[[MemberConnection], Awaitable[None]]) -> None:
-        """Shake hands with whoever connected, and serve the connection until it is over. Never raises for a peer."""
+        """Authenticate an inbound connection and serve it until it closes. A peer's errors are never raised."""
         async with stream:
             connection = await self._shake_hands(stream)
             if connection is None:
@@ -226,7 +226,7 @@ class MemberHost:
     async def _shake_hands(self, stream: trio.SocketStream) -> MemberConnection | None:
         number = self._handshake_number = self._handshake_number + 1
         if len(self._handshakes) >= HANDSHAKES_MAX:
-            # Idle strangers must not keep members out: a member is through in milliseconds.
+            # Idle unauthenticated peers must not lock members out; a member's handshake takes milliseconds.
             _, oldest = self._handshakes.popitem(last=False)
             oldest.cancel()
         with trio.move_on_after(self._waits.handshake) as scope:
@@ -241,16 +241,16 @@ class MemberHost:
                 return None
             finally:
                 self._handshakes.pop(number, None)
-        log.info("refused a connection: it did not shake hands in time")
+        log.info("refused a connection: the handshake timed out")
         return None
 
     async def dial(
         self, endpoint: Endpoint, expected: ID, serve: Callable[[MemberConnection], Awaitable[None]]
     ) -> None:
-        """Connect to a member and serve the connection until it is over.
+        """Connect to a member and serve the connection until it closes.
 
         Raises:
-            RefusedError: nobody there, not that member, or too slow.
+            RefusedError: the peer is unreachable, too slow, or not the expected member.
         """
         try:
             with trio.fail_after(self._waits.dial):
@@ -273,26 +273,26 @@ class MemberHost:
             stream.setsockopt(trio.socket.IPPROTO_TCP, not_sent_low_water, _SEND_BUFFER_BYTES)
 
     async def establish(self, connection: MemberConnection) -> None:
-        """The members' hellos agreed: let other protocols use the connection."""
+        """Make a connection available to other protocols, after both hellos were accepted."""
         self._established[connection.peer_id] = connection
         connection.established.set()
         await self._notify("connected", connection)
 
     async def retract(self, connection: MemberConnection) -> None:
-        """The connection is over; harmless when another has taken its place."""
+        """Unregister a closed connection, unless another has already replaced it."""
         if self._established.get(connection.peer_id) is connection:
             del self._established[connection.peer_id]
             await self._notify("disconnected", connection)
 
     async def _notify(self, what: str, connection: MemberConnection) -> None:
         for notifee in list(self._notifees):
-            with trio.move_on_after(self._waits.hello):  # a Pubsub that is being started anew takes nothing
+            with trio.move_on_after(self._waits.hello):  # a restarting Pubsub does not respond
                 await getattr(notifee, what)(self, connection)
 
     # --- streams ------------------------------------------------------------------------------------
 
     async def serve_stream(self, connection: MemberConnection, stream: YamuxStream) -> None:
-        """Negotiate a stream the peer opened and hand it to its handler; whatever goes wrong ends only the stream."""
+        """Negotiate an inbound stream and run its handler. An error resets only this stream."""
         adapted = LibraryStream(connection, stream)
         try:
             with trio.fail_after(self._waits.handshake):
@@ -307,7 +307,7 @@ class MemberHost:
         except (MultiselectError, RefusedError, StreamEnded, trio.TooSlowError) as error:
             log.info("a stream of %s ended: %s", connection.address, _text(error))
             await adapted.reset()
-        except Exception:  # a peer's bytes, or our bug met by them, must never end the process
+        except Exception:  # neither a peer's input nor a bug that it triggers may crash the process
             log.exception("a stream handler failed on what %s sent", connection.address)
             await adapted.reset()
 
@@ -315,47 +315,47 @@ class MemberHost:
         if not stream.muxed_conn.offer_link(stream.plain, version):
             await stream.reset()
 
-    # --- as Pubsub wants it ---------------------------------------------------------------------
+    # --- the interface that Pubsub expects ------------------------------------------------------
 
     def get_id(self) -> ID:
-        """Our peer id."""
+        """Return this node's peer ID."""
         return self.peer_id
 
     def get_private_key(self) -> PrivateKey:
-        """Signs announcements."""
+        """Return the key that signs announcements."""
         return self.key_pair.private_key
 
     def get_public_key(self) -> PublicKey:
-        """Goes with announcements."""
+        """Return the key that verifies announcements."""
         return self.key_pair.public_key
 
     def get_network(self) -> MemberHost:
-        """Itself: there is nothing in between."""
+        """Return this host, which also acts as the network."""
         return self
 
     def get_connections(self, peer_id: ID) -> list[MemberConnection]:
-        """The established connection with a peer, or none."""
+        """Return a peer's established connection as a list of at most one."""
         connection = self._established.get(peer_id)
         return [] if connection is None or connection.is_closed else [connection]
 
     def established(self) -> list[MemberConnection]:
-        """Every connection other protocols may use."""
+        """Return all established connections."""
         return list(self._established.values())
 
     def register_notifee(self, notifee: object) -> None:
-        """Tell Pubsub of connections from now on."""
+        """Register Pubsub for notifications of connections."""
         self._notifees.append(notifee)
 
     def forget_notifees(self) -> None:
-        """Before a new Pubsub takes over from one that failed."""
+        """Unregister all listeners, before a new Pubsub replaces a failed one."""
         self._notifees.clear()
 
     def set_stream_handler(self, protocol: str, handler: Callable[..., Awaitable[None]]) -> None:
-        """Serve streams of a protocol."""
+        """Register the handler for a protocol's inbound streams."""
         self._multiselect.add_handler(TProtocol(protocol), cast("Any", handler))
 
     async def new_stream(self, peer_id: ID, protocols: Sequence[str]) -> LibraryStream:
-        """Open a stream of one of these protocols; raises what Pubsub expects."""
+        """Open a stream with one of these protocols; raise ``SwarmException`` on failure, as Pubsub expects."""
         connection = self._established.get(peer_id)
         if connection is None:
             raise SwarmException(f"not connected to {peer_id}")
@@ -373,7 +373,7 @@ def _remote_address(stream: trio.SocketStream) -> str:
 
 
 def _why_unreachable(error: Exception) -> str:
-    """Return the system's reason; trio's own text only repeats where to."""
+    """Return the operating system's reason for a failed connection; trio's message only repeats the address."""
     cause: BaseException | None = error.__cause__
     while isinstance(cause, BaseExceptionGroup):
         cause = cast("BaseException", cause.exceptions[0])

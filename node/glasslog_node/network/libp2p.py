@@ -1,6 +1,6 @@
-"""The transport of a real node: member links and gossip over libp2p (TCP, Noise, Yamux, gossipsub).
+"""The production transport: member links and gossip over libp2p (TCP, Noise, Yamux, gossipsub).
 
-libp2p itself is imported when ``run`` starts, so that commands that never talk to a peer do not pay for it.
+libp2p is imported lazily, so that commands that never contact a peer start quickly.
 """
 
 from __future__ import annotations
@@ -51,35 +51,35 @@ if TYPE_CHECKING:
 
 log = logging.getLogger(__name__)
 
-EVENTS_MAX = 64  # each may be a whole body: bounds what waits for the runtime
+EVENTS_MAX = 64  # each may be a block body, so this limits the memory queued for the runtime
 GOSSIP_PER_SECOND = 8.0
-TWIN_PAUSE = 60.0  # a twin tries every few seconds: it is logged again once it has paused for so long
+TWIN_PAUSE = 60.0  # a duplicate node retries every few seconds; log it again only after this long a pause
 
 
 @dataclass(eq=False)
 class _Session:
-    """A connection with a member that has said hello."""
+    """A connection with a member whose hello was accepted."""
 
     connection: MemberConnection
     stream: YamuxStream
     link: Link
     hello: Hello
-    carries: bool = False  # messages: both sides have agreed to begin, and it has not ended
+    carries: bool = False  # both sides accepted the link, and it is still open
     over: trio.Event = field(default_factory=trio.Event)
 
     def end(self, reason: str) -> None:
-        """End it, whatever it is waiting for."""
+        """Close the link and its connection."""
         self.link.end(reason)
         self.connection.yamux.close(reason)
 
 
 @dataclass(eq=False)
 class _Peer:
-    """What is known of a member, connected or not."""
+    """The state of a member, connected or not."""
 
     name: str
     address: PeerAddress
-    peer_ids: tuple[ID, ...]  # by each key that it may come with
+    peer_ids: tuple[ID, ...]  # one for each accepted network key
     session: _Session | None = None
     changed: trio.Event = field(default_factory=trio.Event)
     established: int = 0
@@ -126,12 +126,12 @@ class Libp2pTransport(Transport):
         events_max: int = EVENTS_MAX,
         keep_retired: Callable[[bytes], None] = lambda _: None,
     ) -> None:
-        """``seed`` is the network key's 32-byte Ed25519 seed; ``members`` may contain ``name`` itself.
+        """Create the transport. ``seed`` is the network key's Ed25519 seed; ``members`` may include this node.
 
-        ``keep_retired`` is told each member's former key that counts no more.
+        ``keep_retired`` is called with each old member key that is no longer accepted.
 
         Raises:
-            OperatingError: NET-02, libp2p is missing or of another version.
+            OperatingError: NET-02, libp2p is missing or has the wrong version.
         """
         no_fastecdsa.install()
         from glasslog_node.network.noise import peer_id_of
@@ -166,7 +166,9 @@ class Libp2pTransport(Transport):
         from glasslog_node.network.host import MemberHost
 
         patch_library()
-        logging.getLogger("libp2p").setLevel(logging.CRITICAL)  # it calls every peer's fault an error; we say it once
+        logging.getLogger("libp2p").setLevel(
+            logging.CRITICAL
+        )  # it logs every peer fault as an error, and we log those already
         self._host = host = MemberHost(self._seed, self._by_id.__contains__, self._waits)
         self._gossip = gossip = Gossip(
             host,
@@ -198,7 +200,7 @@ class Libp2pTransport(Transport):
             self._unflushed.pop().flush()
 
     def gossip(self, data: bytes) -> None:
-        """See ``Transport.gossip``. Before ``run`` there is nobody to tell, and nothing is kept."""
+        """See ``Transport.gossip``. Payloads sent before ``run`` are dropped."""
         if self._gossip is not None:
             self._gossip.announce(data)
 
@@ -214,7 +216,7 @@ class Libp2pTransport(Transport):
     # --- connections ------------------------------------------------------------------------------
 
     async def _keep_dialling(self, peer: _Peer, endpoint: Endpoint) -> None:
-        """Dial whenever there is no connection, at growing, jittered intervals."""
+        """Redial a disconnected peer with exponential backoff and jitter."""
         from glasslog_node.network.noise import RefusedError
 
         pause, refused = self._waits.retry_first, 0
@@ -242,7 +244,7 @@ class Libp2pTransport(Transport):
             pause = min(2 * pause, self._waits.retry_most)
 
     async def _serve(self, connection: MemberConnection) -> None:
-        """What happens on an authenticated connection, whoever dialled it."""
+        """Exchange hellos on an authenticated connection, inbound or outbound, then run its link."""
         from glasslog_node.network.noise import RefusedError
 
         peer = self._by_id.get(connection.peer_id)
@@ -262,24 +264,26 @@ class Libp2pTransport(Transport):
             self._note(peer, str(error))
             return
         link = Link(stream, self._waits, self._send_event, hello)
-        await self._carry(peer, _Session(connection, stream, link, hello))
+        await self._run_session(peer, _Session(connection, stream, link, hello))
 
     def _retire(self, peer: _Peer) -> None:
-        """Let nobody in by a member's former key any more: it has come with its new one (Y13)."""
+        """Stop accepting a member's old network key, now that it has connected with its new one (Y13)."""
         from glasslog_node.network.noise import peer_id_of
 
         key = peer.address.former_key
         if key is not None and self._by_id.get(former := peer_id_of(key)) is peer:
             del self._by_id[former]
-            peer.peer_ids = tuple(each for each in peer.peer_ids if each != former)
+            peer.peer_ids = tuple(peer_id for peer_id in peer.peer_ids if peer_id != former)
             self._keep_retired(key)
 
-    async def _carry(self, peer: _Peer, session: _Session) -> None:
-        """Give a connection the member's one place, unless another keeps it, and carry messages while it lasts."""
+    async def _run_session(self, peer: _Peer, session: _Session) -> None:
+        """Make a session the member's only one, unless the existing session wins, and run it until it ends."""
         while (other := peer.session) is not None:
             if session.hello.run != other.hello.run:
                 is_renewed = session.connection.peer_id == peer.peer_ids[0] != other.connection.peer_id
-                if not is_renewed and await self._lives(other):  # a key that was replaced keeps nobody out (Y13)
+                if not is_renewed and await self._is_alive(
+                    other
+                ):  # a session with an old key never blocks the new key (Y13)
                     await self._refuse_twin(peer, session)
                     return
             elif not self._replaces(peer, session, other):
@@ -290,8 +294,8 @@ class Libp2pTransport(Transport):
             return
         peer.session, peer.last_hello = session, session.hello
         try:
-            if session.hello.link == 1 or await self._agree(peer, session):
-                await self._converse(peer, session)
+            if session.hello.link == 1 or await self._is_link_accepted(peer, session):
+                await self._run_link(peer, session)
         finally:
             session.connection.yamux.close("closed by us")
             peer.session = None
@@ -300,13 +304,13 @@ class Libp2pTransport(Transport):
             session.over.set()
             peer.wake()
 
-    async def _agree(self, peer: _Peer, session: _Session) -> bool:
-        """Hear from the other side whether the link may begin."""
+    async def _is_link_accepted(self, peer: _Peer, session: _Session) -> bool:
+        """Exchange link verdicts; return whether the peer accepts the link."""
         try:
             with trio.fail_after(self._waits.hello):
                 await exchange_verdicts(session.stream, peer=peer.name)
         except trio.TooSlowError:
-            self._note(peer, "did not say in time whether the link may begin")
+            self._note(peer, "did not accept the link in time")
         except (StreamEnded, ProtocolError) as error:
             self._note(peer, str(error))
             if isinstance(error, AdmissionError) and error.code == TWIN:
@@ -315,7 +319,7 @@ class Libp2pTransport(Transport):
             return True
         return False
 
-    async def _converse(self, peer: _Peer, session: _Session) -> None:
+    async def _run_link(self, peer: _Peer, session: _Session) -> None:
         assert self._host is not None
         peer.last_error = None
         peer.established += 1
@@ -333,8 +337,8 @@ class Libp2pTransport(Transport):
         await self._host.retract(session.connection)
         await self._send_event.send(PeerLost(peer.name, reason, session.link.fault))
 
-    async def _lives(self, session: _Session) -> bool:
-        """Whether the process at the other end still answers: one that lost its power leaves a connection behind."""
+    async def _is_alive(self, session: _Session) -> bool:
+        """Ping a session's peer, since a peer that lost power leaves a dead connection open."""
         with trio.move_on_after(self._waits.twin):
             try:
                 await session.connection.yamux.ping()
@@ -344,23 +348,24 @@ class Libp2pTransport(Transport):
         return False
 
     async def _refuse_twin(self, peer: _Peer, session: _Session) -> None:
-        """Turn away a second process with a member's keys (A19): one of the two must stop, and people know which."""
+        """Reject a second process that uses a member's keys (A19), and tell it why."""
         before, peer.twin_refused_at = peer.twin_refused_at, time.time()
         if before is None or peer.twin_refused_at - before > TWIN_PAUSE:
             log.warning("%s refused a second process with the keys of %s", TWIN, peer.name)
         if session.hello.link == 1:
-            return  # it has no words for it: its link ends
+            return  # link version 1 cannot send a reason
         with trio.move_on_after(self._waits.hello):
             try:
                 await exchange_verdicts(session.stream, TWIN, peer=peer.name)
-                await session.connection.yamux.ended.wait()  # it closes, or what we said could be lost with our end
+                await session.connection.yamux.ended.wait()  # let it close first, or our verdict could be lost
             except (StreamEnded, ProtocolError):
                 return
 
     def _replaces(self, peer: _Peer, new: _Session, old: _Session) -> bool:
-        """Two connections between the same two runs: keep the smaller name's, or the newer of one side's.
+        """Return whether a new connection replaces an old one to the same process.
 
-        Both sides decide alike, so that two members that dial each other at once keep one connection, not none.
+        The connection dialled by the smaller name wins, or the newer one if one side dialled both. Both sides decide
+        alike, so simultaneous dials leave exactly one connection.
         """
         if new.connection.dialled == old.connection.dialled:
             return True

@@ -1,17 +1,15 @@
-"""One member link: the long-lived stream between two members while a connection lasts.
+"""The link: a long-lived bidirectional message stream between two members.
 
-The side that dialled the connection opens the stream: exactly one side can, so there is never a second stream to
-choose from, and one stream carries both directions because Yamux flows each way on its own.
+The side that dialled opens the stream, so a connection has exactly one. Queued control messages are sent in one write,
+so a step's votes cost one frame, one encryption and one system call per peer. Bulk messages are split, and each write
+has at most one bulk piece, so a vote never waits for more than that.
 
-Control messages that wait together leave in one write, so that a step's worth of votes and certificates costs
-one frame, one encryption and one system call per peer. Bulk messages are cut, and at most one piece of them follows
-the control messages of a write: a vote never waits for more than one piece of a body.
+Both sides first send a hello and check the other's, so both know why a link was rejected (specs/wire.md, W2):
 
-A link begins with a hello in both directions (specs/wire.md, W2):
-``"glasslog" || version uint16 || genesis-hash 32 || run 16 || name length uint8 || name``, and in version 2 of the link
-``lowest uint16 || highest uint16 || software length uint8 || software`` behind it. Both sides send at once and check
-what they get, so both know why a link was refused. ``run`` is drawn at each start of the process: by it a peer that
-restarted is told from one that dialled while it was being dialled, and a second process with the same keys is noticed.
+    "glasslog" || version uint16 || genesis-hash 32 || run 16 || name length uint8 || name
+    then, in link version 2: lowest uint16 || highest uint16 || software length uint8 || software
+
+``run`` is random per process start. It distinguishes a restart from a simultaneous dial, and reveals a duplicate node.
 """
 
 from __future__ import annotations
@@ -33,17 +31,17 @@ from glasslog_node.network.transport import Lane, MessageReceived, TransportEven
 from glasslog_node.network.yamux import FRAME_DATA_MAX, StreamEnded, YamuxStream
 
 LINK_PROTOCOLS = {f"/glasslog/link/{version}": version for version in LINK_VERSIONS}  # the preferred one first
-TWIN = "TWIN-01"  # why a link is refused: another process with the same keys has one
+TWIN = "TWIN-01"  # the rejection code if another process with the same keys already has a link
 _PING_PARTS = 4
-_SILENCE_PARTS = 10  # a ping may come one of them early
-LINK_WINDOW = 1 << 20  # what a peer may have sent that we have not read: bounds memory, and bytes per round trip
+_SILENCE_PARTS = 10  # a ping may be sent one such fraction early
+LINK_WINDOW = 1 << 20  # unread bytes that a peer may send: limits memory, and bytes per round trip
 
-WRITE_BYTES = FRAME_DATA_MAX  # of control per write, and of bulk per piece: what one Noise message holds
+WRITE_BYTES = FRAME_DATA_MAX  # control bytes per write, and the size of a bulk piece: one Noise message
 QUEUE_BYTES_MAX = 64 << 20
 QUEUE_MESSAGES_MAX = 65_536
 
 RUN_BYTES = 16
-RULE_VERSIONS = KNOWN[0].version, KNOWN[-1].version  # lowest and highest of the log's rules that are known here
+RULE_VERSIONS = KNOWN[0].version, KNOWN[-1].version  # the lowest and highest supported rules version
 _MAGIC = b"glasslog"
 _HEAD = struct.Struct(f"!8sH32s{RUN_BYTES}sB")
 _SOFTWARE = struct.Struct("!HHB")
@@ -56,16 +54,16 @@ assert LINK_WINDOW <= 2 * MESSAGE_BYTES_MAX, "a peer's unread bytes stay in the 
 
 @dataclass(frozen=True, slots=True)
 class Waits:
-    """Every wait of the network, in seconds. A test shortens them; a node keeps them."""
+    """Network timeouts in seconds. Only tests change them."""
 
     dial: float = 5.0  # TCP connection
     handshake: float = 10.0  # Noise, Yamux, and each stream's negotiation
-    hello: float = 10.0  # and then the verdict, each; longer than ``twin``
-    twin: float = 5.0  # a process that answers by then lives, and a second one with its keys is turned away
+    hello: float = 10.0  # for the hello and for the verdict; longer than ``twin``
+    twin: float = 5.0  # an existing peer that answers a ping in this time is alive, so its duplicate is rejected
     write: float = 30.0  # one write, while the peer reads nothing
-    silence: float = 2.5  # then a peer is pinged; its status comes every 2 s
-    ping_every: float = 20.0  # and so often where it is not silent
-    ping: float = 6.0  # a peer that has not answered by then is frozen or gone
+    silence: float = 2.5  # before a silent peer is pinged; its status normally arrives every 2 s
+    ping_every: float = 20.0  # between pings to an active peer
+    ping: float = 6.0  # before an unanswered ping closes the link
     retry_first: float = 0.2
     retry_most: float = 5.0
     defer: float = 1.0  # how long the larger name leaves dialling to the smaller one
@@ -77,9 +75,9 @@ DEFAULT_WAITS = Waits()
 
 @dataclass(frozen=True, slots=True)
 class Hello:
-    """Who speaks, which network it means, which run of its process this is, and what software.
+    """A link's first message: the sender's network, name, process run and software.
 
-    Whoever speaks version 1 of the link knows version 1 of the rules alone, and does not name its software.
+    Link version 1 implies rules version 1 and has no software field.
     """
 
     genesis_hash: bytes
@@ -90,7 +88,7 @@ class Hello:
     software: str = ""
 
     def encode(self) -> bytes:
-        """The bytes on the wire."""
+        """Encode the hello for the wire."""
         name = self.name.encode()
         data = _HEAD.pack(_MAGIC, self.link, self.genesis_hash, self.run, len(name)) + name
         if self.link == 1:
@@ -98,7 +96,7 @@ class Hello:
         return data + _SOFTWARE.pack(*self.rules, len(self.software)) + self.software.encode("ascii")
 
     def check(self, *, genesis_hash: bytes, name: str) -> None:
-        """Accept the other side's hello from the member whose key was just proved.
+        """Check a peer's hello against this network and the member name that its key authenticated.
 
         Raises:
             AdmissionError: LINK-03 another network, LINK-04 another member's name.
@@ -108,14 +106,14 @@ class Hello:
                 "LINK-03", f"{name} belongs to another network, genesis {self.genesis_hash.hex()[:16]}"
             )
         if self.name != name:
-            raise AdmissionError("LINK-04", f"the key of {name} came with the name {self.name!r}")
+            raise AdmissionError("LINK-04", f"a peer with the key of {name} gave the name {self.name!r}")
 
 
 def hello_size(data: bytes, link: int) -> int:
-    """Return how many bytes the hello that begins like this has, or how many are needed to say so.
+    """Return the size of the hello that starts with ``data``, or the number of bytes needed to determine it.
 
     Raises:
-        DecodeError: LINK-01 this is no hello, LINK-02 it is one of another version than was agreed on.
+        DecodeError: LINK-01 not a hello, LINK-02 not the negotiated version.
     """
     if len(data) < _HEAD.size:
         return _HEAD.size
@@ -123,7 +121,7 @@ def hello_size(data: bytes, link: int) -> int:
     if magic != _MAGIC or not 0 < name_size <= NAME_BYTES_MAX:
         raise _no_hello()
     if version != link:
-        raise DecodeError("LINK-02", f"a hello of link version {version}, where {link} was agreed on")
+        raise DecodeError("LINK-02", f"received a hello of link version {version}, but version {link} was negotiated")
     end = _HEAD.size + int(name_size)
     if link == 1:
         return end
@@ -132,10 +130,10 @@ def hello_size(data: bytes, link: int) -> int:
 
 
 def decode_hello(data: bytes, link: int) -> Hello:
-    """Read a whole hello of this version of the link.
+    """Decode a complete hello of the given link version.
 
     Raises:
-        DecodeError: LINK-01 these bytes are not one hello, LINK-02 it is one of another version.
+        DecodeError: LINK-01 not a hello, LINK-02 another version.
     """
     if hello_size(data, link) != len(data):
         raise _no_hello()
@@ -159,7 +157,7 @@ def _no_hello() -> DecodeError:
 
 
 class LinkEnded(Exception):  # noqa: N818 - a fact, not always an error
-    """The link is over; the text says why, for people."""
+    """The link has closed; the message gives the reason."""
 
 
 async def exchange_hello(stream: YamuxStream, own: Hello, *, peer: str) -> Hello:
@@ -177,12 +175,12 @@ async def exchange_hello(stream: YamuxStream, own: Hello, *, peer: str) -> Hello
 
 
 async def exchange_verdicts(stream: YamuxStream, own: str = "", *, peer: str) -> None:
-    """Say whether the link may begin, and hear it. ``own`` is the code of why not. The caller sets a deadline.
+    """Send our verdict on the link and read the peer's. ``own`` is a rejection code, or empty to accept.
 
-    Version 2 of the link has this behind the hellos, since whether a member has a link already shows only then.
+    In link version 2 this follows the hellos, which reveal a duplicate link. The caller sets a deadline.
 
     Raises:
-        AdmissionError: the peer refuses the link: TWIN-01, or LINK-05 for any other reason.
+        AdmissionError: the peer rejects the link: TWIN-01, or LINK-05 for any other reason.
         StreamEnded: the stream ended first.
     """
     await stream.send_all(bytes([len(own)]) + own.encode("ascii"))
@@ -194,32 +192,32 @@ async def exchange_verdicts(stream: YamuxStream, own: str = "", *, peer: str) ->
 
 
 async def _receive(stream: YamuxStream, size_of: Callable[[bytes], int]) -> bytes:
-    """Return the next bytes of a stream, as many as ``size_of`` says of what has come so far."""
+    """Read one message from a stream; ``size_of`` computes its size from the bytes read so far."""
     data = b""
     while len(data) < (size := size_of(data)):
         chunk = await stream.receive_some()
         if not chunk:
-            raise DecodeError("LINK-01", "the link ended before it began")
+            raise DecodeError("LINK-01", "the link closed during its handshake")
         data += chunk
     stream.unread(data[size:])
     return data[:size]
 
 
 class SendQueue:
-    """What waits to be written to one member: FIFO within a lane, control before bulk, one bound."""
+    """A bounded send queue for one peer: FIFO within a lane, control before bulk."""
 
     def __init__(self, *, bytes_max: int = QUEUE_BYTES_MAX, messages_max: int = QUEUE_MESSAGES_MAX) -> None:
         self._lanes: tuple[deque[bytes], deque[bytes]] = (deque(), deque())
-        self._offsets = [0, 0]  # how much of each lane's first message has left already
+        self._offsets = [0, 0]  # bytes already sent of each lane's first message
         self._bytes_max = bytes_max
         self._messages_max = messages_max
         self.queued_bytes = 0
 
     def push(self, data: bytes, lane: Lane) -> bool:
-        """Queue one message; False when the bound is reached, and then nothing is queued.
+        """Queue a message; return False, without queueing it, if the queue is full.
 
         Raises:
-            ValueError: the message is empty or over MESSAGE_BYTES_MAX, which is a bug of the caller.
+            ValueError: the message is empty or over MESSAGE_BYTES_MAX, which is a bug in the caller.
         """
         if not 0 < len(data) <= MESSAGE_BYTES_MAX:
             raise ValueError(f"message of {len(data)} bytes, 1..{MESSAGE_BYTES_MAX} allowed")
@@ -233,14 +231,14 @@ class SendQueue:
 
     @property
     def framed_bytes(self) -> int:
-        """What all that waits takes on the link, where no message has to be cut."""
+        """The size of all queued messages on the wire, if none has to be split."""
         return self.queued_bytes + FRAME_HEADER_BYTES * (len(self._lanes[0]) + len(self._lanes[1]))
 
     def __bool__(self) -> bool:
         return self.queued_bytes > 0
 
     def next_write(self) -> bytes:
-        """Take out the next bytes to write: waiting control frames, then at most one bulk frame. Empty if none wait."""
+        """Dequeue the next write: control frames, then at most one bulk frame. Empty if nothing is queued."""
         parts: list[bytes | memoryview] = []
         room = WRITE_BYTES
         while room > FRAME_HEADER_BYTES and self._lanes[0]:
@@ -250,7 +248,7 @@ class SendQueue:
         return b"".join(parts)
 
     def _take(self, lane: Lane, most: int, parts: list[bytes | memoryview]) -> int:
-        """Move up to ``most`` bytes of the lane's first message into ``parts``, behind a frame header."""
+        """Move a frame with up to ``most`` bytes of the lane's first message into ``parts``."""
         waiting = self._lanes[lane]
         offset = self._offsets[lane]
         data = waiting[0]
@@ -266,16 +264,16 @@ class SendQueue:
 
 
 class Link:
-    """Reads, writes and pings until one of them ends.
+    """A running link, which reads, writes and pings until one of these fails.
 
-    What needs no waiting is done by whoever's turn it is, for a task's turn costs as much as a small message. The
-    link's own tasks do the rest: bodies, a full socket, a closed window, a runtime that is behind.
+    Non-blocking work is done in the calling task, because a task switch costs as much as a small message. The link's
+    own tasks handle the rest: block bodies, a full socket, a closed window, or a slow runtime.
     """
 
     def __init__(
         self, stream: YamuxStream, waits: Waits, events: trio.MemorySendChannel[TransportEvent], hello: Hello
     ) -> None:
-        """What the member of this ``hello`` says goes to ``events``."""
+        """Create a link that delivers the messages of the member in ``hello`` to ``events``."""
         self._stream = stream
         self._waits = waits
         self._events = events
@@ -289,16 +287,16 @@ class Link:
         self._measure_at = self._ping_at = -inf
         self._scope = trio.CancelScope()
         self._reason: str | None = None
-        self.fault: str | None = None  # the code of the rule that the peer broke on the link itself
+        self.fault: str | None = None  # the error code if the peer violated the link protocol
         self.round_trip_ms: float | None = None
 
     def send(self, data: bytes, lane: Lane) -> None:
-        """Queue one message for the next ``flush``; over the bound the link ends: a gap would not heal by itself."""
+        """Queue a message for the next ``flush``. A full queue closes the link, since a gap would go unnoticed."""
         if self._reason is None and not self._queue.push(data, lane):
             self.end(f"reads too slowly, {self._queue.queued_bytes} bytes were waiting")
 
     def flush(self) -> None:
-        """Write what is queued: at once where it is little, and nothing is in the way."""
+        """Write queued messages immediately if that cannot block; otherwise wake the writer task."""
         while self._queue and self._reason is None and self._writing_since == inf:
             fits = self._stream.may_send_nowait(self._queue.framed_bytes)
             if not (fits and self._stream.send_nowait(self._queue.next_write())):
@@ -306,7 +304,7 @@ class Link:
                 self._wake_writer.set()
 
     def end(self, reason: str) -> None:
-        """Make ``run`` return; the first reason given stays."""
+        """Make ``run`` return. The first reason given is kept."""
         if self._reason is None:
             self._reason = reason
             self._scope.cancel()
@@ -317,7 +315,7 @@ class Link:
         return self._queue.queued_bytes
 
     async def run(self) -> str:
-        """Carry messages until the link is over; return why, for people."""
+        """Exchange messages until the link closes; return the reason."""
         with self._scope:
             async with trio.open_nursery() as nursery:
                 for work in (self._write, self._keep_pinging, self._read):
@@ -337,7 +335,7 @@ class Link:
         raise LinkEnded("finished by the peer")
 
     def _take(self, chunk: bytes) -> bool:
-        """Pass on the messages that these bytes complete; False where some have to wait."""
+        """Deliver the messages that ``chunk`` completes; return False if some must wait for room."""
         if self._reason is not None:
             return True
         ping_at = min(self._measure_at, trio.current_time() + self._waits.silence)
@@ -348,7 +346,7 @@ class Link:
                 self._pass_on(MessageReceived(self._hello.name, data, self._hello.link))
         except ProtocolError as error:
             self.fault = error.code
-            self.end(f"sent what breaks the protocol: {error}")
+            self.end(f"violated the protocol: {error}")
         return not self._arrived
 
     def _pass_on(self, message: MessageReceived) -> None:
@@ -371,11 +369,11 @@ class Link:
             self._writing_since = inf
 
     async def _keep_pinging(self) -> None:
-        """Ping a peer that has been silent, and now and then any, for the round trip's time."""
+        """Ping a silent peer to check that it is alive, and any peer periodically to measure the round trip."""
         waits = self._waits
         while True:
             sent_at = trio.current_time()
-            if sent_at - self._writing_since > waits.write:  # judged here: a timer would cost more than a write
+            if sent_at - self._writing_since > waits.write:  # checked here, since a timer per write would cost more
                 raise LinkEnded(f"read nothing for {waits.write:g} s")
             if not await self._answered():
                 raise LinkEnded(f"did not answer a ping within {waits.ping:g} s")
@@ -388,7 +386,7 @@ class Link:
                 await trio.sleep_forever()
 
     async def _answered(self) -> bool:
-        """Ping; whether the answer came in time. Counted in parts: a pause of our own process uses up one, not all."""
+        """Ping and return whether the reply came in time. The wait is split, so a local pause uses up only a part."""
         answered = trio.Event()
 
         async def ping() -> None:

@@ -1,19 +1,15 @@
-"""What of py-libp2p 0.8.1 is deliberately absent from a node, and how that absence is made safe.
+"""Import only the parts of py-libp2p 0.8.1 that a node uses, and stub out the rest.
 
-glasslog uses libp2p's peer identities, multistream-select, Noise and gossipsub, and carries its own Yamux, listener
-and dialler (host.py). Importing the library as shipped needs ``fastecdsa``, which has no Linux wheel and hence a
-compiler, and loads QUIC, TLS, WebSocket, relay, DHT and ACME code that a node neither uses nor wants reachable
-from a peer. ``install`` therefore puts into ``sys.modules``, before anything of libp2p is imported:
+glasslog uses libp2p's peer identities, multistream-select, Noise and gossipsub. A normal import needs ``fastecdsa``,
+which has no Linux wheel, and loads QUIC, TLS, WebSocket, relay, DHT and ACME code that peers should not be able to
+reach. So ``install`` first adds two kinds of module to ``sys.modules``.
 
-- *bare packages*: the library's own packages without their ``__init__``, so that only the modules we name load;
-- *stand-ins*: modules whose every attribute is a class that raises ``AbsentError`` when called or built. They
-  serve key types (RSA, ECDSA, secp256k1) and a transport (QUIC) that glasslog refuses: a peer that sends such a key
-  fails its handshake with that error.
+*Bare packages* are the library's packages without their ``__init__``, so that only the modules we import are loaded.
+*Stubs* replace unsupported key types (RSA, ECDSA, secp256k1) and QUIC. Using a stub raises ``AbsentError``, so a peer
+that sends such a key fails its handshake.
 
-Nothing here pretends to work: a stand-in that is ever used raises.
-
-A wheel carries a copy of the library in ``glasslog_bundled/``, so that installers never see its need of fastecdsa
-(deploy/bundle_libp2p.py). A checkout has no such folder and uses the libp2p of its environment.
+A wheel includes the library in ``glasslog_bundled/``, so that installers never see its dependency on fastecdsa
+(deploy/bundle_libp2p.py). A source checkout uses the libp2p in its environment.
 """
 
 from __future__ import annotations
@@ -39,7 +35,7 @@ BARE_PACKAGES = (
     "libp2p.transport",
     "libp2p.transport.quic",
 )
-STAND_INS = (
+STUBS = (
     "fastecdsa",
     "fastecdsa.curve",
     "fastecdsa.ecdsa",
@@ -56,11 +52,11 @@ STAND_INS = (
 
 
 class AbsentError(RuntimeError):
-    """Something deliberately left out was used: a foreign key type, or a bug of ours."""
+    """A stubbed-out part of libp2p was used, because of an unsupported key type or a bug."""
 
 
 class _AbsentType(type):
-    """Makes every attribute of an absent class a function that raises."""
+    """The metaclass of stubs: calling the class or any of its attributes raises ``AbsentError``."""
 
     def __getattr__(cls, name: str) -> object:
         if name.startswith("__"):
@@ -77,7 +73,7 @@ class _AbsentType(type):
 
 
 class _AbsentModule(ModuleType):
-    """A module in which every name exists and nothing can be used."""
+    """A module whose every attribute is a stub."""
 
     def __getattr__(self, name: str) -> object:
         if name.startswith("__"):
@@ -88,10 +84,10 @@ class _AbsentModule(ModuleType):
 
 
 def install() -> None:
-    """Prepare ``sys.modules`` for a lean import of libp2p; harmless when called again.
+    """Prepare ``sys.modules`` for a minimal import of libp2p. Idempotent.
 
     Raises:
-        OperatingError: libp2p is missing or of another version than the one this package hardens.
+        OperatingError: libp2p is missing or is not the pinned version.
     """
     root = sys.modules.get("libp2p")
     if isinstance(root, _BarePackage):
@@ -100,7 +96,7 @@ def install() -> None:
         sys.path.insert(0, str(BUNDLED))  # first, so that another version in the environment does not matter
     check_version()
     if root is not None:
-        # Somebody imported the whole library first: it works, only heavier.
+        # The full library was already imported, which also works.
         return
     spec = importlib.util.find_spec("libp2p")
     if spec is None or not spec.submodule_search_locations:
@@ -108,18 +104,18 @@ def install() -> None:
     folder = spec.submodule_search_locations[0]
     for name in BARE_PACKAGES:
         _register(_BarePackage(name, folder + name[len("libp2p") :].replace(".", "/")))
-    for name in STAND_INS:
-        # The real fastecdsa, where somebody has it, is left out too: one behaviour everywhere.
+    for name in STUBS:
+        # Stub fastecdsa even if it is installed, so that behaviour is the same everywhere.
         module = _AbsentModule(name)
         module.__path__ = []
         _register(module)
 
 
 def check_version() -> None:
-    """Refuse every libp2p but the one whose internals network/ relies on.
+    """Require the exact libp2p version whose internals this package relies on.
 
     Raises:
-        OperatingError: another version, or none.
+        OperatingError: libp2p is missing or has another version.
     """
     try:
         found = importlib.metadata.version("libp2p")
@@ -131,7 +127,7 @@ def check_version() -> None:
 
 
 class _BarePackage(ModuleType):
-    """A package of the library without the work of its ``__init__``."""
+    """A libp2p package whose ``__init__`` is not run."""
 
     def __init__(self, name: str, folder: str) -> None:
         super().__init__(name)

@@ -1,8 +1,8 @@
-"""The secured connection: libp2p's Noise handshake behind the member list, then our own fast path.
+"""Encrypted peer connections: libp2p's Noise handshake, restricted to members, with a faster data path.
 
-The library proves who the peer is (Noise XX, an Ed25519 identity signs the X25519 key; libp2p/specs, noise/README.md).
-After that its session would cost two reads and several copies per message, so the two cipher states are taken over
-and driven here: one read serves many messages. Nothing on the wire differs.
+The library authenticates the peer (Noise XX, where an Ed25519 identity signs the X25519 key; libp2p/specs,
+noise/README.md). Its session would cost two reads and several copies per message, so this module takes over the cipher
+states and handles many messages per read. The wire format is unchanged.
 """
 
 from __future__ import annotations
@@ -46,49 +46,51 @@ class _Cipher(Protocol):
 
 
 class RefusedError(Exception):
-    """The peer is not whom we want to talk to, or does not speak our protocols; the text is for people."""
+    """A peer was unreachable, unauthorised or incompatible; the message gives the reason."""
 
 
 def peer_id_of(public_key: bytes) -> ID:
-    """The libp2p peer id of a raw Ed25519 key."""
+    """Return the libp2p peer ID of a raw Ed25519 public key."""
     return ID.from_pubkey(Ed25519PublicKey.from_bytes(public_key))
 
 
 def identity(seed: bytes) -> KeyPair:
-    """The fixed network identity: a 32-byte Ed25519 seed."""
+    """Return the libp2p key pair for a 32-byte Ed25519 seed."""
     return ed25519_key_pair(seed)
 
 
-class GatedNoise(NoiseTransport):
-    """Noise that refuses, while still shaking hands, whoever is not admitted."""
+class MembersOnlyNoise(NoiseTransport):
+    """A Noise transport that rejects non-members during the handshake."""
 
     def __init__(self, key_pair: KeyPair, admits: Callable[[ID], bool]) -> None:
         super().__init__(key_pair, noise_privkey=x25519_key_pair().private_key)
         self._admits = admits
 
     async def secure_inbound(self, conn: IRawConnection) -> ISecureConn:
-        """As the library does, then ask whether the peer is admitted."""
+        """Complete an inbound handshake, then reject the peer unless it is admitted."""
         session = await super().secure_inbound(conn)
         peer = session.get_remote_peer()
         if not self._admits(peer):
-            raise HandshakeFailure(f"{peer} is no member")
+            raise HandshakeFailure(f"{peer} is not a member")
         return session
 
 
 class Handshaker:
-    """Turns a TCP stream into a secured connection with a member, ready for Yamux."""
+    """The upgrader of a TCP stream to an encrypted connection with a member, ready for Yamux."""
 
     def __init__(self, key_pair: KeyPair, admits: Callable[[ID], bool]) -> None:
-        noise = GatedNoise(key_pair, admits)
+        noise = MembersOnlyNoise(key_pair, admits)
         self._security = SecurityMultistream({NOISE_PROTOCOL: noise})
         # The library would build its own Yamux; only its negotiation of the name is used.
         self._muxers = MuxerMultistream({TProtocol(YAMUX_PROTOCOL): Yamux})
 
     async def run(self, stream: trio.SocketStream, expected: ID | None) -> tuple[ID, NoiseWire]:
-        """Shake hands as initiator with ``expected``, or as responder with any member. The caller sets a deadline.
+        """Run the handshake, as initiator with ``expected`` or as responder if it is None.
+
+        The caller sets a deadline.
 
         Raises:
-            RefusedError: not a member, not the expected one, or speaks something else.
+            RefusedError: the peer is not a member, not the expected one, or does not support our protocols.
         """
         raw = _RawConnection(stream, initiator=expected is not None)
         try:
@@ -98,13 +100,13 @@ class Handshaker:
                 session = await self._security.secure_inbound(cast("IRawConnection", raw))
             peer = session.get_remote_peer()
             if expected not in {None, peer}:
-                raise RefusedError(f"expected {expected}, met {peer}")  # noqa: TRY301 - one way out
+                raise RefusedError(f"expected peer {expected}, but reached {peer}")  # noqa: TRY301 - one way out
             wire = NoiseWire(stream, session, initiator=expected is not None)
             await self._muxers.select_transport(cast("IRawConnection", wire))
         except RefusedError:
             raise
         except (MultiselectError, MultiselectClientError) as error:
-            raise RefusedError(f"speaks no Noise or no Yamux: {error}") from error
+            raise RefusedError(f"does not support Noise or Yamux: {error}") from error
         except HandshakeFailure as error:
             raise RefusedError(f"handshake refused: {str(error) or type(error).__name__}") from error
         except Exception as error:
@@ -113,14 +115,14 @@ class Handshaker:
 
 
 class _RawConnection:
-    """A TCP stream as the library's handshake wants it: exact reads, nothing read ahead."""
+    """An adapter of a TCP stream for the library's handshake, which never reads ahead."""
 
     def __init__(self, stream: trio.SocketStream, *, initiator: bool) -> None:
         self._stream = stream
         self.is_initiator = initiator
 
     async def read(self, n: int | None = None) -> bytes:
-        if n is not None and n > MESSAGE_BYTES_MAX:  # the library reads any length that a stranger announces
+        if n is not None and n > MESSAGE_BYTES_MAX:  # the library would read any length that a peer announces
             raise RefusedError(f"announced a handshake message of {n} bytes")
         data = bytes(await self._stream.receive_some(n))
         if not data:
@@ -146,33 +148,33 @@ class NoiseWire:
         protocol = noise.conn.noise_state.noise_protocol
         self._encrypt = cast("_Cipher", protocol.cipher_state_encrypt).encrypt_with_ad
         self._decrypt = cast("_Cipher", protocol.cipher_state_decrypt).decrypt_with_ad
-        self._buffer = bytearray(BUFFER_BYTES)  # one for good: a new one per read would cost more than the read
+        self._buffer = bytearray(BUFFER_BYTES)  # reused, since allocating per read would cost more than the read
         self._filled = 0
-        self._opened = b""  # decrypted, not asked for yet: only while protocols are being negotiated
+        self._opened = b""  # decrypted but unread; used only during protocol negotiation
         self.is_initiator = initiator
         self.unsent = b""
 
     def send_nowait(self, data: bytes) -> None:
-        """Encrypt one message's worth while nothing is ``unsent``, and leave there what the socket does not take."""
-        sealed = self._encrypt(None, data)
-        sealed = len(sealed).to_bytes(2, "big") + sealed
-        self.unsent = sealed[write_some(self._stream, sealed) :]
+        """Encrypt and send one message without blocking; the remainder goes to ``unsent``, which must be empty."""
+        ciphertext = self._encrypt(None, data)
+        ciphertext = len(ciphertext).to_bytes(2, "big") + ciphertext
+        self.unsent = ciphertext[write_some(self._stream, ciphertext) :]
 
     async def send_all(self, data: bytes) -> None:
-        """Encrypt and send everything, behind what is ``unsent``."""
+        """Send any ``unsent`` bytes, then encrypt and send ``data``."""
         if self.unsent:
             await write_all(self._stream, self.unsent)
             self.unsent = b""
         for at in range(0, len(data), PLAINTEXT_BYTES_MAX):
-            whole = len(data) <= PLAINTEXT_BYTES_MAX
-            sealed = self._encrypt(None, data if whole else data[at : at + PLAINTEXT_BYTES_MAX])
-            await write_all(self._stream, len(sealed).to_bytes(2, "big") + sealed)
+            fits = len(data) <= PLAINTEXT_BYTES_MAX
+            ciphertext = self._encrypt(None, data if fits else data[at : at + PLAINTEXT_BYTES_MAX])
+            await write_all(self._stream, len(ciphertext).to_bytes(2, "big") + ciphertext)
 
     async def receive_some(self) -> list[bytes]:
-        """Return all that has arrived, decrypted, a piece per message; nothing at the end of the stream.
+        """Return the decrypted messages that have arrived; an empty list at the end of the stream.
 
         Raises:
-            trio.BrokenResourceError: the connection broke, or what arrived does not decrypt.
+            trio.BrokenResourceError: the connection broke, or decryption failed.
         """
         if self._opened:
             opened, self._opened = self._opened, b""
@@ -184,7 +186,7 @@ class NoiseWire:
                 end = at + 2 + (view[at] << 8 | view[at + 1])
                 if end > filled:
                     break
-                if opened := self._open(view[at + 2 : end]):  # an empty message is legal and says nothing
+                if opened := self._open(view[at + 2 : end]):  # empty messages are valid, and skipped
                     pieces.append(opened)
                 at = end
             if at:
@@ -197,20 +199,20 @@ class NoiseWire:
                 return []
             self._filled += size
 
-    def _open(self, sealed: memoryview) -> bytes:
+    def _open(self, ciphertext: memoryview) -> bytes:
         try:
-            return self._decrypt(None, sealed)
+            return self._decrypt(None, ciphertext)
         except Exception as error:
             raise trio.BrokenResourceError("does not decrypt") from error
 
     async def aclose(self) -> None:
-        """Close at once."""
+        """Close the connection immediately."""
         await self._stream.aclose()
 
-    # --- as the library's negotiation wants it ----------------------------------------------------
+    # --- the interface that libp2p's negotiation expects ------------------------------------------
 
     async def read(self, n: int | None = None) -> bytes:
-        """At most ``n`` bytes."""
+        """Read at most ``n`` bytes."""
         data = b"".join(await self.receive_some())
         if not data:
             raise IncompleteReadError("closed by the peer")
@@ -219,5 +221,5 @@ class NoiseWire:
         return data
 
     async def write(self, data: bytes) -> None:
-        """Send everything."""
+        """Write all of ``data``."""
         await self.send_all(data)

@@ -1,4 +1,4 @@
-"""Reading and writing a socket in as few turns of trio's scheduler as can be: a turn costs as much as the call."""
+"""Socket reads and writes that avoid trio task switches, each of which costs as much as the system call."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ import trio
 
 
 async def acquire(lock: trio.Lock | trio.Semaphore) -> None:
-    """Take a lock; one that is free, without giving up the turn."""
+    """Acquire a lock, without yielding if it is free."""
     try:
         lock.acquire_nowait()
     except trio.WouldBlock:
@@ -16,24 +16,26 @@ async def acquire(lock: trio.Lock | trio.Semaphore) -> None:
 
 
 def write_some(stream: trio.SocketStream, data: bytes) -> int:
-    """Write what the socket takes at once, and return how much that was."""
+    """Write as much as the socket accepts without blocking; return the number of bytes."""
     try:
         return os.write(stream.socket.fileno(), data)
     except OSError:
-        return 0  # it is full, or whoever writes the rest hears what is wrong
+        return 0  # the buffer is full, or the write of the remainder will raise the error
 
 
 async def write_all(stream: trio.SocketStream, data: bytes) -> None:
-    """Write at once what the socket takes, and wait only for the rest. One task at a time; raises as ``send_all``."""
+    """Write all of ``data``, yielding only if the socket is full. One task at a time; raises as ``send_all``."""
     if (written := write_some(stream, data)) < len(data):
         await stream.send_all(memoryview(data)[written:])
 
 
 async def read_into(stream: trio.SocketStream, room: memoryview) -> int:
-    """Wait, then read: trio would first try in vain. Return how many bytes came, 0 at the end.
+    """Wait until the socket is readable, then read; return the byte count, 0 at the end of the stream.
+
+    This avoids trio's first attempt to read, which usually fails.
 
     Raises:
-        trio.BrokenResourceError: the connection broke, or was closed before.
+        trio.BrokenResourceError: the connection broke, or was already closed.
         trio.ClosedResourceError: another task closed it meanwhile.
     """
     try:

@@ -1,13 +1,11 @@
-"""The seam between the runtime and whatever carries its messages.
+"""The transport interface between the runtime and the network, implemented by ``Libp2pTransport``.
 
-A node has ``Libp2pTransport`` (libp2p.py). The contract:
+Peers are identified by member name, and only authenticated members are admitted. While a connection lasts, messages
+arrive complete, once, and in order within their ``Lane``; any may be lost when it ends.
 
-- A peer is named by its member name; an implementation admits only members and authenticates them.
-- Per peer and while a connection lasts, messages arrive whole, once, in order within their ``Lane``.
-  Anything may be lost when a connection ends; nothing is repeated or invented.
-- ``send`` never blocks and never raises for a peer's sake. A peer whose queue is over its bound is
-  disconnected: it will resynchronize when it comes back, where silent dropping would leave a gap.
-- An implementation never interprets a message and survives every byte a peer can send.
+``send`` never blocks and never raises because of a peer. A peer whose queue overflows is disconnected and
+resynchronizes later, whereas silent dropping would leave a gap. A transport never interprets messages and must survive
+any input.
 """
 
 from __future__ import annotations
@@ -37,10 +35,10 @@ class Endpoint:
 
 @dataclass(frozen=True, slots=True)
 class PeerAddress:
-    """A member's raw Ed25519 network key, and where to dial it; None: it dials us.
+    """A member's raw Ed25519 network key and its address, which is None if only the member dials.
 
-    By one of ``other_keys`` it may come too: it is in another epoch than we are (specs/epochs.md, Y13).
-    ``former_key`` is that of them which a change has replaced: it counts until the member has come with its new one.
+    ``other_keys`` are also accepted, because the member may be in another epoch (specs/epochs.md, Y13). ``former_key``
+    is the one among them that was rotated out; it is valid until the member connects with its new key.
     """
 
     public_key: bytes
@@ -55,7 +53,7 @@ class PeerAddress:
 
 
 class Lane(IntEnum):
-    """Control messages (votes, certificates, status) overtake bulk ones (bodies, catch-up)."""
+    """A message's priority: control messages (votes, certificates, status) overtake bulk ones (bodies, catch-up)."""
 
     CONTROL = 0
     BULK = 1
@@ -63,14 +61,14 @@ class Lane(IntEnum):
 
 @dataclass(frozen=True, slots=True)
 class PeerConnected:
-    """A member's stream works, in both directions."""
+    """The event that a link to a member is open in both directions."""
 
     peer: str
 
 
 @dataclass(frozen=True, slots=True)
 class PeerLost:
-    """A member's stream ended; ``reason`` is for people. ``code`` is the rule of the wire it broke, if it did."""
+    """The event that a link closed. ``code`` is set if the peer violated the wire protocol."""
 
     peer: str
     reason: str
@@ -79,9 +77,9 @@ class PeerLost:
 
 @dataclass(frozen=True, slots=True)
 class TwinReported:
-    """A member refused us a link: it has one with another process that uses our keys.
+    """The event that a peer rejected our link because another process with our keys is connected to it.
 
-    Said again at each attempt, which is every few seconds, until ``PeerConnected``.
+    It repeats on every attempt, a few seconds apart, until ``PeerConnected``.
     """
 
     peer: str
@@ -89,7 +87,7 @@ class TwinReported:
 
 @dataclass(frozen=True, slots=True)
 class MessageReceived:
-    """One whole message from an authenticated member, in the form of this version of the link (W2)."""
+    """A complete message from an authenticated member, encoded for link version ``link`` (W2)."""
 
     peer: str
     data: bytes
@@ -98,7 +96,7 @@ class MessageReceived:
 
 @dataclass(frozen=True, slots=True)
 class GossipReceived:
-    """One gossiped payload and the member whose signature it carries."""
+    """A gossip payload and the member that signed it."""
 
     origin: str
     data: bytes
@@ -109,10 +107,10 @@ TransportEvent: TypeAlias = PeerConnected | PeerLost | TwinReported | MessageRec
 
 @dataclass(frozen=True, slots=True)
 class PeerState:
-    """What an operator may ask about a peer.
+    """A peer's connection statistics.
 
-    ``link``, ``software`` and ``rules`` are those of the last link; None before the first, and ``software`` where the
-    peer does not name it. ``rules`` are the lowest and highest version of the log's rules that the peer knows.
+    ``link``, ``software`` and ``rules`` come from the last hello, and are None if unknown. ``rules`` is the lowest and
+    highest rules version that the peer supports.
     """
 
     connected: bool
@@ -124,22 +122,22 @@ class PeerState:
     link: int | None = None
     software: str | None = None
     rules: tuple[int, int] | None = None
-    twin_refused_at: float | None = None  # when we last refused a second process with its keys, in seconds since 1970
+    twin_refused_at: float | None = None  # Unix time when a duplicate of this peer was last rejected
 
 
 class Transport(Protocol):
-    """Carries messages between members."""
+    """A carrier of messages between members."""
 
     @property
     def events(self) -> trio.MemoryReceiveChannel[TransportEvent]:
-        """What happened, in order. The channel is bounded: a slow reader slows the peers, not the process."""
+        """The ordered stream of transport events. It is bounded, so a slow reader applies backpressure to peers."""
         ...
 
     async def run(self, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
-        """Listen, dial, supervise until cancelled. Started when listening.
+        """Listen, dial and maintain connections until cancelled. The task counts as started once it listens.
 
         Raises:
-            OperatingError: the listening address cannot be had.
+            OperatingError: the listen address cannot be bound.
         """
         ...
 
@@ -148,7 +146,7 @@ class Transport(Protocol):
         ...
 
     def flush(self) -> None:
-        """Let what is queued leave, together: a write costs more than a small message. Never waits."""
+        """Send all queued messages together, since a write costs more than a small message. Never blocks."""
         ...
 
     def send(self, peers: Iterable[str], data: bytes, lane: Lane = Lane.CONTROL) -> None:
@@ -162,9 +160,9 @@ class Transport(Protocol):
 
     @property
     def links(self) -> Mapping[str, int]:
-        """Every connected member by name, with the version of its link: messages go to it in that version's form."""
+        """The link version of each connected member, which determines how messages to it are encoded."""
         ...
 
     def peers(self) -> Mapping[str, PeerState]:
-        """Every other member by name."""
+        """Return the connection state of every other member, by name."""
         ...

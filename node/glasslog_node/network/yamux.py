@@ -1,12 +1,10 @@
-"""Yamux, the stream multiplexer of libp2p, as far as members need it (hashicorp/yamux, spec.md; /yamux/1.0.0).
+"""The subset of Yamux, libp2p's stream multiplexer, that members need (hashicorp/yamux, spec.md; /yamux/1.0.0).
 
-Our own because the library's costs a window update per read and polls a closed window, and lets a peer buffer
-without bound. Wire compatible with it. Differences a peer can notice: data beyond the window we granted, an
-unknown version or type, a frame for a stream never opened, too many streams or pings each end the connection;
-the window is topped up when half of it has been consumed.
+The library's implementation sends a window update per read, polls a closed window, and buffers without limit. This one
+is wire compatible but stricter: data beyond the window, an unknown version or type, a frame for an unopened stream, or
+too many streams or pings close the connection. The window is refilled when half of it is consumed.
 
-A writer cancelled in the middle leaves the connection useless, so ``run`` ends then as well: whoever puts a
-deadline on a write closes the connection when it passes.
+Cancelling a write midway corrupts the connection, so a write that misses its deadline closes the connection.
 """
 
 from __future__ import annotations
@@ -30,33 +28,33 @@ SEND_WINDOW_MAX: Final = 1 << 31
 
 
 class Wire(Protocol):
-    """The secured connection below. ``unsent`` is what ``send_nowait`` left over; ``send_all`` begins with it."""
+    """The underlying encrypted connection. ``send_all`` first sends ``unsent``, left over by ``send_nowait``."""
 
     unsent: bytes
 
     def send_nowait(self, data: bytes) -> None:
-        """Send one frame, as far as that takes no waiting."""
+        """Send as much of a frame as possible without blocking."""
         ...
 
     async def receive_some(self) -> list[bytes]:
-        """Return what has arrived, in pieces none of which is empty, or nothing at the end."""
+        """Return the received data as non-empty pieces; an empty list at the end of the stream."""
         ...
 
     async def send_all(self, data: bytes) -> None:
-        """Send everything."""
+        """Send all of ``data``."""
         ...
 
     async def aclose(self) -> None:
-        """Close at once."""
+        """Close the connection immediately."""
         ...
 
 
 class StreamEnded(Exception):  # noqa: N818 - a fact, not always an error
-    """The stream is over, by its peer, by us or with its connection; the text says why, for people."""
+    """The stream or its connection was closed by either side; the message gives the reason."""
 
 
 class ConnectionEnded(StreamEnded):
-    """The whole connection is over."""
+    """The connection was closed, with all its streams."""
 
 
 class YamuxStream:
@@ -66,8 +64,8 @@ class YamuxStream:
         self.connection = connection
         self._owed_flags = ACK if accepted else 0  # the first frame back acknowledges the stream
         self.stream_id = stream_id
-        self.window = INITIAL_WINDOW  # what we keep granted to the peer
-        self._granted = INITIAL_WINDOW  # what of it the peer has not used yet
+        self.window = INITIAL_WINDOW  # the receive window that we maintain
+        self._granted = INITIAL_WINDOW  # the part of it that the peer has not used yet
         self._consumed = 0
         self._chunks: deque[bytes] = deque()
         self._send_window = INITIAL_WINDOW
@@ -79,17 +77,17 @@ class YamuxStream:
         self._take: Callable[[bytes], bool] | None = None  # while the reader waits in ``pour``
 
     async def widen(self, window: int) -> None:
-        """Grant the peer ``window`` bytes in all, which bounds what it can make us hold."""
+        """Grow the receive window to ``window`` bytes, which limits how much the peer can make us buffer."""
         if window > self.window:
             grow, self.window = window - self.window, window
             self._granted += grow
             await self._send(WINDOW_UPDATE, 0, grow)
 
     async def receive_some(self) -> bytes:
-        """Return the next bytes as they came, or nothing once the peer has finished.
+        """Return the next received bytes; empty once the peer has closed its side.
 
         Raises:
-            StreamEnded: reset, or the connection is over.
+            StreamEnded: the stream was reset, or the connection closed.
         """
         while not self._chunks:
             if self._ended is not None:
@@ -107,9 +105,9 @@ class YamuxStream:
         return chunk
 
     async def pour(self, take: Callable[[bytes], bool]) -> bool:
-        """Give ``take`` the bytes as they come, in the connection's own turn; return at the latest when it says False.
+        """Pass incoming bytes to ``take`` from the connection's task, returning at the latest when it returns False.
 
-        False once the peer has finished. Raises as ``receive_some``.
+        Returns False once the peer has closed its side. Raises as ``receive_some``.
         """
         if not self._chunks and self._ended is None and not self._finished_by_peer:
             self._take, self._wake_reader = take, trio.Event()
@@ -124,7 +122,7 @@ class YamuxStream:
         return bool(chunk)
 
     def unread(self, data: bytes) -> None:
-        """Give back bytes just received that belong to the next reader."""
+        """Push received bytes back for the next read."""
         if data:
             self._chunks.appendleft(data)
             self._consumed -= len(data)
@@ -149,24 +147,24 @@ class YamuxStream:
             at += size
 
     def may_send_nowait(self, size: int) -> bool:
-        """Whether so many bytes are one frame that has to wait for nothing."""
+        """Return whether ``size`` bytes fit in one frame that can be sent without waiting."""
         is_open = self._ended is None and not self._finished_by_us and not self._owed_flags
         return is_open and size <= min(self._send_window, FRAME_DATA_MAX) and self.connection.is_free
 
     def send_nowait(self, data: bytes) -> bool:
-        """Send what ``may_send_nowait``. False: the socket was full, and ``connection.flush`` has to follow."""
+        """Send data that ``may_send_nowait`` allowed. If this returns False, call ``connection.flush`` afterwards."""
         self._send_window -= len(data)
         return self.connection.send_frame_nowait(HEADER.pack(0, DATA, 0, self.stream_id, len(data)) + data)
 
     async def finish(self) -> None:
-        """Say that we send no more; the peer still may."""
+        """Close our side of the stream; the peer may still send."""
         if self._ended is None and not self._finished_by_us:
             self._finished_by_us = True
             await self._send(WINDOW_UPDATE, FIN, 0)
             self._forget_if_over()
 
     async def reset(self) -> None:
-        """End both directions at once; harmless on a stream that has ended."""
+        """Reset the stream in both directions. Does nothing if it has already ended."""
         if self._ended is None:
             self.end("reset by us")
             await self._send(WINDOW_UPDATE, RST, 0)
@@ -178,7 +176,7 @@ class YamuxStream:
     # --- called by the connection ---------------------------------------------------------------
 
     def on_data(self, data: bytes) -> None:
-        """The peer sent data."""
+        """Handle data from the peer."""
         self._granted -= len(data)
         if self._granted < 0:
             raise ConnectionEnded("sent more than its window allows")
@@ -196,20 +194,20 @@ class YamuxStream:
         self._wake_reader.set()
 
     def on_window(self, increment: int) -> None:
-        """The peer grants more."""
+        """Handle a window update from the peer."""
         self._send_window += increment
         if self._send_window > SEND_WINDOW_MAX:
             raise ConnectionEnded("granted an impossible window")
         self._wake_writer.set()
 
     def on_finish(self) -> None:
-        """The peer sends no more."""
+        """Handle the peer's closing of its side."""
         self._finished_by_peer = True
         self._wake_reader.set()
         self._forget_if_over()
 
     def end(self, reason: str) -> None:
-        """Wake whoever waits, with ``reason``."""
+        """End the stream and wake its reader and writer with ``reason``."""
         if self._ended is None:
             self._ended = reason
             self._wake_reader.set()
@@ -244,7 +242,7 @@ class YamuxConnection:
         self.sent_bytes = 0
 
     async def run(self) -> str:
-        """Read until the connection is over; return why, for people. Closes the wire."""
+        """Read frames until the connection ends, then close the wire and return the reason."""
         try:
             async with trio.open_nursery() as nursery:
                 nursery.start_soon(self._answer_pings)
@@ -299,7 +297,7 @@ class YamuxConnection:
             raise ConnectionEnded(self._ended)
 
     def close(self, reason: str) -> None:
-        """End every stream and make ``run`` return; the first reason given stays."""
+        """End every stream and make ``run`` return. The first reason given is kept."""
         if self._ended is None:
             self._ended = reason
             for stream in list(self._streams.values()):
@@ -310,7 +308,7 @@ class YamuxConnection:
 
     @property
     def reason(self) -> str | None:
-        """Why the connection is over, or None while it lasts."""
+        """The reason why the connection closed, or None while it is open."""
         return self._ended
 
     async def send_frame(
@@ -325,34 +323,34 @@ class YamuxConnection:
 
     @property
     def is_free(self) -> bool:
-        """Whether nothing is being written, nor waits to be."""
+        """True if no write is in progress or pending."""
         return not self._writing.locked() and not self._wire.unsent
 
     def send_frame_nowait(self, frame: bytes) -> bool:
-        """Write one frame while the connection ``is_free``. False: a part of it is left for ``flush``."""
+        """Write a frame while the connection ``is_free``; return False if a part is left for ``flush``."""
         self._wire.send_nowait(frame)
         self.sent_bytes += len(frame)
         return not self._wire.unsent
 
     async def flush(self) -> None:
-        """Write what was left over; raises as ``send_frame``."""
+        """Write any leftover bytes. Raises as ``send_frame``."""
         if self._wire.unsent:
             await self._write(b"")
 
     async def _write(self, frame: bytes) -> None:
         await acquire(self._writing)
-        whole = False
+        is_complete = False
         try:
             if self._ended is not None:
                 raise ConnectionEnded(self._ended)
             await self._wire.send_all(frame)
-            whole = True
+            is_complete = True
         except (trio.BrokenResourceError, trio.ClosedResourceError):
             self.close("connection broken")
             raise ConnectionEnded("connection broken") from None
         finally:
             self._writing.release()
-            if not whole:
+            if not is_complete:
                 self.close("a write was abandoned")
         self.sent_bytes += len(frame)
 
@@ -360,10 +358,10 @@ class YamuxConnection:
         """Drop the bookkeeping of an ended stream; late frames for it are ignored."""
         self._streams.pop(stream.stream_id, None)
 
-    # --- what arrives -------------------------------------------------------------------------
+    # --- incoming frames ----------------------------------------------------------------------
 
     def _on_bytes(self, chunk: bytes) -> None:
-        """Take frames apart, handing data on as it comes: no frame is ever held back until it is whole."""
+        """Parse frames incrementally, passing data on without waiting for a frame to complete."""
         data = self._buffer + chunk if self._buffer else chunk
         at = 0
         while self._ended is None:
@@ -405,10 +403,10 @@ class YamuxConnection:
         if not flags & SYN:
             last = self._peer_last_id if stream_id % 2 == self._peer_parity else self._next_id - 1
             if stream_id == 0 or stream_id > last:
-                raise ConnectionEnded("frame for a stream that never was")
+                raise ConnectionEnded("sent a frame for a stream that was never opened")
             return stream  # None: a late frame for a stream that is over
         if stream is not None or stream_id % 2 != self._peer_parity or stream_id <= self._peer_last_id:
-            raise ConnectionEnded("opened a stream under a number not its own")
+            raise ConnectionEnded("opened a stream with an invalid ID")
         if sum(1 for number in self._streams if number % 2 == self._peer_parity) >= STREAMS_MAX:
             raise ConnectionEnded(f"opened more than {STREAMS_MAX} streams")
         self._peer_last_id = stream_id
@@ -436,7 +434,7 @@ class YamuxConnection:
             self._pong_wanted.set()
 
     async def _answer_pings(self) -> None:
-        """Apart from the reader, which must never wait for a peer to read."""
+        """Reply to pings in a separate task, because the reader must never block on a write."""
         while True:
             await self._pong_wanted.wait()
             self._pong_wanted = trio.Event()

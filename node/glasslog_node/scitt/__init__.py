@@ -1,1 +1,1 @@
-"""The SCITT face of a node: Signed Statements in, receipts out (specs/scrapi.md)."""
+"""The node's SCITT transparency service: registers Signed Statements and issues receipts (specs/scrapi.md)."""

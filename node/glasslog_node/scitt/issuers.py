@@ -1,9 +1,9 @@
-"""Whose Signed Statements a node takes, where its operator says: issuers by name, each with its keys (E3).
+"""Verify Signed Statements against the operator's list of trusted issuers and their keys (E3).
 
-RFC 9943 (section 5.1.1.1) has the signature checked at registration, by trust anchors that the operator keeps. A log
-that carries everybody's statements has none for most; so this is one node's own door, and no validator's rule.
+RFC 9943 (section 5.1.1.1) requires checking the signature at registration against the operator's trust anchors. A
+shared log has none for most issuers, so this is a local policy of one node, not a consensus rule.
 
-A file of lines ``ISSUER KEY``: the `iss` of a statement, and a PEM file with a public key, relative to this file.
+Each line of the file is ``ISSUER KEY``: a statement's ``iss``, and a PEM public key's path relative to the file.
 """
 
 from __future__ import annotations
@@ -43,7 +43,7 @@ _MLDSA: Mapping[Value, type[MlDsaKey]] = {-48: MLDSA44PublicKey, -49: MLDSA65Pub
 
 
 class Issuers:
-    """Issuers whose statements are taken, by the keys that sign for them."""
+    """The trusted issuers and their public keys."""
 
     def __init__(self, keys: Mapping[str, Sequence[IssuerKey]]) -> None:
         self._keys = keys
@@ -53,7 +53,7 @@ class Issuers:
         """Read a file of issuers.
 
         Raises:
-            OperatingError: FILE-01 it or a key that it names cannot be read, SCITT-20 is none.
+            OperatingError: FILE-01 the file or a key is unreadable, SCITT-20 a line or key is invalid.
         """
         keys: dict[str, list[IssuerKey]] = {}
         for number, line in enumerate(
@@ -63,29 +63,29 @@ class Issuers:
             if not words or words[0].startswith("#"):
                 continue
             if len(words) != 2:
-                fact = f"{path}: line {number} is not an issuer and the file of its key"
+                fact = f"{path}: line {number} is not an issuer followed by a key file"
                 raise OperatingError("SCITT-20", fact)
             keys.setdefault(words[0], []).append(_load_key(path.parent / words[1], path))
         return cls(keys)
 
     def check(self, leaf: bytes) -> None:
-        """Require that a key of its issuer signed this Signed Statement.
+        """Check that a Signed Statement is signed by a trusted key of its issuer.
 
         Raises:
-            RequestError: SCITT-07 (400), nobody whose statements this node takes signed it.
+            RequestError: SCITT-07 (400), it is not.
         """
         signed = parse_signed_statement(leaf)
         claims = signed.headers.get(CWT_CLAIMS)
         issuer = str(claims.get(ISS)) if isinstance(claims, dict) else ""
         keys = self._keys.get(issuer)
         if keys is None:
-            raise _refusal(f"this node takes no statements of the issuer {issuer[:200]!r}")
+            raise _refusal(f"this node does not accept statements from the issuer {issuer[:200]!r}")
         if signed.payload is None:
-            raise _refusal("the payload is detached, so that the signature cannot be checked")
+            raise _refusal("the payload is detached, so the signature cannot be checked")
         message = signature_structure(signed.protected, signed.payload)
         algorithm = signed.headers.get(1)
         if not any(_verify(key, algorithm, message, signed.signature) for key in keys):
-            raise _refusal(f"no key that this node has of {issuer[:200]!r} made the signature")
+            raise _refusal(f"the signature matches none of this node's keys for {issuer[:200]!r}")
 
 
 def _refusal(fact: str) -> RequestError:
@@ -93,7 +93,7 @@ def _refusal(fact: str) -> RequestError:
 
 
 def _verify(key: IssuerKey, algorithm: Value, message: bytes, signature: bytes) -> bool:
-    """Tell whether the signature holds, and is of an algorithm for this kind of key."""
+    """Return whether the signature is valid and its algorithm fits the key type."""
     try:
         match key:
             case EllipticCurvePublicKey() if algorithm in _ECDSA:
@@ -120,12 +120,12 @@ def _verify(key: IssuerKey, algorithm: Value, message: bytes, signature: bytes) 
 
 def _load_key(path: Path, named_in: Path) -> IssuerKey:
     try:
-        key = load_pem_public_key(read_small(path, FILE_BYTES_MAX, f"check {named_in}, which names it"))
+        key = load_pem_public_key(read_small(path, FILE_BYTES_MAX, f"check its path in {named_in}"))
     except (ValueError, UnsupportedAlgorithm) as error:
-        fact = f"{path}, named in {named_in}, is no public key in PEM"
+        fact = f"{path}, listed in {named_in}, is not a PEM public key"
         step = f"openssl pkey -in KEY -pubout -out {quote(str(path))}, where KEY is the issuer's private key"
         raise OperatingError("SCITT-20", fact, step) from error
     if not isinstance(key, IssuerKey):
-        fact = f"{path}, named in {named_in}, is of no kind that COSE signs with here"
-        raise OperatingError("SCITT-20", fact, "name one of ECDSA, Ed25519, RSA or ML-DSA")
+        fact = f"{path}, listed in {named_in}, has an unsupported key type"
+        raise OperatingError("SCITT-20", fact, "use an ECDSA, Ed25519, RSA or ML-DSA key")
     return key

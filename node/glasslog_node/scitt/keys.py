@@ -1,4 +1,4 @@
-"""A node's own receipt keys, as its keys folder has them (specs/receipts.md, R4; specs/scrapi.md, E9)."""
+"""Read and replace the keys with which a node signs SCITT receipts (receipts.md, R4; scrapi.md, E9)."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from glasslog_host.keys import (
     read_key,
 )
 
-# In the order in which they sign: pyscitt takes no keys but those of elliptic curves.
+# In order of preference: pyscitt supports only ECDSA keys.
 _KINDS: dict[Purpose, Callable[[bytes], ReceiptSigner]] = {
     Purpose.RECEIPT_ES256: Es256Signer,
     Purpose.RECEIPT_ED25519: EdDsaSigner,
@@ -27,29 +27,28 @@ _KINDS: dict[Purpose, Callable[[bytes], ReceiptSigner]] = {
 
 
 def read_signers(folder: Path, owner: str) -> tuple[ReceiptSigner, ...]:
-    """Return the signers whose key files are there; the first one signs. An older installation has none.
+    """Return a signer for each receipt key in the folder, the active one first. Older nodes have none.
 
     Raises:
-        OperatingError: KEY-nn, a key file is there and cannot be used.
+        OperatingError: KEY-nn, a key file is unusable.
     """
-    there = [purpose for purpose in _KINDS if key_path(folder, purpose).exists()]
-    return tuple(_KINDS[purpose](read_key(folder, purpose, owner).seed) for purpose in there)
+    present = [purpose for purpose in _KINDS if key_path(folder, purpose).exists()]
+    return tuple(_KINDS[purpose](read_key(folder, purpose, owner).seed) for purpose in present)
 
 
 def make_signer(owner: str, purpose: Purpose = Purpose.RECEIPT_ES256) -> tuple[SecretKey, ReceiptSigner]:
-    """Return a new key that is in no file yet, and what signs with it."""
+    """Generate a receipt key in memory; return it with its signer."""
     key = SecretKey(purpose, owner, secrets.token_bytes(SEED_BYTES))
     return key, _KINDS[purpose](key.seed)
 
 
 def replace_key(folder: Path, key: SecretKey) -> None:
-    """Put a key into its file, whole or not at all; the secret of the one before, of either kind, is gone then.
+    """Atomically write a receipt key, and delete the previous key of either type.
 
-    It is encrypted where the keys beside it are.
+    The file is encrypted if the folder's other keys are.
 
     Raises:
-        OperatingError: KEY-03 the folder is open to others, PASS-nn its passphrase is missing, FILE-08 it cannot be
-            written.
+        OperatingError: KEY-03 others can access the folder, PASS-nn the passphrase is missing, FILE-08 not writable.
     """
     create_keys_folder(folder)
     write_whole(key_path(folder, key.purpose), encode_key(key, find_lock(folder)).encode("ascii"), mode=0o600)

@@ -1,7 +1,7 @@
-"""The SCITT paths of the public's process, which holds no key: it asks the node, seldom, and adds paths itself (E8).
+"""Issue SCITT receipts from the public process, which has no key, by asking the node to sign roots (E8).
 
-Whoever takes this process over can have roots of the node's own log signed and nothing else. Its questions are few,
-since a signature serves a whole checkpoint, and paced, so that strangers' load stays with this process.
+An attacker who controls this process can only get roots of the node's own log signed. One signature serves a whole
+checkpoint, and requests to the node are throttled, so public load stays in this process.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ from glasslog_host.plain_http import NO_TLS
 from glasslog_node.scitt.service import Registration, TransparencyService
 from glasslog_store.ledger import Ledger
 
-PAUSE_SECONDS = 0.02  # between two questions of a kind: at most 50 a second, each about a millisecond of the node's
+PAUSE_SECONDS = 0.02  # between requests of one kind: at most 50 a second, each about a millisecond for the node
 WAITING_MAX = 64
 KEPT_MAX = 4_096
 KEYS_SECONDS = 60.0
@@ -31,8 +31,8 @@ K = TypeVar("K")
 V = TypeVar("V")
 
 
-class _Lane(Generic[K, V]):
-    """Questions of one kind, one after another; answers are kept. None of another kind is kept waiting."""
+class _RequestQueue(Generic[K, V]):
+    """A throttled queue and cache for one kind of request, independent of the other kinds."""
 
     def __init__(self) -> None:
         self.kept: dict[K, V] = {}
@@ -46,13 +46,13 @@ class _Lane(Generic[K, V]):
 
     @asynccontextmanager
     async def turn(self) -> AsyncGenerator[None]:
-        """Wait for a turn to ask.
+        """Wait for a turn to send a request.
 
         Raises:
-            RequestError: SCITT-05 (429), too many wait already.
+            RequestError: SCITT-05 (429), too many are waiting.
         """
         if self._lock.statistics().tasks_waiting >= WAITING_MAX:
-            fact = f"{WAITING_MAX} questions to the node that signs are waiting already"
+            fact = f"{WAITING_MAX} requests are already waiting for the signing node"
             raise RequestError("SCITT-05", fact, status=429)
         async with self._lock:
             yield
@@ -60,42 +60,42 @@ class _Lane(Generic[K, V]):
 
 
 class RelayedService(TransparencyService):
-    """Of a process that reads the log of a node and asks that node for the rest."""
+    """A transparency service that reads the store directly and asks the node for signatures, keys and lookups."""
 
     def __init__(self, log: Ledger, client: httpx.AsyncClient) -> None:
         self._log = log
         self._client = client
-        self._digests = _Lane[bytes, int]()
-        self._newest = _Lane[int, CoseReceipt]()
-        self._older = _Lane[int, CoseReceipt]()
-        self._keys = _Lane[None, tuple[float, Sequence[ReceiptKey]]]()
+        self._digests = _RequestQueue[bytes, int]()
+        self._newest = _RequestQueue[int, CoseReceipt]()
+        self._older = _RequestQueue[int, CoseReceipt]()
+        self._keys = _RequestQueue[None, tuple[float, Sequence[ReceiptKey]]]()
 
     async def find(self, digest: bytes) -> Registration | None:
-        """Ask the node where a statement stands; its place, once it has one, never changes."""
+        """Ask the node for a statement's log index, which is cached because it never changes."""
         if (index := self._digests.kept.get(digest)) is not None:
             return Registration(index)
         async with self._digests.turn():
-            answer = await self._ask(f"/entries/{digest.hex()}")
-        if answer.status_code == 404:
+            response = await self._ask(f"/entries/{digest.hex()}")
+        if response.status_code == 404:
             return None
-        if answer.status_code != 200:
+        if response.status_code != 200:
             return Registration(None)
-        return Registration(self._digests.keep(digest, _read(answer).numbers[1]))
+        return Registration(self._digests.keep(digest, _read(response).numbers[1]))
 
     async def sign(self, size: int) -> CoseReceipt:
-        """Have the node sign the root at this size, if it has not; the root has to be the one that is read here."""
+        """Return the node's signature over the root at ``size``, checked against the local root and cached."""
         published = self._log.published()
-        lane = self._newest if published is not None and size == published.size else self._older
+        queue = self._newest if published is not None and size == published.size else self._older
         if (signed := self._kept(size)) is not None:
             return signed
-        async with lane.turn():
-            if (signed := self._kept(size)) is not None:  # whoever waited before asked for the same
+        async with queue.turn():
+            if (signed := self._kept(size)) is not None:  # an earlier waiter fetched the same size
                 return signed
-            answer = await self._ask(f"/entries/0?size={size}")
-            signed = _read(answer)
+            response = await self._ask(f"/entries/0?size={size}")
+            signed = _read(response)
             if (signed.checkpoint.size, signed.checkpoint.root) != (size, self._log.hash_reader(size).root()):
-                raise _unusable("it signed another root than this log has")
-            return lane.keep(size, signed)
+                raise _unusable("it signed a different root than this log has")
+            return queue.keep(size, signed)
 
     def _kept(self, size: int) -> CoseReceipt | None:
         return self._newest.kept.get(size) or self._older.kept.get(size)
@@ -106,51 +106,51 @@ class RelayedService(TransparencyService):
             return keys
         async with self._keys.turn():
             if (keys := self._fresh_keys()) is None:
-                answer = await self._ask("/.well-known/scitt-keys")
+                response = await self._ask("/.well-known/scitt-keys")
                 try:
-                    keys = decode_key_set(answer.content)
+                    keys = decode_key_set(response.content)
                 except ProtocolError as error:
                     raise _unusable(str(error)) from error
                 self._keys.keep(None, (trio.current_time(), keys))
         return keys
 
     def _fresh_keys(self) -> Sequence[ReceiptKey] | None:
-        asked, keys = self._keys.kept.get(None, (float("-inf"), ()))
-        return keys if trio.current_time() - asked < KEYS_SECONDS else None
+        fetched_at, keys = self._keys.kept.get(None, (float("-inf"), ()))
+        return keys if trio.current_time() - fetched_at < KEYS_SECONDS else None
 
     async def _ask(self, path: str) -> httpx.Response:
-        """Return the node's answer, which is 200, 302 or 404.
+        """Send a GET to the node and return its response, which is 200, 302 or 404.
 
         Raises:
-            RequestError: SCITT-01 (501) the node has no receipt key, SCITT-06 (503) it does not answer.
+            RequestError: SCITT-01 (501) the node has no receipt key, SCITT-06 (503) it is unavailable.
         """
         try:
-            answer = await self._client.get(path)
+            response = await self._client.get(path)
         except httpx.HTTPError as error:
             raise _unusable(str(error) or type(error).__name__) from error
-        if answer.status_code == 501:
+        if response.status_code == 501:
             step = "ask another validator"
-            raise RequestError("SCITT-01", "this node has no receipt key and gives no receipts", step, status=501)
-        if answer.status_code not in (200, 302, 404):
-            raise _unusable(f"it answered {answer.status_code}")
-        return answer
+            raise RequestError("SCITT-01", "this node has no receipt key and cannot issue receipts", step, status=501)
+        if response.status_code not in (200, 302, 404):
+            raise _unusable(f"it responded with status {response.status_code}")
+        return response
 
 
-def _read(answer: httpx.Response) -> CoseReceipt:
+def _read(response: httpx.Response) -> CoseReceipt:
     try:
-        return CoseReceipt.parse(answer.content)
+        return CoseReceipt.parse(response.content)
     except ProtocolError as error:
         raise _unusable(str(error)) from error
 
 
 def _unusable(reason: str) -> RequestError:
-    fact = f"the node that signs gives no receipt: {reason[:200]}"
+    fact = f"the signing node returned no receipt: {reason[:200]}"
     return RequestError("SCITT-06", fact, status=503)
 
 
 @asynccontextmanager
 async def relay_to(log: Ledger, bind: str) -> AsyncGenerator[RelayedService]:
-    """Serve with the help of the node at ``bind``, its ``http.bind``."""
+    """Yield a transparency service that relays to the node whose ``http.bind`` is ``bind``."""
     if bind.startswith(UNIX_PREFIX):
         transport, base = httpx.AsyncHTTPTransport(uds=bind[len(UNIX_PREFIX) :], verify=NO_TLS), "http://node"
     else:

@@ -1,7 +1,7 @@
-"""What a node alone can say to a SCITT client: where a statement stands, and its signature over a root.
+"""Look up SCITT Signed Statements and sign Merkle roots for their receipts.
 
-One signature serves every entry under a root (specs/receipts.md, R2), so it is made once for a size and kept; whoever
-has the log adds the path. That is why the public's process needs no key: see ``relay``.
+One signature covers every entry under a root (specs/receipts.md, R2), so it is cached per log size. Anyone with the log
+can add the inclusion proof, which is why the public process needs no key (see ``relay``).
 """
 
 from __future__ import annotations
@@ -20,46 +20,46 @@ from glasslog_node.desk import Desk
 from glasslog_store.ledger import Ledger
 from glasslog_store.search_index import Index
 
-ROOTS_KEPT = 64  # receipts of one statement are asked of several validators at one size, within seconds
+ROOTS_KEPT = 64  # clients ask several validators for the same size within seconds
 CANDIDATES_MAX = 64
 DECLARATIONS_MAX = 1_000
 
 
 @dataclass(frozen=True, slots=True)
 class Registration:
-    """A statement that this node knows of. ``index`` is None while it has no final place in the log."""
+    """A Signed Statement known to this node. ``index`` is None until it is finalized."""
 
     index: int | None
 
 
 class TransparencyService:
-    """What the paths of specs/scrapi.md need besides the published log.
+    """The operations that the SCITT routes need besides the published log.
 
-    This one is of a node without a receipt key: it refuses everything, and all else runs.
+    This base class, for a node without a receipt key, rejects every request.
     """
 
     def __init__(self, name: str) -> None:
         self._name = name
 
-    async def find(self, digest: bytes) -> Registration | None:  # noqa: ARG002 - refused whatever is asked
-        """Return where the Signed Statement with this SHA-256 stands, or None where it is not known."""
+    async def find(self, digest: bytes) -> Registration | None:  # noqa: ARG002 - always rejected
+        """Look up the Signed Statement with this SHA-256; return None if it is unknown."""
         raise self._refusal()
 
-    async def sign(self, size: int) -> CoseReceipt:  # noqa: ARG002 - refused whatever is asked
-        """Return a receipt for the log's first ``size`` leaves, to be given a path (``with_proof``)."""
+    async def sign(self, size: int) -> CoseReceipt:  # noqa: ARG002 - always rejected
+        """Return a signed root for the first ``size`` leaves, to which ``with_proof`` adds a proof."""
         raise self._refusal()
 
     async def keys(self) -> Sequence[ReceiptKey]:
-        """Return the public keys that verify its receipts, also of those made long ago."""
+        """Return the public keys that verify this service's receipts, including old ones."""
         raise self._refusal()
 
     def _refusal(self) -> RequestError:
-        step = "ask another validator; the operator makes a key with `glasslog node receipt-key --new`"
-        return RequestError("SCITT-01", f"{self._name} has no receipt key and gives no receipts", step, status=501)
+        step = "ask another validator; the operator can create a key with `glasslog node keys receipt --new`"
+        return RequestError("SCITT-01", f"{self._name} has no receipt key and cannot issue receipts", step, status=501)
 
 
 class SigningService(TransparencyService):
-    """Of a node with a receipt key."""
+    """The transparency service of a node that has a receipt key."""
 
     def __init__(
         self,
@@ -67,21 +67,24 @@ class SigningService(TransparencyService):
         origin: str,
         issuer: str,
         signers: Sequence[ReceiptSigner],
-        desk: Desk,
+        submissions: Desk,
         search: Index | None = None,
     ) -> None:
         self._log = log
         self._origin = origin
         self._issuer = issuer
         self._signers = signers
-        self._desk = desk
+        self._submissions = submissions
         self._search = search
         self._signed: dict[int, CoseReceipt] = {}
-        self._declared: tuple[tuple[int, ...], Sequence[ReceiptKey]] = ((), ())  # by the places of what was read
+        self._declared: tuple[tuple[int, ...], Sequence[ReceiptKey]] = (
+            (),
+            (),
+        )  # cached by the declarations' log indices
 
     async def find(self, digest: bytes) -> Registration | None:
-        """Look among this node's own submissions, which are there at once, then in the search index (E2)."""
-        state = self._desk.state(submission_key(digest))
+        """Look up a statement in this node's own submissions, then in the search index, which may lag (E2)."""
+        state = self._submissions.state(submission_key(digest))
         index = None if state is None else state.index(0)
         if index is not None and await self._is_at(digest, index):
             return Registration(index)
@@ -96,7 +99,7 @@ class SigningService(TransparencyService):
         return leaf is not None and sha256(leaf).digest() == digest
 
     async def sign(self, size: int) -> CoseReceipt:
-        """Sign the root at this size, which is final and so true for good; once."""
+        """Sign the root at a finalized size, and cache the signature."""
         signed = self._signed.get(size)
         if signed is None:
             root = self._log.hash_reader(size).root()
@@ -107,7 +110,7 @@ class SigningService(TransparencyService):
         return signed
 
     async def keys(self) -> Sequence[ReceiptKey]:
-        """Return the keys in the keys folder, then those that this member declared in the log before them (E9)."""
+        """Return the keys in the keys folder, then this member's earlier keys as declared in the log (E9)."""
         keys = {signer.public.kid: signer.public for signer in self._signers}
         keys |= {key.kid: key for key in await self._read_declared()}
         return tuple(keys.values())
@@ -116,28 +119,32 @@ class SigningService(TransparencyService):
         if self._search is None:
             return ()
         found = [self._search.by_predicate(kind, limit=DECLARATIONS_MAX) for kind in TYPES]
-        places = tuple(sorted(index for indices in found for index in indices))
-        if places != self._declared[0]:
-            stated = [read_stated(await read_entry(self._log, index) or b"") for index in places]
-            own = [each for each in stated if each is not None and each[0] == self._issuer]
-            self._declared = places, read_declared(own, self._origin).get(self._issuer, ())
+        positions = tuple(sorted(index for indices in found for index in indices))
+        if positions != self._declared[0]:
+            declarations = [read_stated(await read_entry(self._log, index) or b"") for index in positions]
+            own = [
+                declaration
+                for declaration in declarations
+                if declaration is not None and declaration[0] == self._issuer
+            ]
+            self._declared = positions, read_declared(own, self._origin).get(self._issuer, ())
         return self._declared[1]
 
 
 def submission_key(digest: bytes) -> str:
-    """Return the idempotency key of a Signed Statement: sent twice, it is entered once (E4)."""
+    """Return a Signed Statement's idempotency key, so that sending it twice logs it once (E4)."""
     return "scitt." + urlsafe_b64encode(digest).rstrip(b"=").decode()
 
 
 def prove_inclusion(log: Ledger, signed: CoseReceipt, index: int) -> bytes:
-    """Return the receipt of the entry at ``index``, below the size that was signed."""
+    """Return the inclusion receipt of entry ``index``, which must be below the signed size."""
     size = signed.checkpoint.size
     path = log.hash_reader(size).inclusion_proof(index)
     return with_proof(signed, INCLUSION, (size, index), path).encode()
 
 
 def prove_consistency(log: Ledger, signed: CoseReceipt, older: int) -> bytes:
-    """Return the receipt that the log's first ``older`` leaves begin the log that was signed."""
+    """Return the consistency receipt from size ``older`` to the signed size."""
     size = signed.checkpoint.size
     path = log.hash_reader(size).consistency_proof(older)
     return with_proof(signed, CONSISTENCY, (older, size), path).encode()
