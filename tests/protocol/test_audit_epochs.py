@@ -9,18 +9,19 @@ from functools import cache
 import pytest
 
 from glasslog.agreement.evidence import Evidence, Fault, of_votes
-from glasslog.agreement.messages import Decision, Vote, VoteKind, decode_decision, vote_bytes
+from glasslog.agreement.messages import Vote, VoteKind, vote_bytes
 from glasslog.audit import Relation, Report, Shows, Side, Verdict, audit, audit_against
 from glasslog.audit.comparison import compare
 from glasslog.audit.stretch import load_stretch, save_stretch
+from glasslog.change.decision import Decision, decode_decision
 from glasslog.change.forms import Change
 from glasslog.claims import Claims, Outcome, check_claims
 from glasslog.claims.claim_store import MemoryClaimStore
 from glasslog.codec import encode
 from glasslog.entry import CHANGE_START, ChangeLeaf, encode_leaf
 from glasslog.predicates.base import Subject
-from glasslog.predicates.evidence import evidence_statement
-from glasslog.predicates.keys import CompromiseNotice
+from glasslog.predicates.members import CompromiseNotice
+from glasslog.predicates.misbehaviour import evidence_statement
 from glasslog.predicates.values import RECORDS, Resource
 from glasslog.predicates.withdrawal import Withdrawal
 from support.audit_ledger import (

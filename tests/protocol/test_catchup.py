@@ -6,9 +6,10 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from glasslog.agreement.catchup import FAR_BEHIND, Catchup, check_run
+from glasslog.agreement.catchup import check_run
 from glasslog.agreement.config import Timing
 from glasslog.agreement.messages import Certificate, FinalizedRun, Proposal, Status, VoteKind
+from glasslog.agreement.others import FAR_BEHIND, Catchup
 from glasslog.errors import AdmissionError
 
 TIMING = Timing()

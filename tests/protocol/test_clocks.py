@@ -51,7 +51,7 @@ def test_names_whose_clock_is_wrong() -> None:
     clocks = Clocks(1)
     for index, ahead in enumerate((0, 100, HOUR)):
         clocks.heard(index, TRUE + ahead, Now(0, TRUE))
-    assert clocks.astray(Now(0, TRUE + 50)) == {2: HOUR - 50}
+    assert clocks.skewed(Now(0, TRUE + 50)) == {2: HOUR - 50}
     assert clocks.own_error(Now(0, TRUE + 50)) == 0
 
 

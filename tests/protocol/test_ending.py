@@ -34,7 +34,6 @@ from glasslog.agreement.effects import (
 from glasslog.agreement.messages import (
     BlockBody,
     Cosignature,
-    Decision,
     EndingRun,
     Have,
     NextMembers,
@@ -48,6 +47,7 @@ from glasslog.agreement.messages import (
 )
 from glasslog.agreement.others import Clocks
 from glasslog.agreement.publication import Checkpoints
+from glasslog.change.decision import Decision
 from glasslog.change.forms import Approval, Change, Stopped, approval_bytes
 from glasslog.membership import Membership
 from support.replica_harness import (
@@ -186,7 +186,7 @@ def test_closes_a_minute_after_a_quorum_drains_whatever_happens() -> None:
 def test_who_closed_is_remembered_also_while_it_is_off() -> None:
     """And who halted, or is in the epoch before, has not closed this one."""
     bench = Bench()
-    ending = bench.replica.ending
+    ending = bench.replica.transition
     say(bench, Participation.CLOSED)
     assert ending.heard(1, is_closed=True) is False
     say(bench, Participation.VOTES)

@@ -6,10 +6,10 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from glasslog.agreement.cosigning import AHEAD_MAX, Publication
 from glasslog.agreement.effects import CosignIntent, PublishedNote
 from glasslog.agreement.messages import RecoveryReply
-from glasslog.agreement.publication import AHEAD_MAX, Publication
-from glasslog.agreement.recovery import Recovery
+from glasslog.agreement.others import Recovery
 from glasslog.errors import SignatureError
 from system.simulation.suite import CheapNotes, make_network
 

@@ -260,12 +260,12 @@ class ReplicaMachine(RuleBasedStateMachine):
             base = None
         if base is None:
             return
-        held = [block for block in self.blocks if block.ref in r.shelf]
+        held = [block for block in self.blocks if block.ref in r.block_pool]
         advance = (held[blocks % len(held)].ref,) if held and blocks % 3 else ()
         time = base.time + delay if blocks % 2 else self.now.wall
         try:
             place = Place(base.height + 1, view, 1, time)
-            plan = extend(base.state, r.membership, place, advance, r.shelf.chain_of)
+            plan = extend(base.state, r.membership, place, advance, r.block_pool.chain_of)
         except AdmissionError:
             return
         if plan is None:

@@ -25,12 +25,13 @@ from glasslog.agreement.effects import (
     Record,
     SavedCertificate,
 )
-from glasslog.agreement.messages import NO_DIGEST, Certificate, Cosignature, Decision, Proposal, VoteKind, vote_bytes
+from glasslog.agreement.messages import NO_DIGEST, Certificate, Cosignature, Proposal, VoteKind, vote_bytes
 from glasslog.agreement.wire import encode_certificate
 from glasslog.audit import Archive, LeafRun
 from glasslog.block import Block, Ref, build_block, decode_header_leaf
 from glasslog.bundle.form import PlacedLeaf
 from glasslog.change.deciding import decide_members, list_new_keys
+from glasslog.change.decision import Decision
 from glasslog.change.forms import Approval, Candidate, Change, Stopped, approval_bytes, candidate_bytes
 from glasslog.checkpoint import Checkpoint, CosignerKeys
 from glasslog.entry import Genesis, HeightEnd, Member, MembershipLeaf, Role, SealedEntry, encode_leaf, number_entry
@@ -40,7 +41,7 @@ from glasslog.light.epochs import HandOver
 from glasslog.membership import read_genesis
 from glasslog.merkle import hash_leaf, root, split_path
 from glasslog.policy import Policy, PolicyMember
-from glasslog.predicates.keys import state_rules
+from glasslog.predicates.members import state_rules
 from glasslog.statement import Statement, encode_statement, from_json
 from glasslog.tiles import Edge, HashReader, entries_path, join_entries, split_entries, tile_path
 

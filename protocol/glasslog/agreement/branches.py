@@ -28,9 +28,9 @@ class Parent:
 class Branches:
     """The unfinalized proposals by digest, and their execution results. ``floor`` is the last finalized height."""
 
-    def __init__(self, membership: Membership, shelf: Shelf, floor: Floor, state: LedgerState) -> None:
+    def __init__(self, membership: Membership, block_pool: Shelf, floor: Floor, state: LedgerState) -> None:
         self._membership = membership
-        self._shelf = shelf
+        self._block_pool = block_pool
         self.floor = floor
         self.state = state
         self.proposals: dict[bytes, Proposal] = {}
@@ -110,7 +110,7 @@ class Branches:
         if proposal.time <= parent.time:
             raise AdmissionError("PROPOSAL-04", "the proposal's time is not later than its parent's")
         place = Place(proposal.height, proposal.view, proposal.epoch, proposal.time)
-        plan = extend(parent.state, self._membership, place, proposal.advance, self._shelf.chain_of)
+        plan = extend(parent.state, self._membership, place, proposal.advance, self._block_pool.chain_of)
         if plan is not None and (plan.state.size, plan.state.root) != (proposal.size, proposal.root):
             raise AdmissionError("PROPOSAL-05", "the proposal's size and root differ from the computed ones")
         return plan

@@ -11,11 +11,9 @@ certificate, and verifies each response by the parent digest of the one above. I
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
 from itertools import pairwise
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
-from glasslog.agreement.config import Timing
 from glasslog.agreement.durable import Floor
 from glasslog.agreement.messages import (
     Certificate,
@@ -25,15 +23,10 @@ from glasslog.agreement.messages import (
     FinalizedRun,
     Proposal,
     RunRequest,
-    Status,
 )
+from glasslog.agreement.state import ReplicaState
 from glasslog.errors import AdmissionError
 from glasslog.limits import REQUEST_VIEWS_MAX
-
-if TYPE_CHECKING:
-    from glasslog.agreement.replica import Replica
-
-FAR_BEHIND = 8  # heights; a smaller gap is usually closed by messages in flight
 
 
 class Pier(NamedTuple):
@@ -47,23 +40,23 @@ class Bridge:
     """The anchors of a downward walk from a finalize certificate, lowest last."""
 
     def __init__(self) -> None:
-        self._piers: list[Pier] = []
+        self._anchors: list[Pier] = []
 
     def aim(self, view: int, digest: bytes) -> Pier:
         """Start a backfill at a certified height. The previous backfill must be complete."""
-        assert not self._piers
-        self._piers.append(Pier(view, digest))
-        return self._piers[0]
+        assert not self._anchors
+        self._anchors.append(Pier(view, digest))
+        return self._anchors[0]
 
     def pass_floor(self, floor: Floor) -> None:
         """Drop the anchors that have been executed."""
-        while self._piers and self._piers[-1].view <= floor.view:
-            self._piers.pop()
+        while self._anchors and self._anchors[-1].view <= floor.view:
+            self._anchors.pop()
 
     @property
-    def wanted(self) -> Pier | None:
+    def next_anchor(self) -> Pier | None:
         """The next height to fetch up to, or None if no backfill is in progress."""
-        return self._piers[-1] if self._piers else None
+        return self._anchors[-1] if self._anchors else None
 
     def take(self, chain: Chain, floor: Floor) -> tuple[Proposal, ...]:
         """Process a chain response. Return the unfinalized heights once they reach down to ``floor``, else nothing.
@@ -75,13 +68,13 @@ class Bridge:
         """
         heights = tuple([proposal for proposal in chain.proposals if proposal.epoch == floor.epoch])
         digests = check_links(heights)
-        anchor = self.wanted
+        anchor = self.next_anchor
         if anchor is None or not digests or digests[-1] != anchor.digest:
             return ()  # a late duplicate: another peer has answered
         above = tuple(proposal for proposal in heights if proposal.view > floor.view) or heights[-1:]
         lowest = above[0]
         if lowest.parent_view > floor.view:
-            self._piers.append(Pier(lowest.parent_view, lowest.parent_digest))
+            self._anchors.append(Pier(lowest.parent_view, lowest.parent_digest))
             return ()
         return above
 
@@ -100,73 +93,6 @@ def check_links(proposals: tuple[Proposal, ...]) -> list[bytes]:
     return digests
 
 
-@dataclass(slots=True)
-class Catchup:
-    """The peers' last statuses, and rate limits for sync requests. Times are monotonic milliseconds."""
-
-    timing: Timing
-    statuses: dict[str, Status] = field(default_factory=dict[str, Status])
-    _ask_at: int = 0
-    _ask_chain_at: int = 0
-    _answered_stale: dict[str, int] = field(default_factory=dict[str, int])
-    _asked_views: dict[int, int] = field(default_factory=dict[int, int])
-    _turn: int = 0
-
-    def heard(self, peer: str, status: Status) -> None:
-        """Record a peer's status."""
-        self.statuses[peer] = status
-
-    def lost(self, peer: str) -> None:
-        """Forget a disconnected peer."""
-        self.statuses.pop(peer, None)
-
-    def run_to_ask(self, height: int, progress_at: int, now: int) -> tuple[str | None, int | None]:
-        """Return the peer to ask for the heights after *height*, if a request is due, and when to check again."""
-        ahead = sorted([peer for peer, status in self.statuses.items() if status.height > height])
-        if not ahead:
-            return None, None
-        best = max(self.statuses[peer].height for peer in ahead)
-        due = self._ask_at if best - height > FAR_BEHIND else max(self._ask_at, progress_at + self.timing.fetch)
-        if now < due:
-            return None, due
-        self._ask_at = now + self.timing.fetch_retry
-        return self._next_of(ahead), self._ask_at
-
-    def chain_to_ask(self, view: int, now: int) -> tuple[str | None, int | None]:
-        """Return the peer to ask for the chain up to *view*, if a request is due, and when to check again."""
-        ahead = sorted(peer for peer, status in self.statuses.items() if status.floor_view >= view)
-        if not ahead or now < self._ask_chain_at:
-            return None, self._ask_chain_at if ahead else None
-        self._ask_chain_at = now + self.timing.fetch_retry
-        return self._next_of(ahead), self._ask_chain_at
-
-    def _next_of(self, peers: list[str]) -> str:
-        self._turn += 1
-        return peers[self._turn % len(peers)]
-
-    def ask_again_soon(self) -> None:
-        """Allow the next request at once, because the last one was answered."""
-        self._ask_at = self._ask_chain_at = 0
-
-    def views_to_ask(self, views: list[int], now: int) -> tuple[tuple[int, ...], int | None]:
-        """Return the views whose missing certificates are due to be requested, and when to check again."""
-        due = tuple(view for view in views if now >= self._asked_views.get(view, now))
-        for view in due:
-            self._asked_views[view] = now + self.timing.fetch_retry
-        return due, min((self._asked_views[view] for view in views), default=None)
-
-    def forget_views(self, floor_view: int) -> None:
-        """Drop the request timers of finalized views."""
-        self._asked_views = {view: at for view, at in self._asked_views.items() if view > floor_view}
-
-    def may_answer_stale(self, peer: str, now: int) -> bool:
-        """Return whether to answer a peer's stale vote with the latest finalize certificate, which is rate-limited."""
-        if now < self._answered_stale.get(peer, 0):
-            return False
-        self._answered_stale[peer] = now + self.timing.fetch
-        return True
-
-
 def check_run(run: FinalizedRun) -> list[bytes]:
     """Return the digests of a run's proposals, oldest first.
 
@@ -183,16 +109,16 @@ def check_run(run: FinalizedRun) -> list[bytes]:
 class Pursuit:
     """The client that requests missing heights, certificates and proposals from peers."""
 
-    def __init__(self, replica: Replica) -> None:
+    def __init__(self, replica: ReplicaState) -> None:
         self._r = replica
         self._unreached_since: int | None = None
-        self.bridge = Bridge()
+        self.backfill = Bridge()
 
     def keep_up(self) -> None:
         """Send the sync requests that are due."""
         r = self._r
         self._ask_parents()
-        peer, wake = r.catchup.run_to_ask(r.branches.floor.height, r.progress_at, r.now.mono)
+        peer, wake = r.peers.run_to_ask(r.branches.floor.height, r.progress_at, r.now.mono)
         if peer is not None:
             self.ask_run(peer)
         r.wake_at(wake)
@@ -205,7 +131,7 @@ class Pursuit:
         if not views:
             return
         r = self._r
-        due, wake = r.catchup.views_to_ask(views, r.now.mono)
+        due, wake = r.peers.views_to_ask(views, r.now.mono)
         if due and peer != r.config.name:
             r.send(peer, CertificateRequest(r.membership.epoch, due[:REQUEST_VIEWS_MAX]))
         r.wake_at(wake)
@@ -220,7 +146,7 @@ class Pursuit:
         }
         if not lacking:
             return
-        due, wake = r.catchup.views_to_ask(list(lacking), r.now.mono)
+        due, wake = r.peers.views_to_ask(list(lacking), r.now.mono)
         for view in due:
             signers = [r.validator_name(index) for index in lacking[view].signers if index != r.index]
             peer = signers[(view + r.now.mono // r.config.timing.fetch_retry) % len(signers)]
@@ -258,18 +184,18 @@ class Pursuit:
             AdmissionError: The heights are not consecutive.
         """
         r = self._r
-        heights = self.bridge.take(chain, r.branches.floor)
+        heights = self.backfill.take(chain, r.branches.floor)
         if heights and heights[0].parent_digest != r.branches.floor.digest:
             r.halt("AGREE-02", f"the final height {heights[0].height} does not extend the local finalized chain")
             return
         for proposal in heights:
             r.branches.add(proposal.digest, proposal)
-        r.catchup.ask_again_soon()
+        r.peers.ask_again_soon()
 
     def _ask_chain(self) -> None:
         """Start or continue a backfill if runs have failed to reach a finalize certificate for a while."""
         r, now = self._r, self._r.now.mono
-        anchor = self.bridge.wanted
+        anchor = self.backfill.next_anchor
         if anchor is None:
             missing = self._unreached_final()
             if missing is None:
@@ -281,10 +207,10 @@ class Pursuit:
             if now < due:
                 r.wake_at(due)
                 return
-            anchor = self.bridge.aim(missing.view, missing.digest)
+            anchor = self.backfill.aim(missing.view, missing.digest)
         if r.branches.path_from_floor(anchor.digest):
             return  # its blocks are on their way
-        peer, wake = r.catchup.chain_to_ask(anchor.view, now)
+        peer, wake = r.peers.chain_to_ask(anchor.view, now)
         if peer is not None:
             r.send(peer, ChainRequest(r.membership.epoch, anchor.view, anchor.digest))
         r.wake_at(wake)

@@ -19,7 +19,6 @@ from glasslog.agreement.messages import (
     Certificate,
     ChainRequest,
     Cosignature,
-    Decision,
     Message,
     Proposal,
     RunRequest,
@@ -27,6 +26,7 @@ from glasslog.agreement.messages import (
     Vote,
 )
 from glasslog.block import Block, Ref
+from glasslog.change.decision import Decision
 from glasslog.ledger import Tip
 from glasslog.membership import Membership
 from glasslog.tiles import Edge, Tile

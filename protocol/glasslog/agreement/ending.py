@@ -11,7 +11,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from hashlib import sha256
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 from glasslog.agreement.catchup import check_links
 from glasslog.agreement.closing import ClosingStatement
@@ -35,7 +35,6 @@ from glasslog.agreement.messages import (
     Announcement,
     BlockBody,
     Certificate,
-    Decision,
     EndingRun,
     Have,
     Message,
@@ -45,15 +44,15 @@ from glasslog.agreement.messages import (
     VoteKind,
 )
 from glasslog.agreement.others import VOTING
+from glasslog.agreement.publication import Checkpoints
+from glasslog.agreement.state import ReplicaState
 from glasslog.change.deciding import check_approvals, check_change
+from glasslog.change.decision import Decision
 from glasslog.change.forms import Change
 from glasslog.errors import AdmissionError, ProtocolError
 from glasslog.identity import Verify
 from glasslog.membership import Membership, read_members
 from glasslog.rules import Rules
-
-if TYPE_CHECKING:
-    from glasslog.agreement.replica import Replica
 
 AT_REST = frozenset((Participation.DRAINS, Participation.CLOSED))
 
@@ -101,8 +100,9 @@ class _ApprovedReconfiguration:
 class Ending:
     """The replica component that drains and closes an epoch, and applies the reconfiguration."""
 
-    def __init__(self, replica: Replica, closing: ClosingStatement | None) -> None:
+    def __init__(self, replica: ReplicaState, checkpoints: Checkpoints, closing: ClosingStatement | None) -> None:
         self._r = replica
+        self._checkpoints = checkpoints
         self.closing = closing
         self.is_open = closing is None  # this replica still votes in the epoch
         self.is_draining = False
@@ -115,20 +115,20 @@ class Ending:
         self._heard_from = 0  # by this monotonic time, every voting validator has been heard
         self._is_forced = False  # close as soon as it is known which validators vote
 
-    def begin(self, wishes: Sequence[Wish]) -> None:
+    def begin(self, requests: Sequence[Wish]) -> None:
         """Re-emit the closing statement after a start, and resume pending operator requests."""
         self._heard_from = self._r.now.mono + self._r.config.timing.inactive
         if self.closing is not None:
             self._r.emit(Closed(self.closing))
-        for wish in wishes:
-            self.ask(wish)
+        for request in requests:
+            self.ask(request)
 
     # --- operator requests ------------------------------------------------------------------------
 
-    def ask(self, wish: Wish) -> None:
+    def ask(self, request: Wish) -> None:
         """Carry out an operator request, or emit the reason for refusing it."""
         try:
-            match wish:
+            match request:
                 case Drain(token):
                     self._drain(token)
                 case Undrain():
@@ -136,7 +136,7 @@ class Ending:
                 case CloseNow(token):
                     self._close_now(token)
                 case ApplyChange():
-                    self._apply(wish)
+                    self._apply(request)
         except ProtocolError as error:
             self._r.emit(Refused(error.code, error.fact))
 
@@ -244,7 +244,7 @@ class Ending:
     def _close(self, token: bytes) -> None:
         """Sign and persist the closing statement, after which nothing more is signed in this epoch."""
         r = self._r
-        published = r.checkpoints.catch_up()
+        published = self._checkpoints.catch_up()
         self.is_open, self.is_draining, self._token = False, False, token
         self._state(
             ClosingStatement(r.config.name, r.membership.epoch, self._has_kept, self._highest(), published, token)
@@ -284,17 +284,17 @@ class Ending:
 
     # --- the reconfiguration (Y8, Y9, Y13) --------------------------------------------------------
 
-    def _apply(self, wish: ApplyChange) -> None:
+    def _apply(self, request: ApplyChange) -> None:
         """Accept a reconfiguration from the operator."""
-        decision, halted = wish.decision, self._r.halted
+        decision, halted = request.decision, self._r.halted
         if decision.change.ends < self._r.membership.epoch:
             return  # it is past already
         if halted is not None:
             raise AdmissionError(halted.code, halted.fact)
-        shown = None if wish.token is None else (self._r.config.name, sha256(wish.token).digest())
-        self._check(decision, wish.run)
-        following = self._read_members(decision, wish.leaves)
-        self._approve(_ApprovedReconfiguration(decision, following, shown in decision.change.tokens), wish.run)
+        shown = None if request.token is None else (self._r.config.name, sha256(request.token).digest())
+        self._check(decision, request.run)
+        following = self._read_members(decision, request.leaves)
+        self._approve(_ApprovedReconfiguration(decision, following, shown in decision.change.tokens), request.run)
 
     def take_run(self, run: EndingRun) -> bool:
         """Accept a peer's run of heights that ends this epoch. Return whether it is new.
@@ -395,7 +395,7 @@ class Ending:
             return False
         there = [
             name
-            for name, status in r.catchup.statuses.items()
+            for name, status in r.peers.statuses.items()
             if status.epoch >= following.epoch and status.standing in VOTING and following.index_of(name) is not None
         ]
         is_held = (r.config.name, self._token) in approved.decision.change.tokens
@@ -463,6 +463,6 @@ class Ending:
             r.emit(height)
         r.emit(Finalized(state.height, state.size, state.root, state.time, ()))
         if intent is not None:
-            r.checkpoints.sign(intent)  # a validator's last cosignature in an epoch is on its end (Y11)
+            self._checkpoints.sign(intent)  # a validator's last cosignature in an epoch is on its end (Y11)
         r.emit(EpochEnded(r.membership.epoch))
         self.is_over = True

@@ -1,15 +1,12 @@
 from __future__ import annotations
 
 from dataclasses import replace
-from typing import TYPE_CHECKING
 
+from glasslog.agreement.cosigning import Publication
 from glasslog.agreement.durable import Durable
 from glasslog.agreement.effects import HandoverNote, PublishedNote
 from glasslog.agreement.messages import Cosignature
-from glasslog.agreement.publication import Publication
-
-if TYPE_CHECKING:
-    from glasslog.agreement.replica import Replica
+from glasslog.agreement.state import ReplicaState
 
 
 class Handover:
@@ -19,7 +16,7 @@ class Handover:
     previous validators can thus move its trust to the current ones. The first epoch has neither checkpoint.
     """
 
-    def __init__(self, replica: Replica, durable: Durable) -> None:
+    def __init__(self, replica: ReplicaState, durable: Durable) -> None:
         self._r = replica
         self._epoch = durable.epoch
         self._sides: dict[int, Publication] = {}

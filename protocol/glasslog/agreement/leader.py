@@ -66,13 +66,13 @@ NOTHING = Selection((), 0, None)
 
 
 def select(
-    shelf: Shelf, membership: Membership, state: LedgerState, penalties: Penalties, view: int, now: int
+    block_pool: Shelf, membership: Membership, state: LedgerState, penalties: Penalties, view: int, now: int
 ) -> Selection:
     """Select the blocks to propose on top of *state*, within each author's quota and the height's limits.
 
     The first author rotates with the view, so that full heights starve no author for long.
     """
-    names = [name for name in shelf.authors() if membership.author_key(name) is not None]
+    names = [name for name in block_pool.authors() if membership.author_key(name) is not None]
     start = view % len(names) if names else 0
     order = sorted(names[start:] + names[:start], key=lambda name: penalties.is_back(name, view))
     entries, size = HEIGHT_ENTRIES_MAX, HEIGHT_BYTES_MAX
@@ -80,7 +80,7 @@ def select(
     wakes: list[int] = []
     for name in order:
         tip = state.tip(name, membership.genesis_hash)
-        blocks, wake = shelf.nameable(name, tip, now)
+        blocks, wake = block_pool.nameable(name, tip, now)
         if wake is not None:
             wakes.append(wake)
         member = membership.author(name)

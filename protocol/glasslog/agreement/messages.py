@@ -10,8 +10,7 @@ from typing import TypeAlias
 
 from glasslog import codec
 from glasslog.block import Ref
-from glasslog.change.decision import Decision as Decision  # noqa: PLC0414 - a part of messages, imported from here
-from glasslog.change.decision import decode_decision as decode_decision  # noqa: PLC0414 - the same
+from glasslog.change.decision import Decision
 
 VOTE_DOMAIN = "glasslog/vote/v1"
 PROPOSAL_DOMAIN = b"glasslog/proposal/v1\x00"

@@ -8,12 +8,19 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 
+from glasslog.agreement.config import Timing
 from glasslog.agreement.effects import Now
-from glasslog.agreement.messages import Participation
+from glasslog.agreement.messages import (
+    Participation,
+    RecoveryReply,
+    Status,
+)
+from glasslog.block import Ref
 from glasslog.limits import CLOCK_SKEW_MS_MAX
 
 STALE_MS = 60_000  # a clock reading older than this is ignored
 VOTING = frozenset((Participation.VOTES, Participation.DRAINS))
+FAR_BEHIND = 8  # heights; a smaller gap is usually closed by messages in flight
 
 
 @dataclass(slots=True)
@@ -59,7 +66,7 @@ class Clocks:
         common = self.common(now)
         return {index: wall - common for index, wall in self._walls(now).items()}
 
-    def astray(self, now: Now) -> dict[int, int]:
+    def skewed(self, now: Now) -> dict[int, int]:
         """Return the validators whose clocks are over 10 s off the common clock, with their offsets in ms."""
         return {index: offset for index, offset in self.offsets(now).items() if abs(offset) > CLOCK_SKEW_MS_MAX}
 
@@ -120,3 +127,120 @@ class Presence:
     def standing(self, index: int) -> Participation:
         """Return a validator's last reported participation, which defaults to voting."""
         return self._standings.get(index, Participation.VOTES)
+
+
+@dataclass(slots=True)
+class Catchup:
+    """The peers' last statuses, and rate limits for sync requests. Times are monotonic milliseconds."""
+
+    timing: Timing
+    statuses: dict[str, Status] = field(default_factory=dict[str, Status])
+    _ask_at: int = 0
+    _ask_chain_at: int = 0
+    _answered_stale: dict[str, int] = field(default_factory=dict[str, int])
+    _asked_views: dict[int, int] = field(default_factory=dict[int, int])
+    _turn: int = 0
+
+    def heard(self, peer: str, status: Status) -> None:
+        """Record a peer's status."""
+        self.statuses[peer] = status
+
+    def lost(self, peer: str) -> None:
+        """Forget a disconnected peer."""
+        self.statuses.pop(peer, None)
+
+    def run_to_ask(self, height: int, progress_at: int, now: int) -> tuple[str | None, int | None]:
+        """Return the peer to ask for the heights after *height*, if a request is due, and when to check again."""
+        ahead = sorted([peer for peer, status in self.statuses.items() if status.height > height])
+        if not ahead:
+            return None, None
+        best = max(self.statuses[peer].height for peer in ahead)
+        due = self._ask_at if best - height > FAR_BEHIND else max(self._ask_at, progress_at + self.timing.fetch)
+        if now < due:
+            return None, due
+        self._ask_at = now + self.timing.fetch_retry
+        return self._next_of(ahead), self._ask_at
+
+    def chain_to_ask(self, view: int, now: int) -> tuple[str | None, int | None]:
+        """Return the peer to ask for the chain up to *view*, if a request is due, and when to check again."""
+        ahead = sorted(peer for peer, status in self.statuses.items() if status.floor_view >= view)
+        if not ahead or now < self._ask_chain_at:
+            return None, self._ask_chain_at if ahead else None
+        self._ask_chain_at = now + self.timing.fetch_retry
+        return self._next_of(ahead), self._ask_chain_at
+
+    def _next_of(self, peers: list[str]) -> str:
+        self._turn += 1
+        return peers[self._turn % len(peers)]
+
+    def ask_again_soon(self) -> None:
+        """Allow the next request at once, because the last one was answered."""
+        self._ask_at = self._ask_chain_at = 0
+
+    def views_to_ask(self, views: list[int], now: int) -> tuple[tuple[int, ...], int | None]:
+        """Return the views whose missing certificates are due to be requested, and when to check again."""
+        due = tuple(view for view in views if now >= self._asked_views.get(view, now))
+        for view in due:
+            self._asked_views[view] = now + self.timing.fetch_retry
+        return due, min((self._asked_views[view] for view in views), default=None)
+
+    def forget_views(self, floor_view: int) -> None:
+        """Drop the request timers of finalized views."""
+        self._asked_views = {view: at for view, at in self._asked_views.items() if view > floor_view}
+
+    def may_answer_stale(self, peer: str, now: int) -> bool:
+        """Return whether to answer a peer's stale vote with the latest finalize certificate, which is rate-limited."""
+        if now < self._answered_stale.get(peer, 0):
+            return False
+        self._answered_stale[peer] = now + self.timing.fetch
+        return True
+
+
+@dataclass(slots=True)
+class Recovery:
+    """The peers' replies to this member's recovery request, by validator index. ``needed`` is n - f.
+
+    Only the first n - f replies count, because later ones would keep raising the goal.
+    """
+
+    nonce: bytes
+    needed: int
+    faults: int
+    replies: dict[int, RecoveryReply] = field(default_factory=dict[int, RecoveryReply])
+    tips: dict[int, Ref] = field(default_factory=dict[int, Ref])
+
+    def add(self, voter: int, reply: RecoveryReply, tip: Ref | None) -> None:
+        """Count a reply to this start's request. The caller has verified its certificates and ``tip``."""
+        if reply.nonce == self.nonce and not self.is_answered:
+            self.replies[voter] = reply
+            if tip is not None:
+                self.tips[voter] = tip
+
+    @property
+    def is_answered(self) -> bool:
+        """Whether n - f other validators have answered."""
+        return len(self.replies) >= self.needed
+
+    @property
+    def goal(self) -> int | None:
+        """The view W + 2, whose certificate or a later one ends the recovery; None until enough peers have replied."""
+        if not self.is_answered:
+            return None
+        certificates = [reply.certificate for reply in self.replies.values() if reply.certificate is not None]
+        return max((certificate.view for certificate in certificates), default=0) + 2
+
+    @property
+    def published(self) -> int:
+        """The largest size that f+1 peers report as published, so that Byzantine peers cannot inflate it."""
+        sizes = sorted((reply.published for reply in self.replies.values()), reverse=True)
+        return sizes[self.faults] if len(sizes) > self.faults else 0
+
+    @property
+    def final_view(self) -> int:
+        """The highest view that a reply proved final, which covers all of this author's logged blocks."""
+        return max((reply.final.view for reply in self.replies.values() if reply.final is not None), default=0)
+
+    @property
+    def tip(self) -> tuple[int, Ref] | None:
+        """The local author's highest unfinalized block among the replies, and the validator that stores it."""
+        return max(self.tips.items(), key=lambda shown: (shown[1].seq, -shown[0]), default=None)

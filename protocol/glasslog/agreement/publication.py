@@ -7,182 +7,23 @@ on a timer, because validators that chose their own moments would sign different
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
-from typing import TYPE_CHECKING
-
-from glasslog.agreement.config import NoteScheme
 from glasslog.agreement.deferring import Deferred
-from glasslog.agreement.effects import CheckpointPublished, Cosign, CosignIntent, Misbehaved, PublishedNote
+from glasslog.agreement.effects import CheckpointPublished, Cosign, CosignIntent, Misbehaved
+from glasslog.agreement.handover import Handover
 from glasslog.agreement.messages import Cosignature, NoteRequest, Published, Status
+from glasslog.agreement.state import ReplicaState
 from glasslog.errors import SignatureError
 from glasslog.ledger import LedgerState
-from glasslog.limits import CLOCK_SKEW_MS_MAX
-from glasslog.membership import Membership
-from glasslog.note import NOTE_LINES_MAX
-
-if TYPE_CHECKING:
-    from glasslog.agreement.replica import Replica
-
-HELD_SIZES_MAX = 4_096  # recent sizes whose roots are kept, to check slower or faster peers' cosignatures
-AHEAD_MAX = 64  # cosignatures kept per validator for sizes not executed here yet
-WHOLE_MAX = NOTE_LINES_MAX // 3  # validators whose three lines all fit a note
-
-
-@dataclass(slots=True)
-class Publication:
-    """The collected cosignatures, by log size and validator, and the largest published checkpoint."""
-
-    membership: Membership
-    index: int | None
-    cosigners: NoteScheme
-    intent: CosignIntent | None
-    published: PublishedNote | None
-    least: int = 0  # never cosign below this size: the network has published it (A10)
-    begun: int = 0  # the epoch's starting size, which even late validators cosign (epochs.md, Y11)
-    roots: dict[int, bytes] = field(default_factory=dict[int, bytes])
-    pool: dict[int, dict[int, Cosignature]] = field(default_factory=dict[int, dict[int, Cosignature]])
-    contradictions: list[Cosignature] = field(default_factory=list[Cosignature])
-    has_news: bool = True  # since the last ``publish``
-    _noted: dict[int, int] = field(default_factory=dict[int, int])  # the published cosignatures' times, by validator
-    _published_at: int | None = None  # ms, monotonic; None: before this start
-    _cosigning: int = 0  # the size whose cosignature is being made here
-
-    def __post_init__(self) -> None:
-        """Reload the published checkpoint's cosignatures after a restart, so that republishing it loses none."""
-        if self.published is not None:
-            lines = {line.voter: line for line in self.cosigners.read_note(self.published.note)}
-            self.pool[self.published.size] = lines
-            self._noted = {voter: line.time for voter, line in lines.items()}
-
-    @property
-    def published_size(self) -> int:
-        """Size of the largest published checkpoint known here."""
-        return 0 if self.published is None else self.published.size
-
-    def executed(self, size: int, root: bytes) -> None:
-        """Record the local Merkle root at *size*, and set aside cosignatures that contradict it."""
-        self.roots[size], self.has_news = root, True
-        if len(self.roots) > HELD_SIZES_MAX:
-            del self.roots[next(iter(self.roots))]
-        for cosignature in list(self.pool.get(size, {}).values()):
-            if cosignature.root != root:
-                self.contradictions.append(cosignature)
-                del self.pool[size][cosignature.voter]
-
-    def intend(self, size: int, root: bytes, block_time_ms: int, clock_ms: int) -> CosignIntent | None:
-        """Return the intent to persist before cosigning, or None if this checkpoint must not be cosigned.
-
-        A validator never cosigns a smaller size, another root or an earlier time than before. After cosigning with a
-        fast clock it waits until that time has come, so as not to repeat the wrong time.
-        """
-        if self.index is None or size < self.least or (size < self.published_size and size != self.begun):
-            return None
-        last = self.intent
-        if last is not None and (size < last.size or (size == last.size and root != last.root)):
-            return None
-        time = max(clock_ms // 1000, -(-block_time_ms // 1000))
-        if last is not None and last.time > time + CLOCK_SKEW_MS_MAX // 1000:
-            return None
-        time = time if last is None else max(time, last.time)
-        self.intent = CosignIntent(size, root, time)
-        self._cosigning = size
-        return self.intent
-
-    def add(self, cosignature: Cosignature, *, made_here: bool = False) -> bool:
-        """Verify and count a cosignature, and return whether it is new. Only ``made_here`` skips verification.
-
-        Raises:
-            SignatureError: The named validator did not sign it.
-        """
-        size, voter = cosignature.size, cosignature.voter
-        self.has_news = True
-        if made_here and size >= self._cosigning:
-            self._cosigning = 0
-        if voter >= len(self.membership.validators):
-            raise SignatureError("COSIGN-01", f"no validator {voter}")
-        if not self._is_news(cosignature):
-            return False
-        if not made_here and not self.cosigners.verify(cosignature):
-            raise SignatureError("COSIGN-02", f"{self.membership.validators[voter].name} did not make this cosignature")
-        if self.roots.get(size, cosignature.root) != cosignature.root:
-            self.contradictions.append(cosignature)
-        else:
-            self.pool.setdefault(size, {})[voter] = cosignature
-        return True
-
-    def _is_news(self, cosignature: Cosignature) -> bool:
-        size, voter = cosignature.size, cosignature.voter
-        if size < self.published_size:
-            return False
-        known = self.pool.get(size, {}).get(voter)
-        if known is not None and known.time >= cosignature.time and known.root == cosignature.root:
-            return False
-        ahead = sum(voter in by_voter for at, by_voter in self.pool.items() if at not in self.roots)
-        return size in self.roots or ahead < AHEAD_MAX
-
-    def publish(self, now: int, gather: int) -> PublishedNote | None:
-        """Return the checkpoint to publish now, if any: the largest executed size that a quorum has cosigned.
-
-        ``now`` is the monotonic time, and ``gather`` the batching delay for late cosignatures, both in ms.
-        """
-        quorum, self.has_news = self.membership.quorum, False
-        for size in sorted(self.pool, reverse=True):
-            lines = self._choose(self.pool[size])
-            if len(lines) < quorum or size not in self.roots or self._is_own_due(size, lines):
-                continue
-            if not self._is_better(size, lines) and not self._is_fuller(size, now, gather):
-                continue
-            note = self.cosigners.make_note(size, self.roots[size], [lines[voter] for voter in sorted(lines)])
-            self.published = PublishedNote(size, note)
-            self._published_at = now
-            self._noted = {voter: lines[voter].time for voter in lines}
-            self.pool = {at: by_voter for at, by_voter in self.pool.items() if at >= size}
-            return self.published
-        return None
-
-    def joins_at(self, gather: int) -> int | None:
-        """Return when late cosignatures will be added to the published checkpoint, or None if there are none (L15)."""
-        size = self.published_size
-        lines = self._choose(self.pool.get(size, {}))
-        if size not in self.roots or len(lines) < self.membership.quorum or lines.keys() <= self._noted.keys():
-            return None
-        return self.fuller_from(gather)
-
-    def fuller_from(self, gather: int) -> int:
-        """Return the earliest time at which the checkpoint may be republished with more cosignatures."""
-        return 0 if self._published_at is None else self._published_at + gather
-
-    def _is_fuller(self, size: int, now: int, gather: int) -> bool:
-        joins_at = self.joins_at(gather) if size == self.published_size else None
-        return joins_at is not None and now >= joins_at
-
-    def _is_own_due(self, size: int, lines: dict[int, Cosignature]) -> bool:
-        """Return whether to wait for this validator's own cosignature, which is being made (L14)."""
-        return self.published_size < size <= self._cosigning and self.index not in lines
-
-    def _choose(self, lines: dict[int, Cosignature]) -> dict[int, Cosignature]:
-        """Return the cosignatures that fit a checkpoint, at least a quorum, preferring local and published ones."""
-        room = max(self.membership.quorum, WHOLE_MAX)
-        if len(lines) <= room:
-            return lines
-        order = sorted(lines, key=lambda voter: (voter != self.index, voter not in self._noted, voter))
-        return {voter: lines[voter] for voter in order[:room]}
-
-    def _is_better(self, size: int, lines: dict[int, Cosignature]) -> bool:
-        """Return whether to publish: the size is larger, or a quorum has re-signed the same size as proof of life."""
-        if size > self.published_size:
-            return True
-        renewed = sum(lines[voter].time > self._noted.get(voter, 0) for voter in lines)
-        return size == self.published_size and renewed >= self.membership.quorum
 
 
 class Checkpoints:
     """The replica component that cosigns every finalized height and publishes checkpoints."""
 
-    def __init__(self, replica: Replica) -> None:
+    def __init__(self, replica: ReplicaState, handover: Handover) -> None:
         self._r = replica
+        self._handover = handover
         self._cosigned_at: int | None = None
-        self._opens = replica.handover.size > 0  # the epoch's starting size is yet to be cosigned
+        self._opens = handover.size > 0  # the epoch's starting size is yet to be cosigned
         self._is_held_back = False  # a larger size waits for the opening checkpoint
         self._missed: tuple[int, int] | None = None  # a size that others have published, and when to ask for it
         self._asked = 0
@@ -198,7 +39,7 @@ class Checkpoints:
         own. If a larger size is published, an honest validator has stored the opening checkpoint.
         """
         r = self._r
-        return not r.handover.is_opened and r.publication.published_size <= r.handover.size
+        return not self._handover.is_opened and r.publication.published_size <= self._handover.size
 
     @property
     def _rests_until(self) -> int:
@@ -219,11 +60,11 @@ class Checkpoints:
             self._cosigned_at = None  # retried as soon as peers report their clocks
             return
         self._cosigned_at = r.now.mono
-        clock, begun = r.clocks.common(r.now), r.handover.size
+        clock, begun = r.clocks.common(r.now), self._handover.size
         last = 0 if r.publication.intent is None else r.publication.intent.size
-        due = [(begun, r.handover.root)] if self._opens and last <= begun < state.size else []
+        due = [(begun, self._handover.root)] if self._opens and last <= begun < state.size else []
         self._is_held_back = self._awaits_opening and last <= begun < state.size
-        for size, root in [(begun, r.handover.root)] if self._is_held_back else [*due, (state.size, state.root)]:
+        for size, root in [(begun, self._handover.root)] if self._is_held_back else [*due, (state.size, state.root)]:
             intent = r.publication.intend(size, root, time, clock)
             if intent is not None:
                 self._opens = False
@@ -271,7 +112,7 @@ class Checkpoints:
     def _defers(self) -> bool:
         """Whether publishing can wait: the rate limit is reached, no local entry waits, and the epoch is not ending."""
         r, deferred = self._r, self.deferred
-        return r.now.mono < deferred.until and deferred.awaited <= r.publication.published_size and r.ending.appends
+        return r.now.mono < deferred.until and deferred.awaited <= r.publication.published_size and r.accepts_blocks
 
     def catch_up(self) -> int:
         """Verify and count the deferred cosignatures, and return the published size."""
@@ -339,7 +180,7 @@ class Checkpoints:
             r.wake_at(due)
             return
         self._missed = None
-        ahead = sorted(peer for peer, status in r.catchup.statuses.items() if status.published > own)
+        ahead = sorted(peer for peer, status in r.peers.statuses.items() if status.published > own)
         if own < size and ahead:
             self._asked += 1
             r.send(ahead[self._asked % len(ahead)], NoteRequest(own))

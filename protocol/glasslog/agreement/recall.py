@@ -7,20 +7,16 @@ waits for these votes before it signs anything.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
-
 from glasslog.agreement.effects import Forgot, StateLost
 from glasslog.agreement.messages import Certificate, Vote
+from glasslog.agreement.state import ReplicaState
 from glasslog.agreement.tally import votes_of
-
-if TYPE_CHECKING:
-    from glasslog.agreement.replica import Replica
 
 
 class Recall:
     """The replica component that keeps peers' highest votes and checks that its own votes are in its store."""
 
-    def __init__(self, replica: Replica, voted_until: int) -> None:
+    def __init__(self, replica: ReplicaState, voted_until: int) -> None:
         """Start with ``voted_until``, the highest view in which the store says this validator may have voted."""
         self._r = replica
         self._voted_until = voted_until

@@ -7,70 +7,19 @@ is W >= v-2. The member can thus have signed up to view W+2 at most, and never s
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
-from typing import TYPE_CHECKING
+from dataclasses import dataclass
 
 from glasslog.agreement.effects import Audience, AuthorRecovered, StateRecovered
+from glasslog.agreement.ending import Ending
 from glasslog.agreement.messages import RecoveryReply, RecoveryRequest, VoteKind
+from glasslog.agreement.publication import Checkpoints
+from glasslog.agreement.state import ReplicaState
 from glasslog.block import Ref, ref_of
 from glasslog.errors import AdmissionError
-
-if TYPE_CHECKING:
-    from glasslog.agreement.replica import Replica
 
 VIEWS_ASKED_FOR = 4  # two for the rule, and two for late replies
 PAUSE_DOUBLINGS_MAX = 9  # 8 s become 68 minutes
 REST_MS = 86_400_000  # after a day without requests, the backoff is reset
-
-
-@dataclass(slots=True)
-class Recovery:
-    """The peers' replies to this member's recovery request, by validator index. ``needed`` is n - f.
-
-    Only the first n - f replies count, because later ones would keep raising the goal.
-    """
-
-    nonce: bytes
-    needed: int
-    faults: int
-    replies: dict[int, RecoveryReply] = field(default_factory=dict[int, RecoveryReply])
-    tips: dict[int, Ref] = field(default_factory=dict[int, Ref])
-
-    def add(self, voter: int, reply: RecoveryReply, tip: Ref | None) -> None:
-        """Count a reply to this start's request. The caller has verified its certificates and ``tip``."""
-        if reply.nonce == self.nonce and not self.is_answered:
-            self.replies[voter] = reply
-            if tip is not None:
-                self.tips[voter] = tip
-
-    @property
-    def is_answered(self) -> bool:
-        """Whether n - f other validators have answered."""
-        return len(self.replies) >= self.needed
-
-    @property
-    def goal(self) -> int | None:
-        """The view W + 2, whose certificate or a later one ends the recovery; None until enough peers have replied."""
-        if not self.is_answered:
-            return None
-        certificates = [reply.certificate for reply in self.replies.values() if reply.certificate is not None]
-        return max((certificate.view for certificate in certificates), default=0) + 2
-
-    @property
-    def published(self) -> int:
-        """The largest size that f+1 peers report as published, so that Byzantine peers cannot inflate it."""
-        sizes = sorted((reply.published for reply in self.replies.values()), reverse=True)
-        return sizes[self.faults] if len(sizes) > self.faults else 0
-
-    @property
-    def final_view(self) -> int:
-        """The highest view that a reply proved final, which covers all of this author's logged blocks."""
-        return max((reply.final.view for reply in self.replies.values() if reply.final is not None), default=0)
-
-    @property
-    def tip(self) -> tuple[int, Ref] | None:
-        """The local author's highest unfinalized block among the replies, and the validator that stores it."""
-        return max(self.tips.items(), key=lambda shown: (shown[1].seq, -shown[0]), default=None)
 
 
 @dataclass(slots=True)
@@ -107,8 +56,10 @@ class Asker:
 class Healing:
     """The replica component that recovers from state loss and answers peers' recovery requests."""
 
-    def __init__(self, replica: Replica) -> None:
+    def __init__(self, replica: ReplicaState, checkpoints: Checkpoints, transition: Ending) -> None:
         self._r = replica
+        self._checkpoints = checkpoints
+        self._transition = transition
         self._askers: dict[int, Asker] = {}
         self._is_tip_reported = False
 
@@ -117,14 +68,19 @@ class Healing:
     def answer(self, peer: str, request: RecoveryRequest) -> bool:
         """Answer a recovery request. Return True if the requester needs views to pass, which may be new work."""
         r = self._r
-        if r.index is None or r.recovery is not None or request.epoch != r.membership.epoch or not r.ending.is_open:
+        if (
+            r.index is None
+            or r.recovery is not None
+            or request.epoch != r.membership.epoch
+            or not self._transition.is_open
+        ):
             return False  # a closed validator no longer hears of all votes (epochs.md, Y5)
         certificates = [c for round_ in r.tally.rounds.values() for c in round_.certificates.values()]
         if r.finalize_certificate is not None:
             certificates.append(r.finalize_certificate)
         highest = max(certificates, key=lambda certificate: certificate.view, default=None)
         tip = None if request.author != peer else self._tip_of(peer)
-        published = r.checkpoints.catch_up()
+        published = self._checkpoints.catch_up()
         r.send(peer, RecoveryReply(request.nonce, highest, r.finalize_certificate, published, tip, request.epoch))
         index = r.membership.index_of(peer)
         if index is None:
@@ -136,7 +92,7 @@ class Healing:
     def _tip_of(self, author: str) -> bytes | None:
         """Return the header leaf of an author's last stored, unfinalized block."""
         r = self._r
-        chain = r.shelf.forward(author, r.branches.tip(author))
+        chain = r.block_pool.forward(author, r.branches.tip(author))
         return chain[-1].leaf if chain else None
 
     @property
@@ -210,7 +166,7 @@ class Healing:
         shown = r.recovery.tip
         if shown is not None and shown[1].seq > tip.seq:
             try:
-                chain = r.shelf.chain_of(tip, shown[1])
+                chain = r.block_pool.chain_of(tip, shown[1])
             except AdmissionError:
                 chain = []  # its own fork lost, so it continues from the finalized tip
             if chain is None:

@@ -6,18 +6,14 @@ happens one message delay later, and only to validators that have not shown prog
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
-
 from glasslog.agreement.messages import Certificate, VoteKind
-
-if TYPE_CHECKING:
-    from glasslog.agreement.replica import Replica
+from glasslog.agreement.state import ReplicaState
 
 
 class Relay:
     """The replica component that queues new certificates and forwards them to lagging validators."""
 
-    def __init__(self, replica: Replica, floor_view: int) -> None:
+    def __init__(self, replica: ReplicaState, floor_view: int) -> None:
         self._r = replica
         self._waiting: list[tuple[int, Certificate, int | None]] = []  # when due; the log's size, where it is known
         self._sizes: dict[str, int] = {}  # by peer: the size that it last cosigned
@@ -73,7 +69,7 @@ class Relay:
 
     def _have_executed(self, view: int, size: int | None) -> set[str]:
         r = self._r
-        statuses = r.catchup.statuses.items()
+        statuses = r.peers.statuses.items()
         reported = {
             peer for peer, status in statuses if status.epoch == r.membership.epoch and status.floor_view >= view
         }

@@ -31,14 +31,12 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from glasslog.agreement.branches import Branches
-from glasslog.agreement.catchup import Catchup, Pursuit
+from glasslog.agreement.catchup import Pursuit
 from glasslog.agreement.config import ReplicaConfig
 from glasslog.agreement.durable import Durable
 from glasslog.agreement.effects import (
     ApplyChange,
     Audience,
-    Broadcast,
     CloseNow,
     Cosigned,
     Drain,
@@ -46,10 +44,8 @@ from glasslog.agreement.effects import (
     Effect,
     Event,
     EvidenceFound,
-    FinalHeight,
     Finalized,
     Gossip,
-    Halt,
     HeldBlock,
     Misbehaved,
     Now,
@@ -57,14 +53,12 @@ from glasslog.agreement.effects import (
     OwnVote,
     PeerDown,
     PeerUp,
-    Persist,
     Received,
     Record,
     RefusedAsTwin,
     Report,
     SavedCertificate,
     SavedProposal,
-    Send,
     Serve,
     Tick,
     Undrain,
@@ -102,15 +96,14 @@ from glasslog.agreement.messages import (
     VoteKind,
     vote_bytes,
 )
-from glasslog.agreement.others import Clocks, Presence
-from glasslog.agreement.publication import Checkpoints, Publication
+from glasslog.agreement.publication import Checkpoints
 from glasslog.agreement.recall import Recall
-from glasslog.agreement.recovery import Healing, Recovery
+from glasslog.agreement.recovery import Healing
 from glasslog.agreement.relay import Relay
-from glasslog.agreement.shelf import Shelf, Support
-from glasslog.agreement.tally import Round, Tally
+from glasslog.agreement.state import ReplicaState
+from glasslog.agreement.tally import Round
 from glasslog.agreement.wants import Given, Wants
-from glasslog.block import Block, Header, Ref, ref_of, verify_body
+from glasslog.block import Block, Ref, ref_of, verify_body
 from glasslog.errors import AdmissionError, ProtocolError
 from glasslog.ledger import Admitted, HeightPlan, LedgerState, Place, extend
 from glasslog.limits import CLOCK_SKEW_MS_MAX, HAVES_MAX, REQUEST_BLOCKS_MAX, WAY_MS_MAX
@@ -121,59 +114,33 @@ VIEWS_GIVEN_UP_MAX = 64  # unfinalized views after which an empty height is due,
 _ROUTINE_MESSAGES = (SignedProposal, Vote, Certificate, Have, BlockBody, Cosignature)
 
 
-class Replica:
+class Replica(ReplicaState):
     """A member's consensus state machine. It is not thread-safe, and never raises because of a peer's message."""
 
     def __init__(self, config: ReplicaConfig, durable: Durable) -> None:
-        self.config = config
-        self.genesis, self.membership = durable.founded, durable.epoch.members
+        super().__init__(config, durable)
         self._earlier = durable.epochs[:-1]
-        self.index = None if config.sign_vote is None else self.membership.index_of(config.name)
-        quorum, some = self.membership.quorum, self.membership.faults + 1
-        self.shelf = Shelf(Support(quorum, some, config.timing.have_wait))
-        state = LedgerState(durable.floor.height, durable.floor.time, durable.edge, dict(durable.frontier))
-        self.branches = Branches(self.membership, self.shelf, durable.floor, state)
-        self.tally = Tally(self.membership, config.verify, durable.floor.view)
         self.signatures: dict[bytes, bytes] = {}
         self._saved: set[bytes] = set(durable.proposals)
-        self.finalize_certificate = durable.finalize_certificate
-        self.publication = Publication(self.membership, self.index, config.cosigners, durable.intent, durable.published)
-        self.publication.executed(state.size, state.root)
-        self.publication.begun = durable.epoch.size
-        self.catchup = Catchup(config.timing)
-        self.clocks = Clocks(self.membership.faults)
         self.penalties = Penalties()
-        self.recovery = Recovery(config.boot_nonce, quorum, self.membership.faults) if durable.lost else None
-        self.closed = durable.closed
-        self.twin_at: set[str] = set()  # validators that are connected to another process with our keys
-        self.halted: Halt | None = None
-        self.connected: set[str] = set()
-        self.presence = Presence(config.timing.inactive)
         self.accused: set[tuple[str, str, int]] = set()
-        self.view = 0
-        self.now = Now(0, 0)
         self._entered_at = 0
-        self.progress_at = 0
-        self.finalized_at = 0
-        self.recovered_at = 0
         self._resent_at = 0
         self._timer: int | None = None
         self._given_up = 0  # views since the last finalized height that were nullified before their timeout
-        self._deadline: int | None = None
-        self._out: list[Effect] = []
         self._announced: dict[str, Ref] = {}  # by author: the last Have that was broadcast
         self._status_at = 0
         self._cosignature: Cosignature | None = None
         self._has_new_blocks = False
-        self.given = Given(config.timing)
+        self.sent_blocks = Given(config.timing)
         self.relay = Relay(self, durable.floor.view)
-        self.wants = Wants(self)
-        self.pursuit = Pursuit(self)
-        self.healing = Healing(self)
-        self.recall = Recall(self, max([durable.floor.view, *[view for view, _ in durable.votes]]))
-        self.ending = Ending(self, durable.closing)
+        self.sync = Pursuit(self)
+        self.rollback_detector = Recall(self, max([durable.floor.view, *[view for view, _ in durable.votes]]))
         self.handover = Handover(self, durable)
-        self.checkpoints = Checkpoints(self)
+        self.checkpoints = Checkpoints(self, self.handover)
+        self.transition = Ending(self, self.checkpoints, durable.closing)
+        self.recovery_protocol = Healing(self, self.checkpoints, self.transition)
+        self.block_fetcher = Wants(self, self.transition)
         self._restore(durable)
 
     def _restore(self, durable: Durable) -> None:
@@ -193,7 +160,7 @@ class Replica:
             assert completed is None, "a quorum of one"
         for known_certificate in (*durable.certificates.values(), durable.finalize_certificate):
             if known_certificate is not None:
-                self.recall.note_all(known_certificate)
+                self.rollback_detector.note_all(known_certificate)
         for data in durable.evidence:
             known = decode_evidence(data)
             self.accused.add((known.accused, known.fault.value, known.epoch))
@@ -201,17 +168,17 @@ class Replica:
 
     # --- public interface -------------------------------------------------------------------------
 
-    def start(self, now: Now, wishes: Sequence[Wish] = ()) -> list[Effect]:
+    def start(self, now: Now, requests: Sequence[Wish] = ()) -> list[Effect]:
         """Return the first effects after a start. Call it once, before any ``step``.
 
-        ``wishes`` are the pending operator requests, which take effect before anything is signed.
+        ``requests`` are the pending operator requests, which take effect before anything is signed.
         """
         self.now = now
         self.recovered_at = now.mono
         self._entered_at = self.progress_at = self.finalized_at = self._resent_at = now.mono
         self._status_at = now.mono + self.config.timing.status  # peers are told when they connect
-        self.ending.begin(wishes)
-        self.recall.begin()
+        self.transition.begin(requests)
+        self.rollback_detector.begin()
         self._note_haves()
         self._drive()
         return self._flush_effects()
@@ -252,22 +219,21 @@ class Replica:
 
     @property
     def _is_over(self) -> bool:
-        return self.ending.is_over or self.recall.is_over
+        return self.transition.is_over or self.rollback_detector.is_over
 
     @property
     def may_sign(self) -> bool:
         """Whether this replica may vote: it may cosign, and has not closed its epoch (epochs.md, Y5)."""
-        return self.ending.is_open and self.may_cosign
+        return self.transition.is_open and self.may_cosign
 
     @property
-    def may_cosign(self) -> bool:
-        """Whether this replica may cosign: it is a validator, and not halted, recovering (A10) or duplicated."""
-        is_alone = len(self.twin_at) <= self.membership.faults  # f Byzantine peers cannot silence it
-        return self.index is not None and self.halted is None and self.recovery is None and is_alone
+    def accepts_blocks(self) -> bool:
+        """Whether the epoch is neither draining nor closed on this replica (epochs.md, Y4)."""
+        return self.transition.appends
 
     def _is_of_another_epoch(self, peer: str, message: Message) -> bool:
         """Return whether an invalid message may be valid in the sender's epoch or an earlier one (epochs.md, Y13)."""
-        status = self.catchup.statuses.get(peer)
+        status = self.peers.statuses.get(peer)
         if status is not None and status.epoch != self.membership.epoch:
             return True
         return any(is_authored(message, earlier.members, self.config.verify) for earlier in self._earlier)
@@ -276,43 +242,9 @@ class Replica:
         out, self._out = self._out, []
         return out
 
-    # --- for the parts ----------------------------------------------------------------------------
-
-    def emit(self, effect: Effect) -> None:
-        """Append an effect to the current step's output."""
-        self._out.append(effect)
-
-    def persist(self, *records: Record) -> None:
-        """Append records that must be durable before any later effect."""
-        self.emit(Persist(records))
-
-    def send(self, peer: str, message: Message) -> None:
-        """Send to one member."""
-        self.emit(Send(peer, message))
-
-    def broadcast(self, message: Message, audience: Audience = Audience.VALIDATORS) -> None:
-        """Send a message to all validators or all members."""
-        self.emit(Broadcast(audience, message))
-
-    def wake_at(self, mono: int | None) -> None:
-        """Request a step no later than this monotonic time."""
-        if mono is not None and (self._deadline is None or mono < self._deadline):
-            self._deadline = mono
-
-    def validator_name(self, index: int) -> str:
-        """Return a validator's member name."""
-        return self.membership.validators[index].name
-
-    def halt(self, code: str, fact: str) -> None:
-        """Stop signing permanently, after a safety violation caused by more than f faulty validators or by a bug."""
-        if self.halted is None:
-            self.halted = Halt(code, fact)
-            self.emit(self.halted)
-            self.broadcast(self.status(), Audience.MEMBERS)
-
     def hold(self, block: Block) -> None:
         """Add a persisted block to the block pool."""
-        self.shelf.hold(Admitted.of(block))
+        self.block_pool.hold(Admitted.of(block))
 
     def accuse(self, evidence: Evidence) -> None:
         """Persist and report evidence, once per accused, fault and epoch, so that it cannot flood the log (A14)."""
@@ -354,7 +286,7 @@ class Replica:
             case Tick():
                 pass
             case Drain() | Undrain() | CloseNow() | ApplyChange():
-                self.ending.ask(event)
+                self.transition.ask(event)
         return True
 
     def _handle_message(self, peer: str, message: Message) -> bool:  # noqa: C901, PLR0911, PLR0912 - one arm for each message type
@@ -377,24 +309,24 @@ class Replica:
                 if height <= self.branches.floor.height:
                     self.emit(Serve(peer, message))
             case FinalizedRun():
-                return self.pursuit.take_run(message)
+                return self.sync.take_run(message)
             case EndingRun():
-                return self.ending.take_run(message)
+                return self.transition.take_run(message)
             case NextMembers():
-                return self.ending.take_members(message)
+                return self.transition.take_members(message)
             case ChainRequest():
                 self.emit(Serve(peer, message))
             case Chain():
-                self.pursuit.take_chain(message)
+                self.sync.take_chain(message)
                 return True
             case Cosignature():
                 return self._on_cosignature(peer, message)
             case Status():
                 return self._on_status(peer, message)
             case RecoveryRequest():
-                return self.healing.answer(peer, message)
+                return self.recovery_protocol.answer(peer, message)
             case RecoveryReply():
-                return self.healing.take(peer, message)
+                return self.recovery_protocol.take(peer, message)
             case Published(note):
                 return self._on_published(note)
             case NoteRequest(size):
@@ -425,7 +357,7 @@ class Replica:
             return self._on_own_vote(vote)
         if vote.epoch == self.membership.epoch and vote.view <= self.tally.floor_view:
             is_stale = vote.view <= self.relay.settled_view  # otherwise it merely arrived after the quorum
-            if is_stale and self.finalize_certificate and self.catchup.may_answer_stale(peer, self.now.mono):
+            if is_stale and self.finalize_certificate and self.peers.may_answer_stale(peer, self.now.mono):
                 self.send(peer, self.finalize_certificate)
             return False
         if not self.tally.is_relevant(vote, self.view) or self.tally.is_known(vote):
@@ -435,10 +367,10 @@ class Replica:
 
     def _on_own_vote(self, vote: Vote) -> bool:
         """Check a vote in this validator's name for a rollback (A20). Own votes are counted only from the store."""
-        if not self.recall.is_unknown(vote):
+        if not self.rollback_detector.is_unknown(vote):
             return False
         self.tally.verify_vote(vote)
-        self.recall.note(vote)
+        self.rollback_detector.note(vote)
         return True
 
     def _on_certificate(self, peer: str, certificate: Certificate) -> bool:
@@ -452,7 +384,7 @@ class Replica:
         self.learn_certificate(certificate)
         is_missing = certificate.kind is VoteKind.FINALIZE and certificate.digest not in self.branches.proposals
         if is_missing:
-            self.pursuit.ask_run(peer)
+            self.sync.ask_run(peer)
         return True
 
     def _answer_certificates(self, peer: str, request: CertificateRequest) -> None:
@@ -478,8 +410,8 @@ class Replica:
         ref = ref_of(header, body.header)
         tip = self.branches.tip(ref.author)
         self._accuse_fork(ref, body.header)
-        self.wants.fetcher.arrived(ref.author, ref.seq, self.now.mono)
-        if not self.shelf.may_hold(ref, tip, named=self.wants.fetcher.is_named(ref.author)):
+        self.block_fetcher.queue.arrived(ref.author, ref.seq, self.now.mono)
+        if not self.block_pool.may_hold(ref, tip, named=self.block_fetcher.queue.is_named(ref.author)):
             return False
         return self._admit(verify_body(header, body.header, body.entries, rules=self.membership.term.rules))
 
@@ -487,7 +419,7 @@ class Replica:
         """Accept a local block without verification: its entries were checked on submission."""
         ref = block.ref
         self._accuse_fork(ref, block.leaf)
-        return self.shelf.may_hold(ref, self.branches.tip(ref.author), named=False) and self._admit(block)
+        return self.block_pool.may_hold(ref, self.branches.tip(ref.author), named=False) and self._admit(block)
 
     def _admit(self, block: Block) -> bool:
         ref, body = block.ref, BlockBody(block.leaf, block.entries)
@@ -505,38 +437,36 @@ class Replica:
         """Send a local block to the validators, and announce it by gossip if some are not connected (wire.md, W6)."""
         others = {validator.name for validator in self.membership.validators} - {self.config.name}
         self.broadcast(body)
-        self.given.note(ref.seq, others & self.connected, self.now.mono)
+        self.sent_blocks.note(ref.seq, others & self.connected, self.now.mono)
         if not others <= self.connected:
             self.emit(Gossip(Announcement((body.header,))))
 
     def _answer_blocks(self, peer: str, request: BlockRequest) -> None:
         if not 0 <= request.last_seq - request.first_seq < REQUEST_BLOCKS_MAX:
             return
-        remaining = self.given.trim(peer, request, self.now.mono) if request.author == self.config.name else request
+        remaining = (
+            self.sent_blocks.trim(peer, request, self.now.mono) if request.author == self.config.name else request
+        )
         if remaining is not None:
             self.emit(Serve(peer, remaining))
 
-    def read_header(self, leaf: bytes) -> Header:
-        """Return an admitted author's block header; raises as ``block.verify_header``."""
-        return self.membership.read_header(leaf, self.config.verify)
-
     def _accuse_fork(self, ref: Ref, header: bytes) -> None:
-        for other in self.shelf.other_sides(ref):
+        for other in self.block_pool.other_sides(ref):
             self.accuse(of_headers(self.membership.epoch, ref.author, other, header))
 
     def _note_haves(self) -> None:
         """Broadcast a Have for each author whose gapless chain of stored blocks has grown (A9)."""
         self._has_new_blocks = False
         grown: list[Ref] = []
-        for author in sorted({*self.shelf.authors(), *self._announced}):
-            chain = self.shelf.forward(author, self.branches.tip(author))
+        for author in sorted({*self.block_pool.authors(), *self._announced}):
+            chain = self.block_pool.forward(author, self.branches.tip(author))
             if not chain:
                 self._announced.pop(author, None)  # finalized, or lost to a conflicting block
             elif self._announced.get(author) != chain[-1].ref:
                 self._announced[author] = chain[-1].ref
                 grown.append(chain[-1].ref)
                 if self.index is not None:
-                    self.shelf.have(self.index, chain[-1].ref, self.now.mono)
+                    self.block_pool.have(self.index, chain[-1].ref, self.now.mono)
         if (
             grown and self.index is not None
         ):  # only validators' Haves count; other members send theirs with their status
@@ -552,9 +482,9 @@ class Replica:
             if self.membership.author_key(ref.author) is None:
                 raise AdmissionError("HAVE-01", f"{ref.author} is not admitted as an author")
             if index is not None and ref.seq > self.branches.tip(ref.author).seq:
-                is_news |= self.shelf.have(index, ref, self.now.mono)
+                is_news |= self.block_pool.have(index, ref, self.now.mono)
             if ref.author == peer:
-                is_news |= self.wants.hint(ref, peer)
+                is_news |= self.block_fetcher.hint(ref, peer)
         return is_news
 
     def _on_announcement(self, peer: str, headers: tuple[bytes, ...]) -> bool:
@@ -562,7 +492,7 @@ class Replica:
         for leaf in headers:
             ref = ref_of(self.read_header(leaf), leaf)
             self._accuse_fork(ref, leaf)
-            is_news |= self.wants.hint(ref, peer)
+            is_news |= self.block_fetcher.hint(ref, peer)
         return is_news
 
     # --- peers and status -------------------------------------------------------------------------
@@ -576,22 +506,22 @@ class Replica:
         )  # fmt: skip
 
     def _standing(self) -> Participation:
-        if self.halted is not None or not self.ending.is_open:
+        if self.halted is not None or not self.transition.is_open:
             return Participation.CLOSED
         if self.recovery is not None:
             return Participation.LOST
-        return Participation.DRAINS if self.ending.is_draining else Participation.VOTES
+        return Participation.DRAINS if self.transition.is_draining else Participation.VOTES
 
     def _greet(self, peer: str) -> None:
         self.connected.add(peer)
         self.twin_at.discard(peer)
-        self.given.forget(peer)
+        self.sent_blocks.forget(peer)
         self.relay.forget(peer)
         index = self.membership.index_of(peer)
         if index is not None:
             self.presence.heard(index, self.now.mono)
-            self.shelf.forget_haves(index)
-            if (vote := self.recall.highest_of(index)) is not None:
+            self.block_pool.forget_haves(index)
+            if (vote := self.rollback_detector.highest_of(index)) is not None:
                 self.send(peer, vote)  # before the status, which ends the peer's rollback check (A21)
         self.send(peer, self.status())
         for cosignature in self.handover.lines():
@@ -599,7 +529,7 @@ class Replica:
         if self._cosignature is not None:
             self.send(peer, self._cosignature)
         if self.recovery is not None:
-            self.send(peer, self.healing.question())
+            self.send(peer, self.recovery_protocol.question())
         if index is not None:
             haves = self._own_haves()
             if haves:
@@ -610,25 +540,25 @@ class Replica:
 
     def _on_peer_down(self, peer: str) -> None:
         self.connected.discard(peer)
-        self.catchup.lost(peer)
+        self.peers.lost(peer)
         index = self.membership.index_of(peer)
         if index is not None:
             self.presence.lost(index, self.now.mono)
 
     def _on_status(self, peer: str, status: Status) -> bool:
-        epoch, before = self.membership.epoch, self.catchup.statuses.get(peer)
+        epoch, before = self.membership.epoch, self.peers.statuses.get(peer)
         is_news = before is None or status.height > self.branches.floor.height
-        self.catchup.heard(peer, status)
+        self.peers.heard(peer, status)
         index = self.membership.index_of(peer)
         if index is not None:
             standing = status.standing if status.epoch == epoch else Participation.CLOSED  # it votes in another epoch
             is_closed = standing is Participation.CLOSED and status.epoch >= epoch
             self.clocks.heard(index, status.clock, self.now)
-            is_news |= self.presence.says(index, standing) | self.ending.heard(index, is_closed=is_closed)
+            is_news |= self.presence.says(index, standing) | self.transition.heard(index, is_closed=is_closed)
         if status.epoch != epoch:
             return is_news
         if index is not None:
-            is_news |= self.recall.heard(index)
+            is_news |= self.rollback_detector.heard(index)
         if epoch > 1 and (before is None or before.epoch != epoch):
             self._greet(peer)  # it ignored the earlier greeting, which was for another epoch (epochs.md, Y13)
         if status.floor_view < self.relay.settled_view and self.finalize_certificate is not None:
@@ -675,22 +605,22 @@ class Replica:
                 self.broadcast(Have(haves))
             if self.index is not None:
                 for ref in haves:
-                    self.shelf.have(self.index, ref, now)
-            self.shelf.forget_unrepeated(now - HAVES_KEPT)
+                    self.block_pool.have(self.index, ref, now)
+            self.block_pool.forget_unrepeated(now - HAVES_KEPT)
             if self.recovery is not None:
-                self.broadcast(self.healing.question())
+                self.broadcast(self.recovery_protocol.question())
         self.wake_at(self._status_at)
-        self.pursuit.keep_up()
+        self.sync.keep_up()
         self.checkpoints.ask_missed()
         self.checkpoints.prove_life()
         if self.recovery is not None:
-            self.healing.tell_tip()
+            self.recovery_protocol.tell_tip()
 
     # --- recording verified data ------------------------------------------------------------------
 
     def count_vote(self, vote: Vote) -> bool:
         """Count a verified or own vote, and return whether it completes a certificate."""
-        self.recall.note(vote)
+        self.rollback_detector.note(vote)
         certificate, evidence = self.tally.add_vote(vote)
         if evidence is not None:
             self.accuse(evidence)
@@ -703,7 +633,7 @@ class Replica:
         is_final = certificate.kind is VoteKind.FINALIZE
         if certificate.view <= self.tally.floor_view:
             return
-        self.recall.note_all(certificate)
+        self.rollback_detector.note_all(certificate)
         for evidence in self.tally.evidence_in(certificate):
             self.accuse(evidence)
         is_new, contradiction = self.tally.add_certificate(certificate)
@@ -716,7 +646,7 @@ class Replica:
             self.finalize_certificate = certificate
         if certificate.kind is VoteKind.NULLIFY:
             self._blame_authors(certificate.view)
-        self.ending.learnt(certificate)
+        self.transition.learnt(certificate)
         self._save_proposal(certificate.digest)
         self.persist(SavedCertificate(certificate))
         self.relay.learnt(certificate)
@@ -742,7 +672,7 @@ class Replica:
         for signed in self.tally.round(view).proposals:
             for ref in signed.proposal.advance:
                 tip = self.branches.tip(ref.author)
-                if ref.seq > tip.seq and ref not in self.shelf:
+                if ref.seq > tip.seq and ref not in self.block_pool:
                     self.penalties.blame(ref.author, view)
 
     # --- the rules, in order ----------------------------------------------------------------------
@@ -753,14 +683,14 @@ class Replica:
             self._note_haves()
         if self.halted is None:
             while (
-                self.recall.take_state_for_lost()
-                or self.recall.stop_listening()
+                self.rollback_detector.take_state_for_lost()
+                or self.rollback_detector.stop_listening()
                 or self._enter_view()
-                or self.healing.end()
+                or self.recovery_protocol.end()
                 or self._execute()
-                or self.ending.cross()
-                or (not self.recall.is_listening and self._vote())
-                or self.ending.close()
+                or self.transition.cross()
+                or (not self.rollback_detector.is_listening and self._vote())
+                or self.transition.close()
             ):
                 if self._is_over:
                     self._deadline = None
@@ -769,7 +699,7 @@ class Replica:
             self.handover.publish()
         self.relay.pass_on()  # including the certificate that caused a halt
         if self.halted is None:
-            self.wants.collect()
+            self.block_fetcher.collect()
             self._resend()
             self._send_periodic()
 
@@ -806,7 +736,7 @@ class Replica:
         message = vote_bytes(self.membership.genesis_hash, epoch, view, kind, digest)
         vote = Vote(epoch, view, kind, digest, self.index, self.config.sign_vote(message))
         round_.own[kind] = vote
-        self.recall.signed(vote)
+        self.rollback_detector.signed(vote)
         return vote
 
     def _cast(self, vote: Vote, *records: Record) -> None:
@@ -836,7 +766,7 @@ class Replica:
             digest = signed.proposal.digest
             if digest in round_.refused or not round_.may_notarize(digest):
                 continue
-            if signed.proposal.advance and not self.ending.appends:
+            if signed.proposal.advance and not self.transition.appends:
                 round_.expired = True  # not misbehaviour: the leader may not be draining yet (epochs.md, Y4)
                 continue
             try:
@@ -892,7 +822,7 @@ class Replica:
                 raise AdmissionError("PROPOSAL-07", "the parent is not the certified proposal of its view")
         skipped = range(parent + 1, proposal.view)
         lacking += [view for view in skipped if VoteKind.NULLIFY not in self.tally.round(view).certificates]
-        self.pursuit.ask_views(lacking, self.validator_name(self.membership.leader(proposal.view)))
+        self.sync.ask_views(lacking, self.validator_name(self.membership.leader(proposal.view)))
         return not lacking
 
     # --- leading ----------------------------------------------------------------------------------
@@ -918,8 +848,8 @@ class Replica:
             return False
         timing, now = self.config.timing, self.now.mono
         selection = NOTHING
-        if self.ending.appends:
-            selection = select(self.shelf, self.membership, parent.state, self.penalties, self.view, now)
+        if self.transition.appends:
+            selection = select(self.block_pool, self.membership, parent.state, self.penalties, self.view, now)
         earliest = self._entered_at + (timing.pace_light if selection.entries < timing.light else timing.pace)
         if not selection.advance:
             self.wake_at(selection.wake)
@@ -937,7 +867,7 @@ class Replica:
     def _make_proposal(
         self, place: Place, parent_view: int, parent_digest: bytes, state: LedgerState, advance: tuple[Ref, ...]
     ) -> None:
-        plan = extend(state, self.membership, place, advance, self.shelf.chain_of)
+        plan = extend(state, self.membership, place, advance, self.block_pool.chain_of)
         assert plan is not None, "a leader proposes only blocks that it stores (A9)"
         proposal = Proposal(
             place.epoch, place.view, place.height, parent_view, parent_digest,
@@ -957,7 +887,7 @@ class Replica:
 
     def has_work(self) -> bool:
         """Return whether to run the view timer: for pending heights, f+1 nullify votes or a recovering peer (A12)."""
-        if self._has_heights_to_finish() or self.healing.is_awaited:
+        if self._has_heights_to_finish() or self.recovery_protocol.is_awaited:
             return True
         nullify = self.tally.round(self.view).votes[VoteKind.NULLIFY]
         return len(nullify) > self.membership.faults
@@ -966,11 +896,15 @@ class Replica:
         """Return whether f+1 validators store new blocks (unless draining, Y4) or a view is unfinished (A12)."""
         if any(round_.is_unfinished for round_ in self.tally.rounds.values()):
             return True
-        return self.shelf.has_work(self.branches.state.frontier) if self.ending.appends else self.ending.is_height_due
+        return (
+            self.block_pool.has_work(self.branches.state.frontier)
+            if self.transition.appends
+            else self.transition.is_height_due
+        )
 
     def _is_height_due(self) -> bool:
         """Return whether an empty height is due: after many nullified views (A12), or to end the epoch (Y4)."""
-        return self.view > self.branches.floor.view + VIEWS_GIVEN_UP_MAX or self.ending.is_height_due
+        return self.view > self.branches.floor.view + VIEWS_GIVEN_UP_MAX or self.transition.is_height_due
 
     def _view_time(self) -> int:
         """Return the current view's timeout (A6)."""
@@ -1016,46 +950,35 @@ class Replica:
             self.halt("AGREE-02", f"a quorum finalized an invalid proposal: {error}")
             return False
         if moved:
-            self.catchup.ask_again_soon()
+            self.peers.ask_again_soon()
         return moved
 
     def final_path(self) -> list[bytes]:
         """Return the digests of the unexecuted final heights, up to the highest whose ancestors are all known (A18)."""
-        bridged, best = self.pursuit.bridge.wanted, self.finalize_certificate
-        if bridged is None and (best is None or best.view <= self.tally.floor_view):
+        anchor, best = self.sync.backfill.next_anchor, self.finalize_certificate
+        if anchor is None and (best is None or best.view <= self.tally.floor_view):
             return []
         finals = [certificate.digest for certificate in self.tally.finals()]
-        return self.branches.first_path([*finals, *([bridged.digest] if bridged else [])])
-
-    def final_height(self, digest: bytes) -> tuple[FinalHeight, HeightPlan]:
-        """Finalize the next height, and return its state changes as one record (A8)."""
-        proposal, first = self.branches.proposals[digest], self.branches.state.size
-        plan = self.branches.move_floor(digest)
-        blocks = tuple(block.ref for block in plan.blocks)
-        leaves = tuple(block.count + 1 for block in plan.blocks)
-        record = FinalHeight(
-            proposal, digest, first, blocks, leaves, plan.ending, plan.tips, plan.tiles, plan.state.edge
-        )  # fmt: skip
-        return record, plan
+        return self.branches.first_path([*finals, *([anchor.digest] if anchor else [])])
 
     def _finalize(self, digest: bytes) -> None:
         record, plan = self.final_height(digest)
         proposal, blocks = record.proposal, record.blocks
         lost: list[Ref] = []
         for author, tip in plan.tips:
-            lost += self.shelf.finalize(author, tip)
+            lost += self.block_pool.finalize(author, tip)
             self.penalties.forgive(author)
             if author == self.config.name:
                 self.checkpoints.deferred.awaited = plan.state.size
         self.persist(record, *([DroppedBlocks(tuple(lost))] if lost else []))
         self.tally.prune(proposal.view)
-        self.catchup.forget_views(proposal.view)
+        self.peers.forget_views(proposal.view)
         self.signatures = {d: s for d, s in self.signatures.items() if d in self.branches.proposals}
         self._saved &= self.branches.proposals.keys()
         self.progress_at = self.finalized_at = self.now.mono
         self._given_up = 0
-        self.ending.finalized(proposal)
-        self.pursuit.bridge.pass_floor(self.branches.floor)
+        self.transition.finalized(proposal)
+        self.sync.backfill.pass_floor(self.branches.floor)
         state = plan.state
         self.emit(Finalized(state.height, state.size, state.root, proposal.time, blocks))
         self.publication.executed(state.size, state.root)

@@ -4,16 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING
 
 from glasslog.agreement.config import Timing
+from glasslog.agreement.ending import Ending
 from glasslog.agreement.messages import BlockRequest, Proposal, VoteKind
+from glasslog.agreement.state import ReplicaState
 from glasslog.block import Ref
 from glasslog.errors import AdmissionError
 from glasslog.limits import PENDING_BLOCKS_PER_AUTHOR_MAX
-
-if TYPE_CHECKING:
-    from glasslog.agreement.replica import Replica
 
 LOOKAHEAD = 4  # heights whose blocks are fetched while the first of them is executed
 HINTS_PER_AUTHOR_MAX = 8  # only the newest: their ancestors are fetched with them
@@ -127,10 +125,11 @@ class Given:
 class Wants:
     """The replica component that finds missing blocks and chooses the peers to request them from."""
 
-    def __init__(self, replica: Replica) -> None:
+    def __init__(self, replica: ReplicaState, transition: Ending) -> None:
         self._r = replica
+        self._transition = transition
         self._hints: dict[str, dict[Ref, str]] = {}  # per author, so that one author's hints cannot evict another's
-        self.fetcher = Fetcher(replica.config.timing)
+        self.queue = Fetcher(replica.config.timing)
 
     def hint(self, ref: Ref, peer: str) -> bool:
         """Record a peer's hint that a block exists, and return whether it is new. Only validators follow hints."""
@@ -150,12 +149,12 @@ class Wants:
         """Queue a request for every needed block that is missing, and send the requests that are due."""
         r = self._r
         timing = r.config.timing
-        self.fetcher.begin()
+        self.queue.begin()
         for digest in self._needed_proposals():
             self._want_proposal(r.branches.proposals[digest])
-        for author in r.shelf.authors():
+        for author in r.block_pool.authors():
             tip = r.branches.tip(author)
-            ref = r.shelf.wanted(author, tip)
+            ref = r.block_pool.wanted(author, tip)
             if ref is not None:
                 self.want(ref, timing.have_wait, named=False)
         for hints in self._hints.values():
@@ -165,7 +164,7 @@ class Wants:
         shown = None if r.recovery is None else r.recovery.tip
         if shown is not None:  # an author that lost state must have this block before it continues (A10)
             self.want(shown[1], 0, named=True, first=r.validator_name(shown[0]))
-        requests, wake = self.fetcher.due(r.now.mono, r.connected)
+        requests, wake = self.queue.due(r.now.mono, r.connected)
         for peer, request in requests:
             r.send(peer, request)
         r.wake_at(wake)
@@ -173,7 +172,7 @@ class Wants:
     def _needed_proposals(self) -> list[bytes]:
         """Return the proposals whose blocks are needed: certified, on the way to finality, or of this view."""
         r = self._r
-        digests = [*r.final_path()[:LOOKAHEAD], *r.ending.wanted()]
+        digests = [*r.final_path()[:LOOKAHEAD], *self._transition.wanted()]
         for view, round_ in sorted(r.tally.rounds.items()):
             certificate = round_.parent_certificate
             if certificate is not None and certificate.kind is not VoteKind.FINALIZE:
@@ -198,13 +197,13 @@ class Wants:
         if not tip.seq < ref.seq <= tip.seq + PENDING_BLOCKS_PER_AUTHOR_MAX:
             return False  # final already, or so far ahead that it could not be held yet
         try:
-            request = r.shelf.missing(tip, ref)
+            request = r.block_pool.missing(tip, ref)
         except AdmissionError:
             return False  # can never link; rejected where it is used
         if request is None:
             return False
-        holders = [r.validator_name(index) for index in r.shelf.holders(ref.author, request.last_seq - 1)]
-        sources = [*([first] if first else []), *holders, ref.author, *sorted(r.catchup.statuses)]
+        holders = [r.validator_name(index) for index in r.block_pool.holders(ref.author, request.last_seq - 1)]
+        sources = [*([first] if first else []), *holders, ref.author, *sorted(r.peers.statuses)]
         others = [source for source in dict.fromkeys(sources) if source != r.config.name]
-        self.fetcher.want(request, others, r.now.mono, grace=grace, named=named)
+        self.queue.want(request, others, r.now.mono, grace=grace, named=named)
         return True

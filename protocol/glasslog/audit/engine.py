@@ -210,13 +210,13 @@ def _fill(report: Report, walk: Walk, tree: Tree) -> None:
     if genesis is not None and membership is not None:
         report.network, report.origin = genesis.network, genesis.origin
         report.genesis_hash, report.members = membership.genesis_hash, len(membership.members)
-        _judge_entered_evidence(report, walk)
+        _check_entered_evidence(report, walk)
     report.size, report.root, report.height = tree.edge.size, tree.edge.root(), walk.height
     report.blocks, report.entries = walk.blocks, walk.entries
     report.sealed = None if walk.last_ending is None else walk.last_ending.time
 
 
-def _judge_entered_evidence(report: Report, walk: Walk) -> None:
+def _check_entered_evidence(report: Report, walk: Walk) -> None:
     """Verify the logged evidence of misbehaviour. A false accusation is only a notice, not a fault of the log."""
     for index, leaf in walk.evidence:
         try:

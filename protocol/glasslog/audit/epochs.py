@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-from dataclasses import asdict, dataclass
 from itertools import pairwise
 
-from glasslog.audit.report import Report, Shows
+from glasslog.audit.report import AuditedEpoch, Report, Shows
 from glasslog.audit.source import Source
 from glasslog.change.deciding import check_approvals, list_new_keys
 from glasslog.change.decision import decode_decision
@@ -14,54 +13,13 @@ from glasslog.entry import Member
 from glasslog.errors import ProtocolError
 
 
-@dataclass(frozen=True, slots=True)
-class AuditedEpoch:
-    """The audit's summary of a reconfigured epoch, which starts at leaf ``begins``.
-
-    Of the remaining members, ``renewed`` rotated a key, and ``altered`` changed role, jurisdiction or quota.
-    ``approved_by`` is None if the copy stores no approvals.
-    """
-
-    epoch: int
-    begins: int
-    version: int
-    validators: int
-    quorum: int
-    joined: tuple[str, ...]
-    left: tuple[str, ...]
-    renewed: tuple[str, ...]
-    altered: tuple[str, ...]
-    by_copies: bool
-    approved_by: tuple[str, ...] | None
-
-    def to_value(self) -> dict[str, object]:
-        """Return the JSON object of a report."""
-        return asdict(self)
-
-    @property
-    def sentence(self) -> str:
-        """The epoch's summary as text."""
-        moves = (
-            ("joined", self.joined), ("left", self.left), ("with new keys", self.renewed),
-            ("with another role, jurisdiction or quota", self.altered),
-        )  # fmt: skip
-        clauses = [f"{what}: {', '.join(names)}" for what, names in moves if names]
-        approved = self.approved_by
-        clauses.append(
-            "this copy does not store the approvals" if approved is None else f"approved by {', '.join(approved)}"
-        )
-        if self.by_copies:
-            clauses.append("too few validators had kept their state, so entries finalized before may be missing")
-        return f"{self.validators} validators, a quorum of {self.quorum}; {'; '.join(clauses)}"
-
-
 def judge_epochs(report: Report, source: Source, tenures: Tenures) -> None:
     """Add the log's epochs to a report, and verify the approvals stored beside the log."""
     for before, tenure in pairwise(tenures):
-        report.epochs.append(_describe(before, tenure, _judge_approvals(report, source, before, tenure)))
+        report.epochs.append(_describe(before, tenure, _check_approvals(report, source, before, tenure)))
 
 
-def _judge_approvals(report: Report, source: Source, before: Tenure, tenure: Tenure) -> tuple[str, ...] | None:
+def _check_approvals(report: Report, source: Source, before: Tenure, tenure: Tenure) -> tuple[str, ...] | None:
     data, where = source.approved(before.epoch), f"approvals of epoch {tenure.epoch}"
     if data is None or tenure.change is None:
         return None

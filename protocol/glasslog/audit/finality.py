@@ -48,21 +48,21 @@ class Finality(Listener):
     def close_height(self, closed: ClosedHeight) -> None:
         """Check the proposal of a height, and the certificates of the views that led to it."""
         assert self._membership is not None
-        proposal = self._judge_proposal(closed)
+        proposal = self._check_proposal(closed)
         view = closed.ending.view if closed.ending is not None else 0 if proposal is None else proposal.view
         if view <= self.final[0]:
             return  # the broken height-end leaf is already reported
         digest = b"" if proposal is None else proposal.digest
         if closed.is_change:
-            self._judge_abandoned(closed)
+            self._check_abandoned(closed)
             self.final = (view, digest)
             return
         kinds: set[VoteKind] = set()
         for encoded in self._archive.certificates(self._membership.epoch, self.final[0], view):
-            certificate = self._judge_certificate(encoded, f"height {closed.height}")
+            certificate = self._check_certificate(encoded, f"height {closed.height}")
             if certificate is None:
                 continue
-            self._judge_place(certificate, closed, view, digest)
+            self._check_place(certificate, closed, view, digest)
             if certificate.view == view:
                 kinds.add(certificate.kind)
         if {VoteKind.FINALIZE, VoteKind.NULLIFY} <= kinds:
@@ -75,23 +75,23 @@ class Finality(Listener):
         if self._membership is None:
             return
         for encoded in self._archive.certificates(self._membership.epoch, self.final[0], None):
-            self._judge_certificate(encoded, "above the last height")
+            self._check_certificate(encoded, "above the last height")
         for number, encoded in enumerate(self._archive.evidence()):
             try:
                 judge_evidence(decode_evidence(encoded), self._tenures)
             except ProtocolError as error:
                 self._findings.add("AUDIT-20", f"evidence {number}", str(error))
 
-    def _judge_abandoned(self, closed: ClosedHeight) -> None:
+    def _check_abandoned(self, closed: ClosedHeight) -> None:
         """Check that a reconfiguration discarded no finalized height. It may discard notarized ones."""
         assert self._membership is not None
         for encoded in self._archive.certificates(self._membership.epoch, self.final[0], None):
-            certificate = self._judge_certificate(encoded, f"height {closed.height}")
+            certificate = self._check_certificate(encoded, f"height {closed.height}")
             if certificate is not None and certificate.kind is VoteKind.FINALIZE:
                 fact = f"view {certificate.view} was finalized, but the reconfiguration extends an earlier height"
                 self._findings.add("AUDIT-19", f"height {closed.height}", fact, closed.index)
 
-    def _judge_proposal(self, closed: ClosedHeight) -> Proposal | None:
+    def _check_proposal(self, closed: ClosedHeight) -> Proposal | None:
         where = f"height {closed.height}"
         stored = self._archive.proposal(closed.height)
         if stored is None:
@@ -128,7 +128,7 @@ class Finality(Listener):
             found.append("its proposal is not the child of the height before")
         return found
 
-    def _judge_certificate(self, encoded: bytes, where: str) -> Certificate | None:
+    def _check_certificate(self, encoded: bytes, where: str) -> Certificate | None:
         assert self._tally is not None
         assert self._membership is not None
         try:
@@ -143,7 +143,7 @@ class Finality(Listener):
         self._report.certificates += 1
         return certificate
 
-    def _judge_place(self, certificate: Certificate, closed: ClosedHeight, view: int, digest: bytes) -> None:
+    def _check_place(self, certificate: Certificate, closed: ClosedHeight, view: int, digest: bytes) -> None:
         """Check a verified certificate against what is final in its view."""
         where, kind = f"height {closed.height}", certificate.kind
         if certificate.view == view and kind is not VoteKind.NULLIFY:

@@ -57,12 +57,12 @@ class PublishedCheckpoint(Listener):
             self._add("AUDIT-13", fact, Shows.MISSING)
         own, epoch = self._find_signing(genesis, membership)
         if own is not None:
-            self._judge_lines(own, "AUDIT-15", Shows.MISSING)
+            self._check_lines(own, "AUDIT-15", Shows.MISSING)
         if self._policy is not None:
             explanation = (
                 None if own is None or self._findings.count else self._describe_unknown_signers(genesis, own, epoch)
             )
-            self._counts = self._judge_lines(self._policy, "AUDIT-16", Shows.UNCONFIRMED, explanation)
+            self._counts = self._check_lines(self._policy, "AUDIT-16", Shows.UNCONFIRMED, explanation)
             if not self._counts:  # the trust policy, not the log, decides who signed
                 known = self._find_invalid_signature(self._policy) is None
                 self._report.finalized_by = read_finalizers(self._note, self._policy.bft()) if known else ()
@@ -105,9 +105,9 @@ class PublishedCheckpoint(Listener):
         if self.checkpoint is not None and closed.size == self.checkpoint.size:
             self._compare(closed.height, closed.root)
             if closed.ending is not None:
-                self._judge_times(closed.ending.time)
+                self._check_times(closed.ending.time)
 
-    def _judge_times(self, sealed: int) -> None:
+    def _check_times(self, sealed: int) -> None:
         """Report validators whose cosignature is dated before the last height that it covers, which L9 forbids."""
         early = [signer.name for signer in self._report.finalized_by if signer.time * 1_000 < sealed]
         if early:
@@ -139,7 +139,7 @@ class PublishedCheckpoint(Listener):
         self._report.published, self._report.published_root = size, root
         self._report.published_height = height
 
-    def _judge_lines(self, policy: Policy, quorum_rule: str, shows: Shows, explanation: str | None = None) -> bool:
+    def _check_lines(self, policy: Policy, quorum_rule: str, shows: Shows, explanation: str | None = None) -> bool:
         """Return whether a quorum signed the checkpoint, and add a finding of kind ``shows`` if too few did.
 
         ``explanation`` replaces the finding's text if the reason for unknown signers is known.

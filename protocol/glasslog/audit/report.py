@@ -5,16 +5,12 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import asdict, dataclass, field, replace
 from enum import Enum
-from typing import TYPE_CHECKING
 
 from glasslog.audit.comparison import Comparison, collect_culprits
 from glasslog.audit.conflict import Culprit
 from glasslog.audit.rules import RULES
 from glasslog.bundle.verifying import Finalizer
 from glasslog.dating import DATE_WITHIN_SECONDS, Date, Followers
-
-if TYPE_CHECKING:
-    from glasslog.audit.epochs import AuditedEpoch
 
 NO_TRUTH = "No audit shows that an attestation is true."
 _HISTORIES = {"AUDIT-22", "AUDIT-23"}  # broken only by two copies together
@@ -134,6 +130,47 @@ class Conviction:
     fault: str
 
 
+@dataclass(frozen=True, slots=True)
+class AuditedEpoch:
+    """The audit's summary of a reconfigured epoch, which starts at leaf ``begins``.
+
+    Of the remaining members, ``renewed`` rotated a key, and ``altered`` changed role, jurisdiction or quota.
+    ``approved_by`` is None if the copy stores no approvals.
+    """
+
+    epoch: int
+    begins: int
+    version: int
+    validators: int
+    quorum: int
+    joined: tuple[str, ...]
+    left: tuple[str, ...]
+    renewed: tuple[str, ...]
+    altered: tuple[str, ...]
+    by_copies: bool
+    approved_by: tuple[str, ...] | None
+
+    def to_value(self) -> dict[str, object]:
+        """Return the JSON object of a report."""
+        return asdict(self)
+
+    @property
+    def sentence(self) -> str:
+        """The epoch's summary as text."""
+        moves = (
+            ("joined", self.joined), ("left", self.left), ("with new keys", self.renewed),
+            ("with another role, jurisdiction or quota", self.altered),
+        )  # fmt: skip
+        clauses = [f"{what}: {', '.join(names)}" for what, names in moves if names]
+        approved = self.approved_by
+        clauses.append(
+            "this copy does not store the approvals" if approved is None else f"approved by {', '.join(approved)}"
+        )
+        if self.by_copies:
+            clauses.append("too few validators had kept their state, so entries finalized before may be missing")
+        return f"{self.validators} validators, a quorum of {self.quorum}; {'; '.join(clauses)}"
+
+
 @dataclass(slots=True)
 class Report:
     """The result of an audit.
@@ -172,7 +209,7 @@ class Report:
     unchecked: list[str] = field(default_factory=list[str])
     comparisons: list[Comparison] = field(default_factory=list[Comparison])
     convicted: list[Conviction] = field(default_factory=list[Conviction])
-    epochs: list[AuditedEpoch] = field(default_factory=list["AuditedEpoch"])
+    epochs: list[AuditedEpoch] = field(default_factory=list[AuditedEpoch])
     outdated: bool = False
     renewal: str = "glasslog log policy update POLICY LOG"
 

@@ -309,7 +309,7 @@ class Walk:
         self.index += 1
         self.blocks += 1
         self._height_blocks += 1
-        header = self._judge_header(leaf, index)
+        header = self._check_header(leaf, index)
         if header is None:
             return
         if len(entries) != header.count:
@@ -327,10 +327,10 @@ class Walk:
             block = AuditedBlock(first, header, entries)
             for listener in self._listeners:
                 listener.take_block(block)
-        self._judge_chain(header, index, Ref(header.author, header.seq, sha256(leaf).digest()))
-        self._judge_share(header, index, sum(map(len, entries)) + 2 * len(entries) + 2 + len(leaf))
+        self._check_chain(header, index, Ref(header.author, header.seq, sha256(leaf).digest()))
+        self._check_share(header, index, sum(map(len, entries)) + 2 * len(entries) + 2 + len(leaf))
 
-    def _judge_header(self, leaf: bytes, index: int) -> Header | None:
+    def _check_header(self, leaf: bytes, index: int) -> Header | None:
         """Check a header leaf, and return the header even if its signature or author is wrong, to continue the scan."""
         assert self.membership is not None
         try:
@@ -374,7 +374,7 @@ class Walk:
                 fact = "a kind of leaf that only newer software reads" if newer else str(error)
                 self._findings.at_leaf("AUDIT-04", first + place, fact, Shows.MISSING if newer else Shows.BROKEN)
 
-    def _judge_chain(self, header: Header, index: int, ref: Ref) -> None:
+    def _check_chain(self, header: Header, index: int, ref: Ref) -> None:
         assert self.membership is not None
         tip = self.frontier.get(header.author)
         what = f"block {header.seq} of {header.author}"
@@ -394,7 +394,7 @@ class Walk:
             self._findings.at_leaf("AUDIT-08", index, f"a block of {header.author} after those of {last}")
         self._advance[header.author] = ref
 
-    def _judge_share(self, header: Header, index: int, body_bytes: int) -> None:
+    def _check_share(self, header: Header, index: int, body_bytes: int) -> None:
         assert self.membership is not None
         if body_bytes > BLOCK_BYTES_MAX:
             self._findings.at_leaf("AUDIT-09", index, f"a block of {body_bytes} bytes, at most {BLOCK_BYTES_MAX}")
@@ -471,8 +471,8 @@ class Walk:
         self._hashes.append(leaf_hash)
         self.index += 1
         self.height += 1
-        ending = self._judge_ending(leaf, index, tenure)
-        self._judge_size(index)
+        ending = self._check_ending(leaf, index, tenure)
+        self._check_size(index)
         self._tree.extend(b"".join(self._hashes))
         self._hashes = []
         advance, root = tuple(self._advance.values()), self._tree.edge.root()
@@ -483,7 +483,7 @@ class Walk:
         if tenure is not None:
             self._enter(tenure)
 
-    def _judge_ending(self, leaf: bytes, index: int, tenure: Tenure | None) -> HeightEnd | None:
+    def _check_ending(self, leaf: bytes, index: int, tenure: Tenure | None) -> HeightEnd | None:
         """Check a height-end leaf.
 
         If the epoch ``tenure`` begins after it, it must have that epoch's membership hash.
@@ -516,7 +516,7 @@ class Walk:
         self.last_ending = ending
         return ending
 
-    def _judge_size(self, index: int) -> None:
+    def _check_size(self, index: int) -> None:
         entries = sum(entries for entries, _ in self._shares.values())
         taken = sum(taken for _, taken in self._shares.values())
         if entries > HEIGHT_ENTRIES_MAX or taken > HEIGHT_BYTES_MAX:

@@ -81,7 +81,7 @@ class Liar(Replica):
             return None
         place = Place(proposal.height, proposal.view, proposal.epoch, proposal.time)
         try:
-            plan = extend(state, self.membership, place, proposal.advance, self.shelf.chain_of)
+            plan = extend(state, self.membership, place, proposal.advance, self.block_pool.chain_of)
         except AdmissionError:
             return None
         return None if plan is None else replace(proposal, size=plan.state.size, root=plan.state.root)
@@ -144,10 +144,10 @@ class OffChain(ProposalLiar):
         state = self.parent_state(proposal)
         if state is None:
             return None
-        for author in self.shelf.authors():
+        for author in self.block_pool.authors():
             tip = state.tip(author, self.membership.genesis_hash)
-            right = {block.ref for block in self.shelf.forward(author, tip)}
-            held = self.shelf._authors[author].blocks.values()
+            right = {block.ref for block in self.block_pool.forward(author, tip)}
+            held = self.block_pool._authors[author].blocks.values()
             for ref in [block.ref for block in held if block.ref not in right and block.ref.seq > tip.seq]:
                 others = [other for other in proposal.advance if other.author != author]
                 advance: tuple[Ref, ...] = tuple(sorted([*others, ref], key=lambda ref: ref.author))

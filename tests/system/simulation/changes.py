@@ -38,7 +38,6 @@ from glasslog.agreement.messages import (
     Certificate,
     Chain,
     Cosignature,
-    Decision,
     EndingRun,
     FinalizedRun,
     Message,
@@ -47,6 +46,7 @@ from glasslog.agreement.messages import (
     Vote,
 )
 from glasslog.agreement.replica import Replica
+from glasslog.change.decision import Decision
 from glasslog.change.forms import Approval, Change, Stopped, approval_bytes
 from glasslog.entry import Member, Role
 from glasslog.membership import Membership
@@ -138,7 +138,7 @@ class Changing(Cluster):
             self.later(0, partial(self._go_on, node, node.life))
         records = effect.records if isinstance(effect, Persist) and node.name in self.byzantine else ()
         if any(isinstance(record, OwnClosing) for record in records):
-            node.replica.ending.is_open = True  # it closed, and goes on voting
+            node.replica.transition.is_open = True  # it closed, and goes on voting
             self.deeds["goes on after closing"] += 1
 
     def _go_on(self, node: Node, life: int) -> None:

@@ -11,10 +11,11 @@ from dataclasses import dataclass, replace
 from unittest.mock import patch
 
 from glasslog.agreement.config import ReplicaConfig
+from glasslog.agreement.cosigning import Publication
 from glasslog.agreement.durable import Durable
 from glasslog.agreement.effects import OwnVote, Record
 from glasslog.agreement.messages import NO_DIGEST, Certificate, Proposal, Vote, VoteKind, vote_bytes
-from glasslog.agreement.publication import Checkpoints, Publication
+from glasslog.agreement.publication import Checkpoints
 from glasslog.agreement.replica import Replica
 from glasslog.agreement.tally import Round, Tally
 from glasslog.ledger import HeightPlan, LedgerState

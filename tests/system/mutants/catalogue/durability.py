@@ -165,14 +165,14 @@ MUTANTS = (
     Mutant(
         "sees no work in blocks that f+1 hold",
         "A12",
-        (Edit(REPLICA, "return self.shelf.has_work(self.branches.state.frontier) if", "return False if"),),
+        (Edit(REPLICA, "return self.block_pool.has_work(self.branches.state.frontier) if", "return False if"),),
         ("LIVENESS",),
         SILENT,
     ),
     Mutant(
         "remembers for ever who held what",
         "A12",
-        (Edit(REPLICA, "self.shelf.forget_unrepeated(now - HAVES_KEPT)", "pass"),),
+        (Edit(REPLICA, "self.block_pool.forget_unrepeated(now - HAVES_KEPT)", "pass"),),
         ("failed",),
         test="tests/protocol/test_replica.py::test_branch_that_lost_to_another_side_of_a_fork_is_no_work_for_long",
         needs="a fork whose losing side f+1 held, and then a disk lost on a log that rests: one seed in hundreds",

@@ -18,7 +18,7 @@ MUTANTS = (
     Mutant(
         "notarizes blocks while it drains",
         "Y4",
-        (Edit(REPLICA, "if signed.proposal.advance and not self.ending.appends:", "if False:"),),
+        (Edit(REPLICA, "if signed.proposal.advance and not self.transition.appends:", "if False:"),),
         ("failed",),
         test=TESTS + "who_drains_notarizes_only_what_appends_nothing_and_says_so",
         needs="a leader that does not drain yet: the log only rests later",
@@ -34,7 +34,7 @@ MUTANTS = (
     Mutant(
         "votes after it closed",
         "Y5",
-        (Edit(REPLICA, "return self.ending.is_open and self.may_cosign", "return self.may_cosign"),),
+        (Edit(REPLICA, "return self.transition.is_open and self.may_cosign", "return self.may_cosign"),),
         ("Y5 ",),
         CHANGES,
     ),
@@ -49,7 +49,7 @@ MUTANTS = (
     Mutant(
         "answers questions of lost state after it closed",
         "Y5",
-        (Edit(HEALING, "request.epoch != r.membership.epoch or not r.ending.is_open:", "request.epoch != 1:"),),
+        (Edit(HEALING, "request.epoch != r.membership.epoch or not r.transition.is_open:", "request.epoch != 1:"),),
         ("failed",),
         test=TESTS + "who_closed_signs_no_vote_and_answers_no_question_of_lost_state_and_cosigns",
         needs="a disk lost after the change, and more than f others that are not there yet",

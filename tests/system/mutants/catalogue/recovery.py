@@ -138,7 +138,11 @@ MUTANTS = (
     Mutant(
         "asks once and never again",
         "A10",
-        (Edit(REPLICA, "                self.broadcast(self.healing.question())\n", "                pass\n"),),
+        (
+            Edit(
+                REPLICA, "                self.broadcast(self.recovery_protocol.question())\n", "                pass\n"
+            ),
+        ),
         ("LIVENESS",),
         LOST,
     ),
@@ -173,7 +177,13 @@ MUTANTS = (
     Mutant(
         "believes an own vote whose signature it has not checked",
         "A20",
-        (Edit(REPLICA, "self.tally.verify_vote(vote)\n        self.recall.note(vote)", "self.recall.note(vote)"),),
+        (
+            Edit(
+                REPLICA,
+                "self.tally.verify_vote(vote)\n        self.rollback_detector.note(vote)",
+                "self.rollback_detector.note(vote)",
+            ),
+        ),
         ("failed",),
         test="tests/protocol/test_recall.py::test_a_forged_vote_silences_nobody",
         needs="a liar that forges the votes of the one it talks to",
@@ -181,7 +191,7 @@ MUTANTS = (
     Mutant(
         "votes before it has heard whether its store is whole",
         "A21",
-        (Edit(REPLICA, "(not self.recall.is_listening and self._vote())", "self._vote()"),),
+        (Edit(REPLICA, "(not self.rollback_detector.is_listening and self._vote())", "self._vote()"),),
         ("failed",),
         test="tests/protocol/test_recall.py::test_after_a_start_it_signs_nothing_until_it_could_be_of_a_quorum",
         needs="a machine that was restored from an image, which is more than the threat model bears",

@@ -43,9 +43,9 @@ class Equivocating(Byzantine):
         replica = self.node.replica
         place = Place(state.height + 1, own.view, own.epoch, time)
         try:
-            plan = extend(state, replica.membership, place, own.advance, replica.shelf.chain_of)
+            plan = extend(state, replica.membership, place, own.advance, replica.block_pool.chain_of)
         except AdmissionError:
-            plan = extend(state, replica.membership, place, (), replica.shelf.chain_of)
+            plan = extend(state, replica.membership, place, (), replica.block_pool.chain_of)
             own = replace(own, advance=())
         if plan is None:
             return None

@@ -1,0 +1,149 @@
+"""The state and output buffer that all components of a consensus replica share.
+
+``Replica`` extends ``ReplicaState`` with the voting rules. Its components, such as sync, recovery and checkpoint
+publishing, depend only on this module, so that imports run one way.
+"""
+
+from __future__ import annotations
+
+from abc import ABC, abstractmethod
+
+from glasslog.agreement.branches import Branches
+from glasslog.agreement.config import ReplicaConfig
+from glasslog.agreement.cosigning import Publication
+from glasslog.agreement.durable import Durable
+from glasslog.agreement.effects import (
+    Audience,
+    Broadcast,
+    Effect,
+    FinalHeight,
+    Halt,
+    Now,
+    Persist,
+    Record,
+    Send,
+)
+from glasslog.agreement.messages import (
+    Certificate,
+    Message,
+    Status,
+)
+from glasslog.agreement.others import Catchup, Clocks, Presence, Recovery
+from glasslog.agreement.shelf import Shelf, Support
+from glasslog.agreement.tally import Tally
+from glasslog.block import Header
+from glasslog.ledger import HeightPlan, LedgerState
+
+
+class ReplicaState(ABC):
+    """A replica's view of the log and its peers, and the effects that the current step has produced."""
+
+    def __init__(self, config: ReplicaConfig, durable: Durable) -> None:
+        self.config = config
+        self.genesis, self.membership = durable.founded, durable.epoch.members
+        self.index = None if config.sign_vote is None else self.membership.index_of(config.name)
+        quorum, some = self.membership.quorum, self.membership.faults + 1
+        self.block_pool = Shelf(Support(quorum, some, config.timing.have_wait))
+        state = LedgerState(durable.floor.height, durable.floor.time, durable.edge, dict(durable.frontier))
+        self.branches = Branches(self.membership, self.block_pool, durable.floor, state)
+        self.tally = Tally(self.membership, config.verify, durable.floor.view)
+        self.finalize_certificate = durable.finalize_certificate
+        self.publication = Publication(self.membership, self.index, config.cosigners, durable.intent, durable.published)
+        self.publication.executed(state.size, state.root)
+        self.publication.begun = durable.epoch.size
+        self.peers = Catchup(config.timing)
+        self.clocks = Clocks(self.membership.faults)
+        self.recovery = Recovery(config.boot_nonce, quorum, self.membership.faults) if durable.lost else None
+        self.closed = durable.closed
+        self.twin_at: set[str] = set()  # validators that are connected to another process with our keys
+        self.halted: Halt | None = None
+        self.connected: set[str] = set()
+        self.presence = Presence(config.timing.inactive)
+        self.view = 0
+        self.now = Now(0, 0)
+        self.progress_at = 0
+        self.finalized_at = 0
+        self.recovered_at = 0
+        self._deadline: int | None = None
+        self._out: list[Effect] = []
+
+    @property
+    def may_cosign(self) -> bool:
+        """Whether this replica may cosign: it is a validator, and not halted, recovering (A10) or duplicated."""
+        is_alone = len(self.twin_at) <= self.membership.faults  # f Byzantine peers cannot silence it
+        return self.index is not None and self.halted is None and self.recovery is None and is_alone
+
+    def emit(self, effect: Effect) -> None:
+        """Append an effect to the current step's output."""
+        self._out.append(effect)
+
+    def persist(self, *records: Record) -> None:
+        """Append records that must be durable before any later effect."""
+        self.emit(Persist(records))
+
+    def send(self, peer: str, message: Message) -> None:
+        """Send to one member."""
+        self.emit(Send(peer, message))
+
+    def broadcast(self, message: Message, audience: Audience = Audience.VALIDATORS) -> None:
+        """Send a message to all validators or all members."""
+        self.emit(Broadcast(audience, message))
+
+    def wake_at(self, mono: int | None) -> None:
+        """Request a step no later than this monotonic time."""
+        if mono is not None and (self._deadline is None or mono < self._deadline):
+            self._deadline = mono
+
+    def validator_name(self, index: int) -> str:
+        """Return a validator's member name."""
+        return self.membership.validators[index].name
+
+    def halt(self, code: str, fact: str) -> None:
+        """Stop signing permanently, after a safety violation caused by more than f faulty validators or by a bug."""
+        if self.halted is None:
+            self.halted = Halt(code, fact)
+            self.emit(self.halted)
+            self.broadcast(self.status(), Audience.MEMBERS)
+
+    def read_header(self, leaf: bytes) -> Header:
+        """Return an admitted author's block header; raises as ``block.verify_header``."""
+        return self.membership.read_header(leaf, self.config.verify)
+
+    def final_height(self, digest: bytes) -> tuple[FinalHeight, HeightPlan]:
+        """Finalize the next height, and return its state changes as one record (A8)."""
+        proposal, first = self.branches.proposals[digest], self.branches.state.size
+        plan = self.branches.move_floor(digest)
+        blocks = tuple(block.ref for block in plan.blocks)
+        leaves = tuple(block.count + 1 for block in plan.blocks)
+        record = FinalHeight(
+            proposal, digest, first, blocks, leaves, plan.ending, plan.tips, plan.tiles, plan.state.edge
+        )  # fmt: skip
+        return record, plan
+
+    # --- defined by ``Replica``, because they need its components ---------------------------------
+
+    @property
+    @abstractmethod
+    def may_sign(self) -> bool:
+        """Whether this replica may vote."""
+
+    @property
+    @abstractmethod
+    def accepts_blocks(self) -> bool:
+        """Whether the epoch is neither draining nor closed on this replica."""
+
+    @abstractmethod
+    def status(self) -> Status:
+        """Return this replica's status message."""
+
+    @abstractmethod
+    def has_work(self) -> bool:
+        """Return whether the view timer has to run."""
+
+    @abstractmethod
+    def final_path(self) -> list[bytes]:
+        """Return the digests of the heights that are final but not yet executed."""
+
+    @abstractmethod
+    def learn_certificate(self, certificate: Certificate) -> None:
+        """Record a verified certificate."""
