@@ -20,7 +20,7 @@ from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.genesis import load_genesis
 from glasslog_node.config import NodeConfig
 from glasslog_store.environment import store_exists
-from glasslog_store.operator_requests import Wishes
+from glasslog_store.operator_requests import OperatorRequests
 from glasslog_store.store import Store
 
 if TYPE_CHECKING:  # offline commands import this module too, and need no runtime
@@ -105,7 +105,7 @@ class Ending:
 class ChangeDesk:
     """The handler of an operator's reconfiguration requests to a running node."""
 
-    def __init__(self, runtime: Runtime, requests: Wishes) -> None:
+    def __init__(self, runtime: Runtime, requests: OperatorRequests) -> None:
         self._runtime = runtime
         self._requests = requests
 

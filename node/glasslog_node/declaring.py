@@ -21,7 +21,7 @@ from glasslog.statement import Statement, encode_statement
 from glasslog_host.errors import RequestError
 from glasslog_node.batches import batch_of
 from glasslog_node.submit import Author
-from glasslog_store.search_index import Index
+from glasslog_store.search_index import SearchIndex
 from glasslog_store.store import Store
 
 _POLL_SECONDS = 1.0
@@ -29,7 +29,7 @@ _RETRY_SECONDS = 60.0
 _PAGE = 100
 
 
-async def declare_rules(name: str, vote_key: bytes, author: Author, store: Store, index: Index) -> None:
+async def declare_rules(name: str, vote_key: bytes, author: Author, store: Store, index: SearchIndex) -> None:
     """Submit this validator's rules declaration, unless the log has one that is not withdrawn."""
     statement = encode_statement(state_rules(name, vote_key))
     await _wait_for_own_entries(name, store, index)
@@ -62,7 +62,7 @@ def withdrawal_of_rules(name: str, vote_key: bytes, day: str) -> Statement:
     return withdrawal.statement(Subject(name, digests))
 
 
-async def _wait_for_own_entries(name: str, store: Store, index: Index) -> None:
+async def _wait_for_own_entries(name: str, store: Store, index: SearchIndex) -> None:
     """Wait until all of this author's existing blocks are finalized and indexed."""
     await _until(lambda: not store.state_lost)  # until then the author's tip is unknown (A10)
     last = store.own_tip().seq
@@ -81,7 +81,7 @@ def _last_final_block(name: str, store: Store) -> int:
     return 0 if tip is None else tip.seq
 
 
-def _find_declarations(name: str, about: Iterable[bytes], store: Store, index: Index) -> tuple[int, bool]:
+def _find_declarations(name: str, about: Iterable[bytes], store: Store, index: SearchIndex) -> tuple[int, bool]:
     """Return how many declarations this validator has made, and whether the latest is still in force.
 
     ``about`` has the subject digests of such declarations and their withdrawals.

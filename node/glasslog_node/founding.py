@@ -39,7 +39,7 @@ from glasslog_host.keys import (
 )
 from glasslog_host.node_address import split_address
 from glasslog_node.config import InvalidConfigError, parse_config
-from glasslog_store.rollback_guard import NEW_KEYS, adopt_mark, create_mark, default_mark_path
+from glasslog_store.rollback_guard import NEW_KEYS, adopt_guard, create_guard, default_guard_path
 
 if TYPE_CHECKING:
     from glasslog_host.pkcs11_keys import TokenKey
@@ -94,7 +94,7 @@ def create_member(folder: Path, governance: Governance, applicant: Applicant, cr
     message = candidate_bytes(NO_NETWORK, NO_EPOCH, member)
     proofs = tuple([keys[MEMBER_KEYS[place]].sign(message) for place in list_new_keys(member, None)])
     card = Card(Candidate(member, proofs), applicant.address, applicant.public, created_ms)
-    create_mark(default_mark_path(folder / "data"), NEW_KEYS)
+    create_guard(default_guard_path(folder / "data"), NEW_KEYS)
     return card, keys[Purpose.NETWORK].sign(card.encode())
 
 
@@ -278,10 +278,10 @@ def create_node(
         refuse(error.code, error.fact, "give --listen or --bind another address")
     if not settings.restored:  # restored keys may have been rotated since the genesis
         check_keys(config, genesis.member(name), genesis)
-    mark = default_mark_path(folder / "data")
+    mark = default_guard_path(folder / "data")
     if settings.restored:
         mark.unlink(missing_ok=True)  # without a guard, the node treats its state as lost and recovers from its peers
-    elif not adopt_mark(mark, genesis.hash):
+    elif not adopt_guard(mark, genesis.hash):
         refuse(
             "FOUND-11", f"the rollback guard {mark} is missing; `glasslog network member new` creates it with the keys"
         )

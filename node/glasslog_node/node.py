@@ -45,10 +45,10 @@ from glasslog_node.submit import Author, AuthorLimits, Signer
 from glasslog_node.telemetry import Metrics, exempt_startup, reuse_buffers
 from glasslog_node.view import RuntimeView
 from glasslog_store.environment import check_room
-from glasslog_store.operator_requests import Wishes
-from glasslog_store.published_log import StoreReader
-from glasslog_store.retired import RetiredKeys
-from glasslog_store.search_index import INDEX_SUFFIX, Index
+from glasslog_store.operator_requests import OperatorRequests
+from glasslog_store.published_log import PublishedLog
+from glasslog_store.retired_keys import RetiredKeys
+from glasslog_store.search_index import INDEX_SUFFIX, SearchIndex
 from glasslog_store.store import Store
 
 K = TypeVar("K", Ed25519Key, MlDsa44Key)
@@ -256,7 +256,7 @@ async def _run_replica(
     with ExitStack() as stack:
         check_room(config.data)
         store = stack.enter_context(Store.open(config.data, create=True, genesis=network.leaves))
-        requests = Wishes(config.data)
+        requests = OperatorRequests(config.data)
         if store.state_lost:
             log.warning("state was lost; not voting until recovery completes", why=store.lost_reason)
         runtime = assemble(config, network, store, transport, metrics)
@@ -264,7 +264,9 @@ async def _run_replica(
         epoch = runtime.replica.membership.epoch
         runtime.operator_requests, runtime.last_line = requests.list(epoch), requests.last_line(epoch)
         runtime.keep_line, runtime.forgotten = requests.keep_line, forgotten
-        runtime.index = stack.enter_context(closing(Index(config.data.with_name(config.data.name + INDEX_SUFFIX))))
+        runtime.index = stack.enter_context(
+            closing(SearchIndex(config.data.with_name(config.data.name + INDEX_SUFFIX)))
+        )
         limits = BodyLimits(config.http.body_bytes_max, config.http.body_timeout_ms / 1000)
         wait_max = config.http.wait_timeout_ms_max / 1000
         submissions = runtime.author or Desk(config.name)
@@ -280,7 +282,7 @@ async def _run_replica(
         public = [*scitt_read_routes(store, service), *site_routes(site)]
         more = scitt_write_routes(writes, store, service, registration)
         more += change_routes(ChangeDesk(runtime, requests), token, limits)
-        app = node_app(StoreReader(store), writes, more, public=public, witnessed=config.witnessed)
+        app = node_app(PublishedLog(store), writes, more, public=public, witnessed=config.witnessed)
         async with trio.open_nursery() as nursery:
             await nursery.start(runtime.run)
             nursery.start_soon(health.watch)

@@ -71,7 +71,7 @@ from glasslog_node.serving import ARCHIVE_SECONDS, Serving
 from glasslog_node.submit import Author
 from glasslog_node.telemetry import Metrics, release_memory
 from glasslog_store.archive_reader import ArchiveError
-from glasslog_store.search_index import Index
+from glasslog_store.search_index import SearchIndex
 from glasslog_store.spool import Stage
 from glasslog_store.store import Store
 
@@ -150,7 +150,7 @@ class Runtime:
         self.acted = trio.Event()  # set and replaced whenever the replica produces effects
         self._grown = trio.Event()
         self.author: Author | None = None
-        self.index: Index | None = None
+        self.index: SearchIndex | None = None
         self._keys = keys
         durable = store.load()
         founded, membership = durable.founded, durable.epoch.members
@@ -331,7 +331,7 @@ class Runtime:
             return []
         return [Received(peer, message)]
 
-    async def _index_when_idle(self, index: Index) -> None:
+    async def _index_when_idle(self, index: SearchIndex) -> None:
         """Update the search index when the node is idle, because indexing a leaf costs more than finalizing it.
 
         A node that is never idle indexes slowly, which keeps up with light load and does not slow heavy load.

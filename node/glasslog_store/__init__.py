@@ -1,8 +1,8 @@
 """LMDB storage for a copy of the log, with backups, archives and a search index (specs/storage.md)."""
 
 from glasslog_store.backup import backup_replica, open_replica
-from glasslog_store.rollback_guard import create_mark, default_mark_path
-from glasslog_store.search_index import Index
+from glasslog_store.rollback_guard import create_guard, default_guard_path
+from glasslog_store.search_index import SearchIndex
 from glasslog_store.store import Store
 
-__all__ = ["Index", "Store", "backup_replica", "create_mark", "default_mark_path", "open_replica"]
+__all__ = ["SearchIndex", "Store", "backup_replica", "create_guard", "default_guard_path", "open_replica"]

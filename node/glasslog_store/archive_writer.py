@@ -32,7 +32,7 @@ from glasslog_store.environment import (
     ReadTxn,
     check_room,
     free_bytes,
-    hold_unopened,
+    lock_unopened,
     open_environment,
     store_errors,
 )
@@ -43,7 +43,7 @@ _STAGING = ".archiving"
 
 
 @dataclass(frozen=True, slots=True)
-class Archived:
+class ArchiveResult:
     """The result of archiving: leaves below ``size`` are in ``folder``; ``before`` is the previous archive setting."""
 
     folder: Path
@@ -57,7 +57,7 @@ class Archived:
 
 def archive_store(
     data: Path, folder: Path, below: int | None = None, progress: Callable[[int, int], None] = lambda _done, _all: None
-) -> Archived:
+) -> ArchiveResult:
     """Move the published full tiles below ``below`` to ``folder``, including any that were archived elsewhere.
 
     ``progress`` receives the number of leaves archived so far and the total.
@@ -71,7 +71,7 @@ def archive_store(
         stack.callback(os.close, own_store(data, create=False))
         shutil.rmtree(staging, ignore_errors=True)  # left by an interrupted run
         stack.callback(shutil.rmtree, staging, ignore_errors=True)
-        with hold_unopened(data):
+        with lock_unopened(data):
             check_room(data)  # reports open readers now rather than after hours of work
         bytes_before = (data / DATA_FILE).stat().st_size
         with closing(open_environment(data, readonly=True)) as environment:
@@ -88,7 +88,7 @@ def archive_store(
                 _rewrite(store, staging, folder, size)
         if is_new:
             _put_in_place(staging, data)
-        return Archived(folder, size, published, before, written, bytes_before, (data / DATA_FILE).stat().st_size)
+        return ArchiveResult(folder, size, published, before, written, bytes_before, (data / DATA_FILE).stat().st_size)
 
 
 # --- the folder -------------------------------------------------------------------------------------
@@ -239,7 +239,7 @@ def _append(copy: Environment, database: Database, rows: Iterator[tuple[bytes, b
 
 def _put_in_place(staging: Path, data: Path) -> None:
     """Replace the old file with the new, already synced one, keeping its mode and owner."""
-    with hold_unopened(data), store_errors("writing", data):
+    with lock_unopened(data), store_errors("writing", data):
         old = (data / DATA_FILE).stat()
         shutil.copymode(data / DATA_FILE, staging / DATA_FILE)
         if os.geteuid() == 0:

@@ -177,7 +177,7 @@ def open_environment(path: Path, *, create: bool = False, readonly: bool = False
 
 
 @contextmanager
-def hold_unopened(path: Path) -> Generator[None]:
+def lock_unopened(path: Path) -> Generator[None]:
     """Lock a store that no process has open, so that its file can be replaced; openers wait meanwhile (S15).
 
     An open reader would keep the old file and LMDB's reader table, which would make the next writer misread the new

@@ -31,7 +31,7 @@ from glasslog_host.keys import read_private_file
 _TOKEN = re.compile(r"(\d{1,9}) ([0-9a-f]{64})")
 
 
-class Wishes:
+class OperatorRequests:
     """The pending operator requests of the node whose store is at a given path."""
 
     def __init__(self, store: Path) -> None:

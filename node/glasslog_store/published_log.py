@@ -10,7 +10,7 @@ from glasslog_host.errors import RequestError
 from glasslog_store.ledger import Ledger
 
 
-def make_hand_over(store: Ledger, epoch: int) -> bytes | None:
+def make_transition_proof(store: Ledger, epoch: int) -> bytes | None:
     """Return the proof of the transition out of ``epoch``; None unless both signed checkpoints are stored."""
     notes = store.handover(epoch)
     if len(notes) < 2:
@@ -22,7 +22,7 @@ def make_hand_over(store: Ledger, epoch: int) -> bytes | None:
     return HandOver(notes[epoch], notes[epoch + 1], ending, path, following.members.leaves()).encode()
 
 
-class StoreReader:
+class PublishedLog:
     """A view of a store, limited to the size of the published checkpoint.
 
     Reads use the memory map and run in the calling task. Entries below ``archived_size`` may be slow (S16).
@@ -76,7 +76,7 @@ class StoreReader:
 
     def hand_over(self, epoch: int) -> bytes | None:
         """Return the epoch transition proof for light clients (specs/light-client.md, U5), once it is complete."""
-        return make_hand_over(self._store, epoch)
+        return make_transition_proof(self._store, epoch)
 
     def bundle(self, index: int, *, dated: bool = False) -> bytes:
         """Return the proof bundle of a published entry; version 2 if ``dated``.

@@ -42,7 +42,7 @@ from glasslog.dating import day_of
 from glasslog.ledger import Tip
 from glasslog.membership import read_genesis
 from glasslog.tiles import Edge, Tile, join_entries, split_entries
-from glasslog_store import closing, epochs, schema
+from glasslog_store import epochs, schema, spool
 from glasslog_store.environment import Database, Databases, Environment, ReadTxn, WriteTxn
 from glasslog_store.spool import AdoptTip, CloseBlock, SpoolRecord
 
@@ -59,9 +59,9 @@ def apply_records(txn: WriteTxn, db: Databases, records: Iterable[Record | Spool
 def _apply(txn: WriteTxn, db: Databases, record: Record | SpoolRecord) -> None:  # noqa: C901, PLR0912 - one branch for each
     match record:
         case CloseBlock():
-            closing.close_block(txn, db, record)
+            spool.close_block(txn, db, record)
         case AdoptTip():
-            closing.adopt_tip(txn, db, record)
+            spool.adopt_tip(txn, db, record)
         case HeldBlock():
             _save_pending_block(txn, db, record)
         case DroppedBlocks():
@@ -146,7 +146,7 @@ def _finalize(txn: WriteTxn, db: Databases, record: FinalHeight) -> None:
     put_tiles(txn, db, record.tiles)
     for author, tip in record.tips:
         txn.put(author.encode(), schema.tip_value(tip), db=db.tips)
-    closing.on_final(txn, db, record.blocks, record.tips)
+    spool.on_final(txn, db, record.blocks, record.tips)
     _delete_up_to(txn, db.votes, schema.view_key(proposal.epoch, proposal.view))
     _delete_up_to(txn, db.proposals, schema.view_key(proposal.epoch, proposal.view))
 
@@ -188,7 +188,7 @@ def _begin_epoch(txn: WriteTxn, db: Databases, record: EpochBegun) -> None:
     )
     for database in (db.votes, db.proposals):
         _delete_up_to(txn, database, schema.view_key(proposal.epoch, schema.VIEW_MAX))
-    closing.requeue_unfinalized(txn, db)
+    spool.requeue_unfinalized(txn, db)
 
 
 def _keep_handover(txn: WriteTxn, db: Databases, record: HandoverNote) -> None:

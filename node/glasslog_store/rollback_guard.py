@@ -20,20 +20,20 @@ _SLOT_BYTES = 128
 _MAGIC = "glasslog-mark-1"
 
 
-def default_mark_path(store: Path) -> Path:
+def default_guard_path(store: Path) -> Path:
     """Return the default path of a store's rollback guard, next to its folder."""
     return store.with_name(store.name + ".mark")
 
 
 @dataclass(frozen=True, slots=True)
-class Mark:
+class GuardValue:
     """A guard's content: the store of the network ``genesis_hash`` has made at least ``generation`` commits."""
 
     genesis_hash: bytes
     generation: int
 
 
-def _slot(mark: Mark) -> bytes:
+def _slot(mark: GuardValue) -> bytes:
     body = f"{_MAGIC} {mark.genesis_hash.hex()[:32]} {mark.generation:020d}"
     check = sha256(body.encode()).hexdigest()[:16]
     return f"{body} {check}".ljust(_SLOT_BYTES - 1).encode() + b"\n"
@@ -55,10 +55,10 @@ def _read_slot(slot: bytes, genesis_hash: bytes) -> int | None:
     if len(parts) != 4 or not parts[2].isdecimal():
         return None
     generation = int(parts[2])
-    return generation if slot == _slot(Mark(genesis_hash, generation)) else None
+    return generation if slot == _slot(GuardValue(genesis_hash, generation)) else None
 
 
-def create_mark(path: Path, genesis_hash: bytes) -> None:
+def create_guard(path: Path, genesis_hash: bytes) -> None:
     """Create the rollback guard for new keys, which have never signed anything.
 
     Raises:
@@ -66,7 +66,7 @@ def create_mark(path: Path, genesis_hash: bytes) -> None:
     """
     try:
         with path.open("xb") as file:
-            file.write(_slot(Mark(genesis_hash, 0)) * 2)
+            file.write(_slot(GuardValue(genesis_hash, 0)) * 2)
             file.flush()
             os.fsync(file.fileno())
         sync_folder(path.parent)
@@ -76,7 +76,7 @@ def create_mark(path: Path, genesis_hash: bytes) -> None:
         raise StoreError("STORE-05", f"writing {path} failed: {e}", "check disk space and permissions") from e
 
 
-def read_mark(path: Path, genesis_hash: bytes) -> Mark | None:
+def read_guard(path: Path, genesis_hash: bytes) -> GuardValue | None:
     """Read the rollback guard; return None if it is missing, corrupt or from another network.
 
     Raises:
@@ -90,10 +90,10 @@ def read_mark(path: Path, genesis_hash: bytes) -> Mark | None:
         raise StoreError("STORE-05", f"reading {path} failed: {e}", "check permissions") from e
     slots = [_read_slot(slot, genesis_hash) for slot in _split(data)]
     known = [generation for generation in slots if generation is not None]
-    return Mark(genesis_hash, max(known)) if known else None
+    return GuardValue(genesis_hash, max(known)) if known else None
 
 
-def adopt_mark(path: Path, genesis_hash: bytes) -> bool:
+def adopt_guard(path: Path, genesis_hash: bytes) -> bool:
     """Bind the rollback guard of new keys, or of another network, to this network. Never lowers its counter.
 
     Returns False if there is no guard: the keys may have signed before, so the node must treat its state as lost.
@@ -101,15 +101,15 @@ def adopt_mark(path: Path, genesis_hash: bytes) -> bool:
     Raises:
         OperatingError: the file cannot be read or written.
     """
-    if read_mark(path, genesis_hash) is not None:
+    if read_guard(path, genesis_hash) is not None:
         return True
     if not path.exists() or not any(map(_is_intact, _split(path.read_bytes()))):
         return False
-    write_private(path, _slot(Mark(genesis_hash, 0)) * 2, replace=True)
+    write_private(path, _slot(GuardValue(genesis_hash, 0)) * 2, replace=True)
     return True
 
 
-class MarkFile:
+class GuardFile:
     """A running node's rollback guard, overwritten in place after every commit."""
 
     def __init__(self, path: Path, genesis_hash: bytes) -> None:
@@ -125,7 +125,7 @@ class MarkFile:
         """
         if self._fd is None:
             self._fd = self._open()
-        written = os.pwrite(self._fd, _slot(Mark(self._genesis_hash, generation)), generation % 2 * _SLOT_BYTES)
+        written = os.pwrite(self._fd, _slot(GuardValue(self._genesis_hash, generation)), generation % 2 * _SLOT_BYTES)
         if written != _SLOT_BYTES:
             raise OSError(f"short write to {self._path}")
         os.fdatasync(self._fd)

@@ -35,7 +35,7 @@ _NAMES = (b"subjects", b"predicates", b"authors")
 Row = tuple[int, bytes]
 
 
-class Index:
+class SearchIndex:
     """A rebuildable search index of a store. One thread at a time may ``catch_up``; any number may search."""
 
     def __init__(self, path: Path, *, readonly: bool = False) -> None:

@@ -22,11 +22,11 @@ from glasslog.limits import BLOCK_BYTES_MAX, BLOCK_ENTRIES_MAX
 from glasslog.membership import read_genesis
 from glasslog.tiles import join_entries
 from glasslog_host.errors import StoreError
-from glasslog_store import closing, schema
+from glasslog_store import schema, spool
 from glasslog_store.environment import Environment, ReadTxn, WriteTxn, open_environment, store_errors, store_exists
 from glasslog_store.ledger import Ledger, seek
 from glasslog_store.records import apply_records, load, put_tiles
-from glasslog_store.rollback_guard import MarkFile, default_mark_path, read_mark
+from glasslog_store.rollback_guard import GuardFile, default_guard_path, read_guard
 from glasslog_store.spool import (
     ClosedBlock,
     SpoolBatch,
@@ -48,7 +48,7 @@ _T = TypeVar("_T")
 class Store(Ledger):
     """An open store. Reads work from any thread; writes go through the writer thread."""
 
-    def __init__(self, environment: Environment, mark: MarkFile | None = None, owner: int | None = None) -> None:
+    def __init__(self, environment: Environment, mark: GuardFile | None = None, owner: int | None = None) -> None:
         super().__init__(environment)
         self._mark = mark
         self._owner = owner
@@ -73,7 +73,7 @@ class Store(Ledger):
             StoreError: STORE-01 newer schema, STORE-02 missing, STORE-03 corrupt, STORE-04 another network's, STORE-05
                 an operating system error, STORE-08 another process owns it.
         """
-        path, mark = Path(path), mark or default_mark_path(Path(path))
+        path, mark = Path(path), mark or default_guard_path(Path(path))
         if readonly:
             store = cls(open_environment(path, readonly=True))
         else:
@@ -110,7 +110,7 @@ class Store(Ledger):
         except BaseException:
             environment.close()
             raise
-        return cls(environment, MarkFile(mark, genesis_hash), owner)
+        return cls(environment, GuardFile(mark, genesis_hash), owner)
 
     # --- identity ---------------------------------------------------------------------------------
 
@@ -146,7 +146,7 @@ class Store(Ledger):
 
     def _check_rollback(self, path: Path) -> None:
         """Flag the state as lost if the store is older than its rollback guard, or has no guard (S7)."""
-        mark = read_mark(path, self.genesis_hash)
+        mark = read_guard(path, self.genesis_hash)
         if mark is None:
             reason = f"no high-water mark at {path}"
         elif mark.generation > self.generation:
@@ -188,7 +188,7 @@ class Store(Ledger):
         The future raises ``RequestError`` SUBMIT-09 (409) if the idempotency key was used for other bytes, and
         ``StoreError`` as ``commit``.
         """
-        return self._submit(lambda txn: closing.append_batch(txn, self._db, batch))
+        return self._submit(lambda txn: spool.append_batch(txn, self._db, batch))
 
     def _submit(self, work: Callable[[WriteTxn], _T]) -> Future[_T]:
         if self._writer is None:
@@ -210,7 +210,7 @@ class Store(Ledger):
     def spool_depth(self) -> SpoolDepth:
         """Return the spool's size; cheap enough to call before every submission."""
         with self.environment.read() as txn:
-            counters = closing.read_counters(txn, self._db)
+            counters = spool.read_counters(txn, self._db)
         return SpoolDepth(counters.next - counters.closed, counters.next - counters.final, counters.held)
 
     def spool_pending(
@@ -222,7 +222,7 @@ class Store(Ledger):
         """
         items: list[bytes] = []
         with self.environment.read() as txn, txn.cursor(self._db.spool) as cursor:
-            position = closing.read_counters(txn, self._db).closed
+            position = spool.read_counters(txn, self._db).closed
             more = seek(cursor, schema.u64(position))
             while more and len(items) < items_max and bytes_max > 0:
                 start = schema.read_u64(bytes(cursor.key()))
@@ -241,7 +241,7 @@ class Store(Ledger):
             if value is None:
                 return None
             submission = read_submission(key, bytes(value))
-            counters = closing.read_counters(txn, self._db)
+            counters = spool.read_counters(txn, self._db)
             end = submission.position + submission.count
             stage = Stage.FINAL if end <= counters.final else Stage.SEALED if end <= counters.closed else Stage.SPOOLED
             entries = self._entry_numbers(txn, submission.position, min(end, counters.closed))
@@ -250,13 +250,13 @@ class Store(Ledger):
     def own_tip(self) -> Tip:
         """Return the tip that this node's next block extends: its last block, or the genesis."""
         with self.environment.read() as txn:
-            return closing.read_own_tip(txn, self._db)
+            return spool.read_own_tip(txn, self._db)
 
     def unfinal_blocks(self) -> list[HeldBlock]:
         """Return this node's closed but unfinalized blocks, oldest first, for rebroadcasting."""
         blocks: list[HeldBlock] = []
         with self.environment.read() as txn, txn.cursor(self._db.sealed) as cursor:
-            own = closing.read_own_chain(txn, self._db)
+            own = spool.read_own_chain(txn, self._db)
             for key, value in cursor:
                 block = ClosedBlock.decode(bytes(key), bytes(value))
                 assert own is not None, "a closed block has no author"

@@ -18,7 +18,7 @@ import lmdb
 from glasslog_host.errors import RequestError, StoreError
 from glasslog_store import schema
 from glasslog_store.environment import Environment, WriteTxn, free_bytes
-from glasslog_store.rollback_guard import MarkFile
+from glasslog_store.rollback_guard import GuardFile
 
 T = TypeVar("T")
 Job: TypeAlias = tuple[Callable[[WriteTxn], Any], "Future[Any]"]
@@ -30,7 +30,7 @@ _ROOM_BYTES = 1 << 20  # with less free space, an I/O error from LMDB means that
 class Writer:
     """The single writer of an environment. After any failure it rejects all jobs until it is reopened (S5)."""
 
-    def __init__(self, environment: Environment, mark: MarkFile | None) -> None:
+    def __init__(self, environment: Environment, mark: GuardFile | None) -> None:
         self._environment = environment
         self._mark = mark
         self._queue: SimpleQueue[Job | None] = SimpleQueue()

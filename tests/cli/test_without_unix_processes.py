@@ -15,7 +15,7 @@ import pytest
 from glasslog.bundle.making import make_dated_bundle
 from glasslog_cli.__main__ import run
 from glasslog_cli.output import explain
-from glasslog_store import Store, create_mark, default_mark_path
+from glasslog_store import Store, create_guard, default_guard_path
 from support.audit_ledger import World, write_tiles_folder
 from support.claims_ledger import Story, root
 from support.paths import TESTS
@@ -47,7 +47,7 @@ def place(tmp_path_factory: pytest.TempPathFactory) -> Path:
     world: World = story.grow()
     (folder / "log").mkdir()
     write_tiles_folder(world, folder / "log")
-    create_mark(default_mark_path(folder / "replica"), world.membership.genesis_hash)
+    create_guard(default_guard_path(folder / "replica"), world.membership.genesis_hash)
     with Store.open(folder / "replica", create=True, genesis=world.genesis) as store:
         for records in world.records:
             store.commit(records)

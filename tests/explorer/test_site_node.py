@@ -31,7 +31,7 @@ from glasslog_reader.mirror.site import SiteWish
 from glasslog_reader.mirror.syncing import sync_mirror
 from glasslog_reader.sources import open_source
 from glasslog_store import Store
-from glasslog_store.published_log import StoreReader
+from glasslog_store.published_log import PublishedLog
 from node.api_world import TOKEN, Api, with_api
 from node.author_world import Office, until
 from support.audit_ledger import LAB, make_statement
@@ -75,7 +75,7 @@ def test_node_and_mirror_serve_equal_bytes(tmp_path: Path) -> None:
             assert child.nice() > psutil.Process().nice()
             nursery.cancel_scope.cancel()
         assert not child.is_running()
-        transport = httpx.ASGITransport(public_app(StoreReader(store), site_routes(site)))
+        transport = httpx.ASGITransport(public_app(PublishedLog(store), site_routes(site)))
         async with httpx.AsyncClient(transport=transport, base_url="http://node") as client:
             for path, data in {**files, "": files["index.html"]}.items():
                 answer = await client.get(f"/{path}")

@@ -21,7 +21,7 @@ from glasslog_node.api.node_routes import Writes
 from glasslog_node.api.requests import BodyLimits
 from glasslog_node.condition import Cause, NodeStatus, PeerStatus, State
 from glasslog_node.telemetry import Metrics
-from glasslog_store.published_log import StoreReader
+from glasslog_store.published_log import PublishedLog
 from node.author_world import Office
 
 TOKEN = "t" * 32
@@ -29,7 +29,7 @@ BODY_MAX = 200_000
 
 
 @dataclass
-class ListLog(StoreReader):
+class ListLog(PublishedLog):
     """A log's reader the slow and obvious way: every hash from the leaves."""
 
     leaves: Sequence[bytes]

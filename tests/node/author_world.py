@@ -15,7 +15,7 @@ from glasslog.ledger import Tip
 from glasslog.rules import FIRST_TERM, Term
 from glasslog_node.submit import Author, AuthorLimits, Signer
 from glasslog_node.telemetry import Metrics
-from glasslog_store import Store, create_mark, default_mark_path
+from glasslog_store import Store, create_guard, default_guard_path
 from node.store_world import World
 from support.complete_blocks import verify_block
 
@@ -39,7 +39,7 @@ class Office:
     @classmethod
     def new(cls, path: Path, limits: AuthorLimits = LIMITS, term: Term = FIRST_TERM) -> Office:
         world = World()
-        create_mark(default_mark_path(path), world.genesis_hash)
+        create_guard(default_guard_path(path), world.genesis_hash)
         return cls.open(path, world, limits, term)
 
     @classmethod

@@ -22,8 +22,8 @@ from glasslog_node.api.scitt import Door, scitt_read_routes, scitt_write_routes
 from glasslog_node.scitt.relay import RelayedService, relay_to
 from glasslog_node.scitt.service import SigningService, TransparencyService
 from glasslog_node.telemetry import Metrics
-from glasslog_store.published_log import StoreReader
-from glasslog_store.search_index import Index
+from glasslog_store.published_log import PublishedLog
+from glasslog_store.search_index import SearchIndex
 from node.api_world import TOKEN, StillNode, bound
 from node.author_world import AUTHOR, Office, until
 
@@ -45,7 +45,7 @@ class Scitt:
     client: httpx.AsyncClient
     public: httpx.AsyncClient
     office: Office
-    index: Index
+    index: SearchIndex
     metrics: Metrics
     relay: RelayedService
 
@@ -65,13 +65,13 @@ async def open_scitt(
     office: Office, *, signers: Sequence[ReceiptSigner] = (SIGNER,), door: Door | None = None
 ) -> AsyncGenerator[Scitt]:
     store, metrics = office.store, Metrics()
-    with closing(Index(office.path.with_name("index"))) as index:
+    with closing(SearchIndex(office.path.with_name("index"))) as index:
         service = TransparencyService(AUTHOR)
         if signers:
             service = SigningService(store, ORIGIN, AUTHOR, signers, office.author, index)
         writes = Writes(office.author, StillNode().status, metrics, TOKEN, BodyLimits(1 << 20, 5.0), 5.0, lambda: 0)
         routes = [*scitt_read_routes(store, service), *scitt_write_routes(writes, store, service, door or Door())]
-        reader = StoreReader(store)
+        reader = PublishedLog(store)
         async with trio.open_nursery() as nursery:
             nursery.start_soon(office.author.run)
             address = await start(nursery, node_app(reader, writes, routes))

@@ -10,13 +10,13 @@ from glasslog.dating import Followers
 from glasslog.statement import encode_statement
 from glasslog_node.batches import batch_of
 from glasslog_node.declaring import declare_rules, withdrawal_of_rules
-from glasslog_store.search_index import Index
+from glasslog_store.search_index import SearchIndex
 from node.author_world import AUTHOR, Office, until
 
 VOTE_KEY = b"\x05" * 32
 
 
-def run(office: Office, index: Index, *more: bytes, dies: bool = False) -> None:
+def run(office: Office, index: SearchIndex, *more: bytes, dies: bool = False) -> None:
     """A start of the node: it declares if it has to, submits ``more``, and all becomes final, unless it dies before."""
 
     async def main() -> None:
@@ -42,7 +42,7 @@ def times_said(office: Office) -> int:
 
 def test_it_is_said_once_and_again_only_after_it_was_withdrawn(tmp_path: Path) -> None:
     office = Office.new(tmp_path / "store")
-    index = Index(tmp_path / "index")
+    index = SearchIndex(tmp_path / "index")
     run(office, index, dies=True)
     assert times_said(office) == 0
     for _ in range(3):

@@ -21,9 +21,9 @@ from glasslog_node.batches import read_json_batch
 from glasslog_node.changing import ChangeDesk, decide_change
 from glasslog_node.node import timing_of
 from glasslog_node.runtime import Runtime
-from glasslog_store.operator_requests import Wishes
-from glasslog_store.published_log import StoreReader
-from glasslog_store.rollback_guard import default_mark_path
+from glasslog_store.operator_requests import OperatorRequests
+from glasslog_store.published_log import PublishedLog
+from glasslog_store.rollback_guard import default_guard_path
 from glasslog_store.spool import Stage
 from glasslog_trials import testnet as testnets
 from node.memory_transport import MemoryHub
@@ -49,7 +49,7 @@ async def end_epoch(
     testnet: testnets.Testnet, nodes: dict[str, Runtime], asked: ChangeFile, whole: str, *, at_once: bool = False
 ) -> ChangeFile:
     """Close, decide on what the node *whole* has, approve and apply, as institutes do, until that node has crossed."""
-    desks = [ChangeDesk(nodes[node.name], Wishes(node.config.data)) for node in testnet.nodes]
+    desks = [ChangeDesk(nodes[node.name], OperatorRequests(node.config.data)) for node in testnet.nodes]
     for desk in desks:
         desk.close(at_once=at_once)
     with trio.fail_after(PATIENCE):
@@ -74,12 +74,12 @@ async def test_validator_gets_new_keys_and_publishes_what_waited(tmp_path: Path)
     asked = asked.ask(ask_for(first.name, Wish(), asked.present, dict.fromkeys(MEMBER_KEYS, first.config.keys)))
     async with running(testnet, names, MemoryHub()) as nodes:
         await publish(nodes[first.name], 1)
-        desk, author = ChangeDesk(nodes[first.name], Wishes(first.config.data)), nodes[first.name].author
+        desk, author = ChangeDesk(nodes[first.name], OperatorRequests(first.config.data)), nodes[first.name].author
         desk.close()
         desk.reopen()
         assert author is not None
         for node in testnet.nodes:
-            ChangeDesk(nodes[node.name], Wishes(node.config.data)).close()
+            ChangeDesk(nodes[node.name], OperatorRequests(node.config.data)).close()
         with trio.fail_after(PATIENCE):
             while desk.state().closing is None:
                 await trio.sleep(0.01)
@@ -91,7 +91,7 @@ async def test_validator_gets_new_keys_and_publishes_what_waited(tmp_path: Path)
             for runtime in nodes.values():
                 await runtime.over.wait()
     async with running(testnet, names, MemoryHub()) as nodes:
-        author, reader = nodes[first.name].author, StoreReader(nodes[first.name].store)
+        author, reader = nodes[first.name].author, PublishedLog(nodes[first.name].store)
         assert author is not None
         with trio.fail_after(PATIENCE):
             await author.wait(waiting.submission, Stage.PUBLISHED)
@@ -112,7 +112,7 @@ async def test_network_goes_on_after_two_of_four_lost_their_disks(
         before = leaves(nodes[third.name])[:size]
     for lost in (first, second):
         rmtree(lost.config.data)
-        default_mark_path(lost.config.data).unlink()
+        default_guard_path(lost.config.data).unlink()
     async with running(testnet, names, MemoryHub()) as nodes:
         asked = ChangeFile(testnet.genesis.leaves[0], testnet.genesis.membership, 2)
         change = await end_epoch(testnet, nodes, asked, third.name, at_once=True)

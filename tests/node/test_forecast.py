@@ -9,7 +9,7 @@ from pathlib import Path
 from glasslog_cli.node.status import describe_status
 from glasslog_node.condition import status_value
 from glasslog_node.forecast import DAY_MS, forecast_full, measure_growth
-from glasslog_store import Store, create_mark, default_mark_path
+from glasslog_store import Store, create_guard, default_guard_path
 from node.store_world import World
 from node.test_telemetry import NODE
 
@@ -18,7 +18,7 @@ FIRST_MS = 10_001  # when the first height of ``World`` ends; each later one doe
 
 def test_growth_is_that_of_the_last_day(tmp_path: Path) -> None:
     world = World()
-    create_mark(default_mark_path(tmp_path / "s"), world.genesis_hash)
+    create_guard(default_guard_path(tmp_path / "s"), world.genesis_hash)
     with Store.open(tmp_path / "s", create=True, genesis=world.genesis) as store:
         assert measure_growth(store, 1_000, DAY_MS * 9) is None, "there is no height"
         sizes = []

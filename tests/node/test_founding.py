@@ -38,7 +38,7 @@ from glasslog_node.founding import (
     sign_genesis,
 )
 from glasslog_store import Store
-from glasslog_store.rollback_guard import NEW_KEYS, create_mark
+from glasslog_store.rollback_guard import NEW_KEYS, create_guard
 from glasslog_trials import testnet as testnets
 from support.example_counts import few
 from surface.outputs import run_command
@@ -236,7 +236,7 @@ def test_keys_from_a_backup_are_not_taken_for_new_ones(institutes: Institutes, t
     (tmp_path / "keys").symlink_to(institutes.folder / "b.example" / "keys")
     with pytest.raises(OperatingError, match=r"FOUND-11 .*data\.mark.* add --restored"):
         create_node(tmp_path, *founding, Settings())
-    create_mark(tmp_path / "data.mark", NEW_KEYS)
+    create_guard(tmp_path / "data.mark", NEW_KEYS)
     create_node(tmp_path, *founding, Settings(restored=True))
     with Store.open(
         load_config(tmp_path / "config.toml").data, create=True, genesis=institutes.genesis.leaves

@@ -15,7 +15,7 @@ import httpx
 import pytest
 import trio
 
-from glasslog_store.rollback_guard import default_mark_path
+from glasslog_store.rollback_guard import default_guard_path
 from glasslog_trials import testnet as testnets
 from glasslog_trials.fleet import Fleet, open_client, open_fleet
 from support.running_testnet import COMMAND, declared, has_settled, wait_until
@@ -110,7 +110,7 @@ def test_ready_tells_the_truth_over_the_life_of_a_network(tmp_path: Path) -> Non
             for node in (second, third):
                 await fleet.kill(node.name)
             shutil.rmtree(second.config.data)  # a new disk, on a log that rests
-            default_mark_path(second.config.data).unlink()
+            default_guard_path(second.config.data).unlink()
             await fleet.start(second)
             await reach(fleet, second, 503, "VOTE-11 state was lost")
             await reach(fleet, first, 503, f"recovering lost state: {second.name}")

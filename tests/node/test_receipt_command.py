@@ -24,7 +24,7 @@ from glasslog_node.api.scitt import scitt_read_routes
 from glasslog_node.batches import read_cose_batch
 from glasslog_node.scitt.service import SigningService, submission_key
 from glasslog_store.ledger import Ledger
-from glasslog_store.published_log import StoreReader
+from glasslog_store.published_log import PublishedLog
 from node.author_world import Office, until
 from node.scitt_world import signed_statement, start
 from support.small_log import ORIGIN, make_policy, seed
@@ -91,7 +91,7 @@ class Town:
     async def serve(self, nursery: trio.Nursery, number: int, log: Ledger) -> str:
         author = (self.liar if log is self.liar.store else self.office).author
         service = SigningService(log, ORIGIN, f"institute-{number}", (SIGNERS[number],), author)
-        return "http://" + await start(nursery, public_app(StoreReader(log), scitt_read_routes(log, service)))
+        return "http://" + await start(nursery, public_app(PublishedLog(log), scitt_read_routes(log, service)))
 
 
 @pytest.fixture

@@ -32,22 +32,22 @@ from glasslog_node.api.reads import read_routes
 from glasslog_node.forecast import DAY_MS, measure_growth
 from glasslog_node.serving import Serving
 from glasslog_store import (
-    Index,
+    SearchIndex,
     Store,
     archive_reader,
     archive_writer,
     backup_replica,
-    create_mark,
-    default_mark_path,
+    create_guard,
+    default_guard_path,
     open_replica,
     schema,
 )
 from glasslog_store.archive_reader import ArchiveError
 from glasslog_store.archive_writer import archive_store
 from glasslog_store.backup import backup_full
-from glasslog_store.environment import ALL_NAMES, hold_unopened
+from glasslog_store.environment import ALL_NAMES, lock_unopened
 from glasslog_store.ledger import Ledger
-from glasslog_store.published_log import StoreReader
+from glasslog_store.published_log import PublishedLog
 from glasslog_store.spool import SpoolBatch
 from node import store_world
 from node.memory_transport import MemoryHub
@@ -62,7 +62,7 @@ class Place:
     def __init__(self, folder: Path) -> None:
         self.data, self.cold, self.world = folder / "data", folder / "cold", World()
         world = self.world
-        create_mark(default_mark_path(self.data), world.genesis_hash)
+        create_guard(default_guard_path(self.data), world.genesis_hash)
         with Store.open(self.data, create=True, genesis=world.genesis) as store:
             for count in (1, 600, 255, 3, 256, 300):
                 store.commit(world.height(world.block("lab-a", count, size=600), world.block("lab-b", 2)))
@@ -114,7 +114,7 @@ def schema_of(path: Path) -> int:
 
 
 def test_entries_move_the_file_shrinks_and_all_else_is_as_it_was(place: Place) -> None:
-    before, mark = rows(place.data), default_mark_path(place.data).read_bytes()
+    before, mark = rows(place.data), default_guard_path(place.data).read_bytes()
     done = archive_store(place.data, place.cold)
     assert (done.size, done.published, done.written) == (1_024, PUBLISHED, 4)
     assert sorted(path.name for path in (place.cold / "tile/entries").iterdir()) == ["000", "001", "002", "003"]
@@ -128,7 +128,7 @@ def test_entries_move_the_file_shrinks_and_all_else_is_as_it_was(place: Place) -
     assert after["meta"] == before["meta"] | {schema.META_SCHEMA: schema.u64(3)}, "releases know 1 and 2"
     assert after["blocks"].keys() == before["blocks"].keys()
     assert [name for name in ALL_NAMES if after[name] != before[name]] == ["meta", "blocks"]
-    assert default_mark_path(place.data).read_bytes() == mark
+    assert default_guard_path(place.data).read_bytes() == mark
     place.check_goes_on()
 
 
@@ -256,7 +256,7 @@ def test_who_opens_a_store_waits_while_its_file_is_replaced(place: Place) -> Non
             opened.set()
 
     reader = threading.Thread(target=read)
-    with hold_unopened(place.data):
+    with lock_unopened(place.data):
         reader.start()
         assert not opened.wait(0.2)
     reader.join()
@@ -361,7 +361,7 @@ async def test_the_loop_goes_on_while_clients_and_peers_wait_for_the_archive(
     request, got = Serve("peer", BlockRequest("lab-a", block.ref.seq, block.ref.seq, block.hash)), list[object]()
     monkeypatch.setattr(serving, "send_message", lambda _transport, _peers, message: got.append(message))
     with Store.open(place.data) as store, trio.fail_after(archive_reader.PATIENCE_SECONDS / 2):
-        app, peers = Starlette(routes=read_routes(StoreReader(store))), Serving(store, MemoryHub().transport("v0"))
+        app, peers = Starlette(routes=read_routes(PublishedLog(store))), Serving(store, MemoryHub().transport("v0"))
         async with httpx.AsyncClient(transport=httpx.ASGITransport(app)) as client, trio.open_nursery() as nursery:
 
             async def ask(path: str) -> None:
@@ -389,13 +389,16 @@ def test_what_validators_say_of_their_votes_needs_no_archive(tmp_path: Path, mon
     monkeypatch.setattr(store_world, "statement", lambda number, size: rules if number == 3 else plain(number, size))
     monkeypatch.setattr(store_world, "subject_digest", lambda _number: about)  # others speak of its key too
     world, data = World(), tmp_path / "data"
-    with Store.open(data, create=True, genesis=world.genesis) as store, closing(Index(tmp_path / "index")) as index:
+    with (
+        Store.open(data, create=True, genesis=world.genesis) as store,
+        closing(SearchIndex(tmp_path / "index")) as index,
+    ):
         for count in (1, 2, 2, 200, 100):
             store.commit([*world.height(world.block("lab-a", count)), PublishedNote(world.state.size, b"note")])
         index.catch_up(store)
     archive_store(data, tmp_path / "cold")
     shutil.rmtree(tmp_path / "cold")
-    with Store.open(data) as store, closing(Index(tmp_path / "index")) as index:
+    with Store.open(data) as store, closing(SearchIndex(tmp_path / "index")) as index:
         store._validators = ("lab-a",)
         assert list(store.votes_said(store.size)) == [(14, world.leaves[14])]
         assert declaring._look("lab-a", [about], store, index) == (1, True)
@@ -450,7 +453,7 @@ def test_the_archive_moves_by_hand_or_by_the_command(place: Place, tmp_path: Pat
 @pytest.mark.parametrize("is_changed", [False, True])
 def test_a_replica_copy_is_as_if_nothing_had_moved(place: Place, tmp_path: Path, *, is_changed: bool) -> None:
     shutil.copytree(place.data, tmp_path / "never")
-    shutil.copy(default_mark_path(place.data), default_mark_path(tmp_path / "never"))
+    shutil.copy(default_guard_path(place.data), default_guard_path(tmp_path / "never"))
     archive_store(place.data, place.cold)
     change = [place.world.change()] if is_changed else []
     for name in ("data", "never"):
@@ -473,7 +476,7 @@ def test_a_full_copy_stays_small_and_names_the_archive(place: Place, tmp_path: P
 
 def test_the_index_is_made_again_from_the_archive(place: Place, tmp_path: Path) -> None:
     archive_store(place.data, place.cold)
-    with Store.open(place.data, readonly=True) as store, closing(Index(tmp_path / "index")) as index:
+    with Store.open(place.data, readonly=True) as store, closing(SearchIndex(tmp_path / "index")) as index:
         assert index.catch_up(store) == store.size
         found = [at for at, leaf in enumerate(place.world.leaves) if subject_digest(400) in leaf]
         assert index.by_subject(subject_digest(400)) == found != []

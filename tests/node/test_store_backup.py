@@ -16,7 +16,7 @@ from glasslog.agreement.effects import OwnVote, PublishedNote
 from glasslog.agreement.messages import VoteKind
 from glasslog.block import Ref
 from glasslog_host.errors import StoreError
-from glasslog_store import Store, backup_replica, create_mark, default_mark_path, open_replica
+from glasslog_store import Store, backup_replica, create_guard, default_guard_path, open_replica
 from glasslog_store import backup as backup_module
 from glasslog_store.backup import backup_full
 from glasslog_store.ledger import Ledger
@@ -34,7 +34,7 @@ def world() -> World:
 
 @pytest.fixture
 def store(tmp_path: Path, world: World) -> Iterator[Store]:
-    create_mark(default_mark_path(tmp_path / "s"), world.genesis_hash)
+    create_guard(default_guard_path(tmp_path / "s"), world.genesis_hash)
     with Store.open(tmp_path / "s", create=True, genesis=world.genesis) as store:
         for count in (3, 600, 1):
             store.commit(world.height(world.block("lab-a", count), world.block("lab-b", 2)))
@@ -98,7 +98,7 @@ def test_what_becomes_final_during_a_copy_is_left_out(
 def test_a_node_booted_from_a_copy_knows_it_is_one(tmp_path: Path, store: Store, world: World, backup: object) -> None:
     assert callable(backup)
     backup(store, tmp_path / "copy")
-    create_mark(default_mark_path(tmp_path / "copy"), world.genesis_hash)
+    create_guard(default_guard_path(tmp_path / "copy"), world.genesis_hash)
     for _ in range(2):
         with Store.open(tmp_path / "copy") as copy:
             assert copy.lost_reason == "restored from a backup"
@@ -112,7 +112,7 @@ def test_a_node_booted_from_a_copy_knows_it_is_one(tmp_path: Path, store: Store,
 def test_a_copy_that_is_older_than_the_mark_still_says_it_is_a_copy(tmp_path: Path, store: Store) -> None:
     backup_replica(store, tmp_path / "copy")
     store.commit([OwnVote(vote(99, VoteKind.NULLIFY, b""))])
-    shutil.copy(default_mark_path(store.environment.path), default_mark_path(tmp_path / "copy"))
+    shutil.copy(default_guard_path(store.environment.path), default_guard_path(tmp_path / "copy"))
     with Store.open(tmp_path / "copy") as copy:
         assert (copy.lost_reason, copy.load().lost) == ("restored from a backup", True)
         assert copy.generation >= store.generation
@@ -120,7 +120,7 @@ def test_a_copy_that_is_older_than_the_mark_still_says_it_is_a_copy(tmp_path: Pa
 
 def test_a_full_copy_goes_on_where_the_node_was(tmp_path: Path, store: Store, world: World) -> None:
     backup_full(store, tmp_path / "copy")
-    create_mark(default_mark_path(tmp_path / "copy"), world.genesis_hash)
+    create_guard(default_guard_path(tmp_path / "copy"), world.genesis_hash)
     with Store.open(tmp_path / "copy") as copy:
         check_whole(copy, world, world.state.size)
         assert copy.spool_pending() == (SECRET,)
@@ -162,7 +162,7 @@ with Store.open(Path(sys.argv[1]), create=True, genesis=world.genesis) as store:
 
 @pytest.mark.processes
 def test_copies_taken_from_another_process_under_load_are_whole(tmp_path: Path, world: World) -> None:
-    create_mark(default_mark_path(tmp_path / "s"), world.genesis_hash)
+    create_guard(default_guard_path(tmp_path / "s"), world.genesis_hash)
     env = {**os.environ, "PYTHONPATH": str(TESTS)}
     sizes: list[int] = []
     command = [sys.executable, "-c", WRITER, str(tmp_path / "s"), "150"]
@@ -207,7 +207,7 @@ def test_there_is_no_replica_where_there_is_none(tmp_path: Path) -> None:
 
 @pytest.mark.processes
 def test_a_raw_copy_taken_under_load_is_refused_or_an_earlier_ledger(tmp_path: Path, world: World) -> None:
-    create_mark(default_mark_path(tmp_path / "s"), world.genesis_hash)
+    create_guard(default_guard_path(tmp_path / "s"), world.genesis_hash)
     env = {**os.environ, "PYTHONPATH": str(TESTS)}
     command = [sys.executable, "-c", WRITER, str(tmp_path / "s"), "100"]
     copies: list[Path] = []

@@ -16,14 +16,14 @@ import pytest
 from glasslog.agreement.effects import CosignIntent, DroppedBlocks, OwnVote, StateRecovered
 from glasslog.agreement.messages import VoteKind
 from glasslog_host.errors import StoreError
-from glasslog_store import Store, create_mark, default_mark_path
-from glasslog_store.rollback_guard import Mark, read_mark
+from glasslog_store import Store, create_guard, default_guard_path
+from glasslog_store.rollback_guard import GuardValue, read_guard
 from node.store_world import World, held, vote
 from support.paths import TESTS
 
 
 def new_store(path: Path, world: World) -> Store:
-    create_mark(default_mark_path(path), world.genesis_hash)
+    create_guard(default_guard_path(path), world.genesis_hash)
     return Store.open(path, create=True, genesis=world.genesis)
 
 
@@ -138,7 +138,7 @@ def test_a_truncated_store_is_refused_before_it_is_touched(tmp_path: Path, world
 
 def test_a_store_whose_making_was_cut_off_is_made_by_the_next_start(tmp_path: Path, world: World) -> None:
     (tmp_path / "s").mkdir()
-    create_mark(default_mark_path(tmp_path / "s"), world.genesis_hash)
+    create_guard(default_guard_path(tmp_path / "s"), world.genesis_hash)
     lmdb.open(str(tmp_path / "s"), max_dbs=20).close()
     with pytest.raises(StoreError, match="STORE-03"):
         Store.open(tmp_path / "s")
@@ -156,7 +156,7 @@ def test_a_second_process_cannot_own_the_store(tmp_path: Path, world: World) -> 
 
 def test_a_reader_neither_writes_nor_needs_the_mark(tmp_path: Path, world: World) -> None:
     new_store(tmp_path / "s", world).close()
-    default_mark_path(tmp_path / "s").unlink()
+    default_guard_path(tmp_path / "s").unlink()
     with Store.open(tmp_path / "s", readonly=True) as store:
         assert list(store.leaves(0, 99)) == world.leaves
         with pytest.raises(StoreError, match="STORE-06"):
@@ -174,13 +174,13 @@ def test_a_rolled_back_store_says_so_and_goes_on_saying_so(tmp_path: Path, world
         store.commit([OwnVote(vote(1, VoteKind.FINALIZE, b"d" * 32))])
     shutil.rmtree(tmp_path / "s")
     (tmp_path / "old").rename(tmp_path / "s")
-    mark = default_mark_path(tmp_path / "s").read_bytes()
+    mark = default_guard_path(tmp_path / "s").read_bytes()
     with Store.open(tmp_path / "s") as store:
         assert store.load().lost
         assert "rolled back" in (store.lost_reason or "")
         for view in range(2, 9):  # its generation now passes the mark's
             store.commit([OwnVote(vote(view, VoteKind.NULLIFY, b""))])
-    assert default_mark_path(tmp_path / "s").read_bytes() == mark, "another old copy would pass by a newer mark"
+    assert default_guard_path(tmp_path / "s").read_bytes() == mark, "another old copy would pass by a newer mark"
     with Store.open(tmp_path / "s") as store:
         assert store.load().lost
         store.commit([StateRecovered(12)])
@@ -191,13 +191,13 @@ def test_a_rolled_back_store_says_so_and_goes_on_saying_so(tmp_path: Path, world
 
 @pytest.mark.parametrize("damage", ["gone", "torn", "empty", "other network"])
 def test_a_store_without_a_believable_mark_is_lost(tmp_path: Path, world: World, damage: str) -> None:
-    mark = default_mark_path(tmp_path / "s")
+    mark = default_guard_path(tmp_path / "s")
     new_store(tmp_path / "s", world).close()
     if damage == "gone":
         mark.unlink()
     elif damage == "other network":
         mark.unlink()
-        create_mark(mark, b"\7" * 32)
+        create_guard(mark, b"\7" * 32)
     else:
         mark.write_bytes(b"" if damage == "empty" else mark.read_bytes().replace(b"0", b"1"))
     with Store.open(tmp_path / "s") as store:
@@ -217,7 +217,7 @@ def test_a_vanished_store_is_lost_though_the_mark_is_there(tmp_path: Path, world
 
 
 def test_one_torn_slot_of_the_mark_leaves_the_other_as_a_bound(tmp_path: Path, world: World) -> None:
-    mark = default_mark_path(tmp_path / "s")
+    mark = default_guard_path(tmp_path / "s")
     with new_store(tmp_path / "s", world) as store:
         for view in range(1, 6):
             store.commit([OwnVote(vote(view, VoteKind.NULLIFY, b""))])
@@ -225,15 +225,15 @@ def test_one_torn_slot_of_the_mark_leaves_the_other_as_a_bound(tmp_path: Path, w
     data = bytearray(mark.read_bytes())
     data[generation % 2 * 128 + 60] ^= 1
     mark.write_bytes(data)
-    assert read_mark(mark, world.genesis_hash) == Mark(world.genesis_hash, generation - 1)
+    assert read_guard(mark, world.genesis_hash) == GuardValue(world.genesis_hash, generation - 1)
     with Store.open(tmp_path / "s") as store:
         assert not store.state_lost
 
 
 def test_a_mark_is_not_made_twice(tmp_path: Path) -> None:
-    create_mark(tmp_path / "m", b"\1" * 32)
+    create_guard(tmp_path / "m", b"\1" * 32)
     with pytest.raises(StoreError, match="STORE-09"):
-        create_mark(tmp_path / "m", b"\1" * 32)
+        create_guard(tmp_path / "m", b"\1" * 32)
 
 
 # --- crashes and full disks -----------------------------------------------------------------------
@@ -253,7 +253,7 @@ with Store.open(Path(sys.argv[1]), create=True, genesis=world.genesis) as store:
 @pytest.mark.processes
 @pytest.mark.parametrize("lines", [1, 7, 40])
 def test_every_acknowledged_commit_survives_kill_9(tmp_path: Path, world: World, lines: int) -> None:
-    create_mark(default_mark_path(tmp_path / "s"), world.genesis_hash)
+    create_guard(default_guard_path(tmp_path / "s"), world.genesis_hash)
     env = {**os.environ, "PYTHONPATH": str(TESTS)}
     command = [sys.executable, "-c", COMMITTER, str(tmp_path / "s")]
     with subprocess.Popen(command, stdout=subprocess.PIPE, env=env) as process:

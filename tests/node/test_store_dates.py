@@ -10,7 +10,7 @@ import pytest
 from glasslog.bundle.making import make_dated_bundle
 from glasslog.bundle.verifying import verify_bundle
 from glasslog_store.backup import backup_replica, open_replica
-from glasslog_store.rollback_guard import create_mark, default_mark_path
+from glasslog_store.rollback_guard import create_guard, default_guard_path
 from glasslog_store.store import Store
 from support.audit_ledger import LAB, World, make_dated_world, make_world
 
@@ -44,7 +44,7 @@ def add_day_later_note(world: World) -> None:
 
 @pytest.fixture
 def store(tmp_path: Path, world: World) -> Iterator[Store]:
-    create_mark(default_mark_path(tmp_path / "s"), world.membership.genesis_hash)
+    create_guard(default_guard_path(tmp_path / "s"), world.membership.genesis_hash)
     with Store.open(tmp_path / "s", create=True, genesis=world.genesis) as store:
         for records in world.records:
             store.commit(records)
@@ -64,7 +64,7 @@ def test_the_first_note_of_each_day_is_kept(store: Store, world: World) -> None:
 
 def test_a_store_proves_what_the_ledger_proves(tmp_path: Path) -> None:
     world = make_dated_world()
-    create_mark(default_mark_path(tmp_path / "s"), world.membership.genesis_hash)
+    create_guard(default_guard_path(tmp_path / "s"), world.membership.genesis_hash)
     with Store.open(tmp_path / "s", create=True, genesis=world.genesis) as store:
         for records in world.records:
             store.commit(records)

@@ -27,7 +27,7 @@ from glasslog.agreement.effects import (
 )
 from glasslog.agreement.messages import VoteKind
 from glasslog.block import Block
-from glasslog_store import Store, create_mark, default_mark_path
+from glasslog_store import Store, create_guard, default_guard_path
 from node.store_world import AUTHORS, World, certificate, held, key, signed, vote
 from support.example_counts import few
 
@@ -121,7 +121,7 @@ def test_loading_equals_the_fold_of_everything_committed(steps: list[tuple[str, 
     waiting: list[Record] = []
     with TemporaryDirectory(prefix="store-") as folder:
         path = Path(folder) / "s"
-        create_mark(default_mark_path(path), history.world.genesis_hash)
+        create_guard(default_guard_path(path), history.world.genesis_hash)
         store = Store.open(path, create=True, genesis=history.world.genesis)
         for action, number, kind, then in [*steps, ("block", 0, VoteKind.NOTARIZE, "reopen")]:
             waiting += history.records(action, number, kind)

@@ -10,13 +10,13 @@ import pytest
 
 from glasslog.entry import read_prefix
 from glasslog_host.errors import StoreError
-from glasslog_store import Index, Store, create_mark, default_mark_path
+from glasslog_store import SearchIndex, Store, create_guard, default_guard_path
 from glasslog_store import search_index as index_module
 from node.store_world import AUTHORS, World, subject_digest
 
 
 def new_store(path: Path, world: World) -> Store:
-    create_mark(default_mark_path(path), world.genesis_hash)
+    create_guard(default_guard_path(path), world.genesis_hash)
     return Store.open(path, create=True, genesis=world.genesis)
 
 
@@ -32,8 +32,8 @@ def store(tmp_path: Path, world: World) -> Iterator[Store]:
 
 
 @pytest.fixture
-def index(tmp_path: Path) -> Iterator[Index]:
-    index = Index(tmp_path / "index")
+def index(tmp_path: Path) -> Iterator[SearchIndex]:
+    index = SearchIndex(tmp_path / "index")
     yield index
     index.close()
 
@@ -43,7 +43,7 @@ def grow(store: Store, world: World, heights: int) -> None:
         store.commit(world.height(world.block("lab-a", 5 + number), world.block("lab-b", 2)))
 
 
-def everything(index: Index) -> list[list[int]]:
+def everything(index: SearchIndex) -> list[list[int]]:
     found = [index.by_subject(subject_digest(number)) for number in range(80)]
     found += [index.by_predicate(f"https://example.org/p{number}") for number in range(4)]
     return found + [index.by_author(author) for author in AUTHORS]
@@ -59,14 +59,14 @@ def expected(world: World) -> list[list[int]]:
     return found + [[at for name, at in headers if name == author] for author in AUTHORS]
 
 
-def test_the_index_finds_what_the_leaves_say(store: Store, world: World, index: Index) -> None:
+def test_the_index_finds_what_the_leaves_say(store: Store, world: World, index: SearchIndex) -> None:
     grow(store, world, 5)
     assert index.catch_up(store) == store.size == index.size
     assert everything(index) == expected(world)
 
 
 def test_an_index_built_in_steps_equals_one_rebuilt(
-    store: Store, world: World, index: Index, monkeypatch: pytest.MonkeyPatch
+    store: Store, world: World, index: SearchIndex, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(index_module, "_ROWS_MAX", 7)
     for until in (0, 3, 9, 20, None):
@@ -82,16 +82,18 @@ def test_an_index_built_in_steps_equals_one_rebuilt(
 def test_an_index_goes_on_where_it_stopped(tmp_path: Path, store: Store, world: World) -> None:
     for _ in range(3):
         grow(store, world, 1)
-        index = Index(tmp_path / "index")
+        index = SearchIndex(tmp_path / "index")
         index.catch_up(store)
         index.close()
-    index = Index(tmp_path / "index")
+    index = SearchIndex(tmp_path / "index")
     assert index.size == store.size
     assert everything(index) == expected(world)
     index.close()
 
 
-def test_an_index_of_another_ledger_is_thrown_away(tmp_path: Path, store: Store, world: World, index: Index) -> None:
+def test_an_index_of_another_ledger_is_thrown_away(
+    tmp_path: Path, store: Store, world: World, index: SearchIndex
+) -> None:
     other = World("othernet")
     with new_store(tmp_path / "other", other) as elsewhere:
         grow(elsewhere, other, 6)
@@ -101,7 +103,7 @@ def test_an_index_of_another_ledger_is_thrown_away(tmp_path: Path, store: Store,
     assert everything(index) == expected(world)
 
 
-def test_no_transaction_is_large(index: Index, store: Store, world: World) -> None:
+def test_no_transaction_is_large(index: SearchIndex, store: Store, world: World) -> None:
     """LMDB keeps the pages of its largest transaction in memory: with every row on a page of its own, 4 KiB a row."""
     grow(store, world, 1)
     rows = [(0, sha256(bytes([number % 256, number // 256])).digest()) for number in range(5_000)]
@@ -110,25 +112,25 @@ def test_no_transaction_is_large(index: Index, store: Store, world: World) -> No
     assert index._env.info()["last_txnid"] - before >= 5
 
 
-def stopped_in_the_middle(index: Index, store: Store, monkeypatch: pytest.MonkeyPatch) -> None:
+def stopped_in_the_middle(index: SearchIndex, store: Store, monkeypatch: pytest.MonkeyPatch) -> None:
     """Only the first of several transactions of a batch is written."""
-    put, written = Index._put, list[int]()
+    put, written = SearchIndex._put, list[int]()
 
-    def stop(self: Index, *arguments: object) -> None:
+    def stop(self: SearchIndex, *arguments: object) -> None:
         if written:
             raise KeyboardInterrupt
         written.append(1)
         put(self, *arguments)  # type: ignore[arg-type]  # handed on as they came
 
     monkeypatch.setattr(index_module, "_TRANSACTION_ROWS_MAX", 9)
-    monkeypatch.setattr(Index, "_put", stop)
+    monkeypatch.setattr(SearchIndex, "_put", stop)
     with pytest.raises(KeyboardInterrupt):
         index.catch_up(store)
     monkeypatch.undo()
 
 
 def test_a_batch_that_was_written_in_part_is_done_again(
-    store: Store, world: World, index: Index, monkeypatch: pytest.MonkeyPatch
+    store: Store, world: World, index: SearchIndex, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     grow(store, world, 5)
     stopped_in_the_middle(index, store, monkeypatch)
@@ -138,7 +140,7 @@ def test_a_batch_that_was_written_in_part_is_done_again(
 
 
 def test_part_of_a_batch_of_another_ledger_is_thrown_away(
-    tmp_path: Path, store: Store, world: World, index: Index, monkeypatch: pytest.MonkeyPatch
+    tmp_path: Path, store: Store, world: World, index: SearchIndex, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     other = World("othernet")
     with new_store(tmp_path / "other", other) as elsewhere:
@@ -150,7 +152,7 @@ def test_part_of_a_batch_of_another_ledger_is_thrown_away(
     assert everything(index) == expected(world)
 
 
-def test_results_come_in_pages(store: Store, world: World, index: Index) -> None:
+def test_results_come_in_pages(store: Store, world: World, index: SearchIndex) -> None:
     grow(store, world, 5)
     index.catch_up(store)
     whole = index.by_predicate("https://example.org/p0")
@@ -163,4 +165,4 @@ def test_results_come_in_pages(store: Store, world: World, index: Index) -> None
 def test_an_index_that_cannot_be_opened_says_why(tmp_path: Path) -> None:
     (tmp_path / "file").write_bytes(b"")
     with pytest.raises(StoreError, match="STORE-05"):
-        Index(tmp_path / "file")
+        SearchIndex(tmp_path / "file")

@@ -17,7 +17,7 @@ from glasslog.limits import RUN_HEIGHTS_MAX
 from glasslog.merkle import hash_leaf, verify_consistency, verify_inclusion
 from glasslog.tiles import split_entries
 from glasslog_host.errors import StoreError
-from glasslog_store import Store, create_mark, default_mark_path
+from glasslog_store import Store, create_guard, default_guard_path
 from glasslog_store.backup import backup_replica, open_replica
 from node.store_world import World, certificate, held, split
 
@@ -27,7 +27,7 @@ class Filled:
 
     def __init__(self, path: Path) -> None:
         self.world = World()
-        create_mark(default_mark_path(path), self.world.genesis_hash)
+        create_guard(default_guard_path(path), self.world.genesis_hash)
         self.store = Store.open(path, create=True, genesis=self.world.genesis)
         self.blocks: list[Block] = []
         self.roots = {self.world.state.size: self.world.state.root}
@@ -150,7 +150,7 @@ def test_blocks_are_walked_back_from_the_named_end(filled: Filled) -> None:
 
 def test_blocks_on_a_fork_sibling_are_served_from_its_own_end(tmp_path: Path) -> None:
     world = World()
-    create_mark(default_mark_path(tmp_path / "s"), world.genesis_hash)
+    create_guard(default_guard_path(tmp_path / "s"), world.genesis_hash)
     first, fork_point = world.block(), world.tip("lab-a")
     second, sibling = world.block(count=1), world.block(count=2, prev=fork_point)
     with Store.open(tmp_path / "s", create=True, genesis=world.genesis) as store:
@@ -197,7 +197,7 @@ def test_a_chain_ends_in_the_height_of_the_view_and_digest_that_are_named(filled
 
 def test_certificates_of_one_view_are_kept_side_by_side(tmp_path: Path) -> None:
     world = World()
-    create_mark(default_mark_path(tmp_path / "s"), world.genesis_hash)
+    create_guard(default_guard_path(tmp_path / "s"), world.genesis_hash)
     both = [certificate(1, VoteKind.NOTARIZE, b"d" * 32), certificate(1, VoteKind.NULLIFY, b"")]
     with Store.open(tmp_path / "s", create=True, genesis=world.genesis) as store:
         store.commit([SavedCertificate(one) for one in both])
@@ -214,7 +214,7 @@ def test_a_forked_process_is_told_and_not_left_waiting(filled: Filled, monkeypat
 
 def test_runs_end_with_their_epoch_and_the_change_leads_on(tmp_path: Path) -> None:
     world = World()
-    create_mark(default_mark_path(tmp_path / "s"), world.genesis_hash)
+    create_guard(default_guard_path(tmp_path / "s"), world.genesis_hash)
     with Store.open(tmp_path / "s", create=True, genesis=world.genesis) as store:
         store.commit([*world.height(world.block()), *world.height(), *world.height(certified=False)])
         begun = world.change()

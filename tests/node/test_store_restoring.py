@@ -13,9 +13,8 @@ from glasslog.agreement.effects import OwnVote
 from glasslog.agreement.messages import VoteKind
 from glasslog.ledger import Tip
 from glasslog_host.errors import StoreError
-from glasslog_store import Store, backup_replica, create_mark, default_mark_path
-from glasslog_store.backup import backup_full
-from glasslog_store.restoring import stage_copy
+from glasslog_store import Store, backup_replica, create_guard, default_guard_path
+from glasslog_store.backup import backup_full, stage_copy
 from glasslog_store.spool import AdoptTip, SpoolBatch
 from node.store_world import World, vote
 
@@ -30,7 +29,7 @@ def world() -> World:
 @pytest.fixture
 def store(tmp_path: Path, world: World) -> Iterator[Store]:
     """The store of the author lab-a, which also voted, in which one entry waits."""
-    create_mark(default_mark_path(tmp_path / "s"), world.genesis_hash)
+    create_guard(default_guard_path(tmp_path / "s"), world.genesis_hash)
     with Store.open(tmp_path / "s", create=True, genesis=world.genesis) as store:
         store.commit(world.height(world.block("lab-a", 3)))
         tip = store.tip("lab-a")
@@ -59,13 +58,13 @@ def test_restored_node_knows_that_it_lost_its_state_and_keeps_its_mark(
     data = tmp_path / "new disk" / "data"
     if is_mounted:
         data.mkdir(parents=True)
-    mark = default_mark_path(tmp_path / "s").read_bytes()
+    mark = default_guard_path(tmp_path / "s").read_bytes()
     assert restore(tmp_path / "copy", data, "v1") == (0, 0)
-    shutil.copy2(default_mark_path(tmp_path / "s"), default_mark_path(data))
+    shutil.copy2(default_guard_path(tmp_path / "s"), default_guard_path(data))
     with Store.open(data) as restored:
         assert restored.lost_reason == "restored from a backup"
         assert restored.size == store.size
-    assert default_mark_path(data).read_bytes() == mark
+    assert default_guard_path(data).read_bytes() == mark
 
 
 @pytest.mark.parametrize(

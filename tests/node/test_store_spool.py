@@ -17,7 +17,7 @@ from glasslog.block import Block, build_block
 from glasslog.entry import number_entry
 from glasslog.ledger import Tip
 from glasslog_host.errors import RequestError, StoreError
-from glasslog_store import Store, create_mark, default_mark_path
+from glasslog_store import Store, create_guard, default_guard_path
 from glasslog_store.spool import AdoptTip, CloseBlock, SpoolBatch, Stage
 from node.store_world import World, held
 from support.example_counts import few
@@ -40,7 +40,7 @@ class Lab:
     @classmethod
     def new(cls, path: Path) -> Lab:
         world = World()
-        create_mark(default_mark_path(path), world.genesis_hash)
+        create_guard(default_guard_path(path), world.genesis_hash)
         return cls(path, world, Store.open(path, create=True, genesis=world.genesis))
 
     def reopen(self) -> None:

@@ -11,28 +11,28 @@ import pytest
 from glasslog.agreement.effects import ApplyChange, Cosigned, Drain
 from glasslog.agreement.messages import Cosignature
 from glasslog_host.errors import OperatingError
-from glasslog_store.operator_requests import Wishes
+from glasslog_store.operator_requests import OperatorRequests
 from support.change_files import PRESENT, decide
 from support.reconfigurations import candidate_of
 
 
 def test_wishes_last_as_long_as_their_epoch(tmp_path: Path) -> None:
     change = decide(candidate_of("v9", PRESENT, jurisdiction="ZA"))
-    token = Wishes(tmp_path / "data").ask_to_close(1)
-    Wishes(tmp_path / "data").ask_to_apply(change)
-    drain, apply = Wishes(tmp_path / "data").list(1)  # after a crash
+    token = OperatorRequests(tmp_path / "data").ask_to_close(1)
+    OperatorRequests(tmp_path / "data").ask_to_apply(change)
+    drain, apply = OperatorRequests(tmp_path / "data").list(1)  # after a crash
     assert drain == Drain(token)
     assert isinstance(apply, ApplyChange)
     assert apply.token is not None
-    assert sha256(apply.token).digest() == token == Wishes(tmp_path / "data").ask_to_close(1)
+    assert sha256(apply.token).digest() == token == OperatorRequests(tmp_path / "data").ask_to_close(1)
     assert (apply.decision.change, apply.leaves) == (change.change, change.following.leaves())
-    assert Wishes(tmp_path / "data").list(2) == []
+    assert OperatorRequests(tmp_path / "data").list(2) == []
     assert not list(tmp_path.iterdir())
 
 
 def test_wishes_of_a_later_epoch_wait(tmp_path: Path) -> None:
     """A node that is epochs behind, or fetches its log again, comes to them."""
-    wishes = Wishes(tmp_path / "data")
+    wishes = OperatorRequests(tmp_path / "data")
     wishes.ask_to_close(3)
     wishes.ask_to_apply(replace(decide(), present=replace(PRESENT, epoch=3)))
     assert wishes.list(2) == []
@@ -41,14 +41,14 @@ def test_wishes_of_a_later_epoch_wait(tmp_path: Path) -> None:
 
 def test_last_line_of_an_epoch_is_told_after_each_start_in_the_next_one(tmp_path: Path) -> None:
     line = Cosigned(Cosignature(9, bytes(32), 5, bytes(64), bytes(64), bytes(2420), 1, epoch=2))
-    Wishes(tmp_path / "data").keep_line(line)
-    assert [Wishes(tmp_path / "data").last_line(epoch) for epoch in (2, 3, 3, 4)] == [None, line, line, None]
+    OperatorRequests(tmp_path / "data").keep_line(line)
+    assert [OperatorRequests(tmp_path / "data").last_line(epoch) for epoch in (2, 3, 3, 4)] == [None, line, line, None]
     (tmp_path / "data.line").write_bytes(b"torn")
-    assert Wishes(tmp_path / "data").last_line(3) is None
+    assert OperatorRequests(tmp_path / "data").last_line(3) is None
 
 
 def test_damaged_token_is_refused(tmp_path: Path) -> None:
-    Wishes(tmp_path / "data").ask_to_close(1)
+    OperatorRequests(tmp_path / "data").ask_to_close(1)
     (tmp_path / "data.closing").write_text("1 abc")
     with pytest.raises(OperatingError, match="KEY-04"):
-        Wishes(tmp_path / "data").list(1)
+        OperatorRequests(tmp_path / "data").list(1)

@@ -15,7 +15,7 @@ from glasslog.audit import audit
 from glasslog.bundle.verifying import read_policy
 from glasslog_host.errors import OperatingError
 from glasslog_reader.sources import open_source
-from glasslog_store import Store, create_mark, default_mark_path
+from glasslog_store import Store, create_guard, default_guard_path
 from support.audit_ledger import LAB, OTHER_LAB, World
 
 
@@ -26,7 +26,7 @@ def tell(line: str) -> None:
 
 def write(folder: Path) -> None:
     world = World()
-    create_mark(default_mark_path(folder), world.membership.genesis_hash)
+    create_guard(default_guard_path(folder), world.membership.genesis_hash)
     with Store.open(folder, create=True, genesis=world.genesis) as store:
         done = 0
         while not select.select([sys.stdin], [], [], 0)[0]:

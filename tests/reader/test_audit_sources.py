@@ -22,7 +22,7 @@ from glasslog.bundle.making import make_bundle
 from glasslog.bundle.verifying import verify_bundle
 from glasslog_host.errors import OperatingError, StoreError
 from glasslog_reader.sources import open_source
-from glasslog_store import Store, backup_replica, create_mark, default_mark_path, open_replica, schema
+from glasslog_store import Store, backup_replica, create_guard, default_guard_path, open_replica, schema
 from glasslog_store.environment import open_environment
 from glasslog_store.ledger import Ledger
 from support.audit_ledger import LAB, OTHER_LAB, World, flip, make_world, write_tiles_folder
@@ -173,7 +173,7 @@ def test_torn_and_flipped_files_are_never_wrongly_accepted(tmp_path: Path) -> No
     """Files put together from two moments, cut short, or with any byte changed: refused, broken, or what was true."""
     world = World()
     folder = tmp_path / "store"
-    create_mark(default_mark_path(folder), world.membership.genesis_hash)
+    create_guard(default_guard_path(folder), world.membership.genesis_hash)
     moments: list[bytes] = []
     truths = {(len(world.genesis), world.state.root.hex())}
     with Store.open(folder, create=True, genesis=world.genesis) as store:

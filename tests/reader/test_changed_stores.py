@@ -13,7 +13,7 @@ from glasslog_cli.node.storage import follow_copy
 from glasslog_reader.mirror.syncing import sync_mirror
 from glasslog_reader.sources import open_source
 from glasslog_reader.sources.reader import SourceReader
-from glasslog_store.rollback_guard import create_mark, default_mark_path
+from glasslog_store.rollback_guard import create_guard, default_guard_path
 from glasslog_store.store import Store
 from support.audit_ledger import LAB, World, make_validator
 
@@ -33,7 +33,7 @@ def world() -> World:
 @pytest.fixture(scope="module")
 def folder(tmp_path_factory: pytest.TempPathFactory, world: World) -> Path:
     folder = tmp_path_factory.mktemp("node") / "data"
-    create_mark(default_mark_path(folder), world.membership.genesis_hash)
+    create_guard(default_guard_path(folder), world.membership.genesis_hash)
     with Store.open(folder, create=True, genesis=world.genesis) as store:
         for records in world.records:
             store.commit(records)

@@ -19,9 +19,9 @@ from glasslog_cli.__main__ import run
 from glasslog_node.api.app import public_app, serve
 from glasslog_reader.mirror.syncing import sync_mirror
 from glasslog_reader.sources import open_source
-from glasslog_store import Store, create_mark, default_mark_path
+from glasslog_store import Store, create_guard, default_guard_path
 from glasslog_store.backup import backup_replica
-from glasslog_store.published_log import StoreReader
+from glasslog_store.published_log import PublishedLog
 from node.api_world import bound
 from support.audit_ledger import LAB, World, make_dated_world, make_world, write_tiles_folder
 
@@ -45,7 +45,7 @@ def sync(source: object, mirror: Path, world: World) -> None:
 
 def with_node(folder: Path, world: World, work: Callable[[str, Store], None]) -> None:
     """Run *work* beside the public interface over a store of this world."""
-    create_mark(default_mark_path(folder), world.membership.genesis_hash)
+    create_guard(default_guard_path(folder), world.membership.genesis_hash)
 
     async def main() -> None:
         with trio.fail_after(120), Store.open(folder, create=True, genesis=world.genesis) as store:
@@ -53,7 +53,7 @@ def with_node(folder: Path, world: World, work: Callable[[str, Store], None]) ->
                 store.commit(records)
             with bound() as listener:
                 async with trio.open_nursery() as nursery:
-                    app = public_app(StoreReader(store))
+                    app = public_app(PublishedLog(store))
                     await nursery.start(lambda task_status: serve(app, listener, task_status=task_status))
                     url = f"http://127.0.0.1:{listener.getsockname()[1]}"
                     await trio.to_thread.run_sync(work, url, store)
@@ -81,7 +81,7 @@ def test_one_entry_has_one_date_wherever_and_whenever_its_proof_is_made(tmp_path
         sync(url, mirror, world)
         again = tmp_path / "again"
         sync(mirror, again, world)
-        assert DateList.decode((again / "dates/list").read_bytes()) == DateList.decode(StoreReader(store).dates())
+        assert DateList.decode((again / "dates/list").read_bytes()) == DateList.decode(PublishedLog(store).dates())
         copy = tmp_path / "copy"
         backup_replica(store, copy)
         said = [

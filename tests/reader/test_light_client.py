@@ -24,8 +24,8 @@ from glasslog_host.errors import OperatingError
 from glasslog_host.genesis import found_network, print_genesis
 from glasslog_node.api.app import public_app, serve
 from glasslog_reader.light import Claim, ForkError, LightClient, LightError, RollbackError, UnknowableError
-from glasslog_store import Store, create_mark, default_mark_path
-from glasslog_store.published_log import StoreReader
+from glasslog_store import Store, create_guard, default_guard_path
+from glasslog_store.published_log import PublishedLog
 from node.api_world import bound
 from support.audit_ledger import LAB, World, flip, write_tiles_folder
 from support.forked_ledger import make_branches
@@ -84,7 +84,7 @@ def test_a_nodes_interface_is_followed_and_entries_are_proved_from_it(tmp_path: 
     world.add_height(world.make_blocks(LAB, (90, 3)))
     world.publish()
     folder = tmp_path / "store"
-    create_mark(default_mark_path(folder), world.membership.genesis_hash)
+    create_guard(default_guard_path(folder), world.membership.genesis_hash)
     (tmp_path / "policy").write_bytes(world.policy.format())
 
     def ask(url: str, store: Store) -> None:
@@ -107,7 +107,7 @@ def test_a_nodes_interface_is_followed_and_entries_are_proved_from_it(tmp_path: 
             with bound() as listener:
                 url = f"http://127.0.0.1:{listener.getsockname()[1]}"
                 async with trio.open_nursery() as nursery:
-                    app = public_app(StoreReader(store))
+                    app = public_app(PublishedLog(store))
                     await nursery.start(lambda task_status: serve(app, listener, task_status=task_status))
                     await trio.to_thread.run_sync(ask, url, store)
                     nursery.cancel_scope.cancel()

@@ -30,7 +30,7 @@ from glasslog_host.errors import OperatingError
 from glasslog_host.files import hold_lock
 from glasslog_reader.listing import CheckedLog, Listed, Wanted, list_entries
 from glasslog_reader.sources import open_source
-from glasslog_store import Index, Store, create_mark, default_mark_path
+from glasslog_store import SearchIndex, Store, create_guard, default_guard_path
 from glasslog_store.store import OWNER_FILE
 from support.audit_ledger import LAB, OTHER_LAB, START, World, make_sealed_entry, write_tiles_folder
 
@@ -65,11 +65,11 @@ def world() -> World:
 @pytest.fixture(scope="module")
 def places(world: World, tmp_path_factory: pytest.TempPathFactory) -> list[str]:
     folder = tmp_path_factory.mktemp("list")
-    create_mark(default_mark_path(folder / "store"), world.membership.genesis_hash)
+    create_guard(default_guard_path(folder / "store"), world.membership.genesis_hash)
     with Store.open(folder / "store", create=True, genesis=world.genesis) as store:
         for records in world.records:
             store.commit(records)
-        with closing(Index(folder / "store.index")) as index:
+        with closing(SearchIndex(folder / "store.index")) as index:
             assert index.catch_up(store, 320) < store.size, "a node's index may be behind"
     (folder / "tiles").mkdir()
     write_tiles_folder(world, folder / "tiles")

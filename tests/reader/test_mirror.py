@@ -30,7 +30,7 @@ from glasslog.tiles import entries_path, split_entries, tile_path
 from glasslog_reader.mirror.syncing import sync_mirror
 from glasslog_reader.sources import open_source
 from glasslog_reader.sources.tlog import BUNDLE_BYTES_MAX, TilesFolder
-from glasslog_store import Store, create_mark, default_mark_path
+from glasslog_store import Store, create_guard, default_guard_path
 from support.audit_ledger import LAB, World, flip, write_tiles_folder
 from support.claims_ledger import Story, root
 from support.forked_ledger import make_branches
@@ -128,7 +128,7 @@ def test_mirror_of_an_address_is_what_it_serves_and_passes_an_audit(tmp_path: Pa
 
 def test_replica_is_exported_as_the_same_files(tmp_path: Path, world: World, site: Site) -> None:
     replica = tmp_path / "replica"
-    create_mark(default_mark_path(replica), world.membership.genesis_hash)
+    create_guard(default_guard_path(replica), world.membership.genesis_hash)
     with Store.open(replica, create=True, genesis=world.genesis) as store:
         for records in world.records:
             store.commit(records)
@@ -370,7 +370,7 @@ def test_witnessed_checkpoint_of_another_history_is_refused(tmp_path: Path) -> N
 
 def test_witnessed_checkpoint_beside_a_replica_is_exported(tmp_path: Path, world: World) -> None:
     replica = tmp_path / "data"
-    create_mark(default_mark_path(replica), world.membership.genesis_hash)
+    create_guard(default_guard_path(replica), world.membership.genesis_hash)
     with Store.open(replica, create=True, genesis=world.genesis) as store:
         for records in world.records:
             store.commit(records)

@@ -25,7 +25,7 @@ from glasslog_host.errors import RequestError, as_operating, refuse
 from glasslog_host.files import is_held
 from glasslog_node.changing import begin_change, check_past, open_log
 from glasslog_node.config import NodeConfig, load_config
-from glasslog_store.operator_requests import Wishes
+from glasslog_store.operator_requests import OperatorRequests
 from glasslog_store.store import OWNER_FILE
 
 _NOW = "For a repair: close immediately, without waiting for the log to become idle."
@@ -126,7 +126,7 @@ def _queue_change(settings: NodeConfig, change: ChangeFile) -> int:
         with open_log(settings) as store:
             check_past(store, change)
     else:
-        Wishes(settings.data).ask_to_apply(change)
+        OperatorRequests(settings.data).ask_to_apply(change)
     return current.epoch
 
 

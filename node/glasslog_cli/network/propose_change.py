@@ -25,7 +25,7 @@ from glasslog_host.governance import Governance, describe_token_key, open_govern
 from glasslog_host.keys import Purpose, key_path
 from glasslog_node.changing import begin_change, decide_change, open_log
 from glasslog_node.config import NodeConfig, load_config
-from glasslog_store.rollback_guard import adopt_mark, create_mark, default_mark_path
+from glasslog_store.rollback_guard import adopt_guard, create_guard, default_guard_path
 
 _FILES = "Change files to merge. Without --output, the first one is updated."
 _SELF = "Request your own membership, with new keys."
@@ -112,13 +112,13 @@ def _ask_for_own(settings: NodeConfig, wish: Wish, present: Membership, governan
     first key exists, even if creating another key fails.
     """
     places = {purpose: governance if purpose is Purpose.GOVERNANCE else settings.keys for purpose in MEMBER_KEYS}
-    mark, first = default_mark_path(settings.data), key_path(settings.keys, Purpose.NETWORK)
+    mark, first = default_guard_path(settings.data), key_path(settings.keys, Purpose.NETWORK)
     is_new = present.member(settings.name) is None and not first.exists()
     try:
         return ask_for(settings.name, wish, present, places)
     finally:
-        if not adopt_mark(mark, present.genesis_hash) and is_new and first.exists():
-            create_mark(mark, present.genesis_hash)
+        if not adopt_guard(mark, present.genesis_hash) and is_new and first.exists():
+            create_guard(mark, present.genesis_hash)
 
 
 def _describe_new_key(asked: Candidate, present: Membership, place: Governance) -> list[str]:

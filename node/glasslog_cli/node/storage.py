@@ -27,7 +27,7 @@ from glasslog_host.errors import OperatingError, StoreError
 from glasslog_node.config import load_config
 
 if TYPE_CHECKING:
-    from glasslog_store.archive_writer import Archived
+    from glasslog_store.archive_writer import ArchiveResult
 
 
 _BELOW_HELP = "Archive only entries below this log index. Default: all published entries."
@@ -58,7 +58,7 @@ def archive(
     print_line(f"Next: start the node, by its service or with {spell_command('node', 'run', node=config)}")
 
 
-def _describe_archive(done: Archived, data: Path, below: int | None) -> list[str]:
+def _describe_archive(done: ArchiveResult, data: Path, below: int | None) -> list[str]:
     if not done.size:
         has = f"{done.published} are published" if below is None or below > done.published else f"--below is {below}"
         return [f"Nothing was moved: entries move in tiles of {TILE_WIDTH}, and {has}."]
@@ -98,7 +98,7 @@ def restore(
     from glasslog.policy import make_policy
     from glasslog_host.genesis import load_genesis
     from glasslog_reader.files import load_policy
-    from glasslog_store.restoring import stage_copy
+    from glasslog_store.backup import stage_copy
 
     settings = load_config(config)
     network = load_genesis(settings.genesis)

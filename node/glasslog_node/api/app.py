@@ -32,19 +32,19 @@ from glasslog_node.api.site import site_routes
 from glasslog_node.config import NodeConfig
 from glasslog_node.scitt.relay import relay_to
 from glasslog_node.site import open_site
-from glasslog_store.published_log import StoreReader
+from glasslog_store.published_log import PublishedLog
 from glasslog_store.store import Store
 
 _BACKLOG = 256
 
 
-def public_app(reader: StoreReader, more: Sequence[BaseRoute] = (), *, witnessed: Path | None = None) -> ASGIApp:
+def public_app(reader: PublishedLog, more: Sequence[BaseRoute] = (), *, witnessed: Path | None = None) -> ASGIApp:
     """Return the public read-only application, with ``more`` routes added."""
     return _guarded([*read_routes(reader, witnessed), *more], (), str)
 
 
 def node_app(
-    reader: StoreReader,
+    reader: PublishedLog,
     writes: Writes,
     more: Sequence[BaseRoute] = (),
     *,
@@ -162,7 +162,7 @@ async def run_public(config: NodeConfig) -> None:
     with Store.open(config.data, readonly=True, genesis=genesis.leaves) as store:
         async with relay_to(store, config.http.bind) as service:
             more = [*scitt_read_routes(store, service), *site_routes(open_site(config, store, genesis.genesis))]
-            app = public_app(StoreReader(store), more, witnessed=config.witnessed)
+            app = public_app(PublishedLog(store), more, witnessed=config.witnessed)
             with open_listener(config.http.public_bind) as listener:  # last, so that an open socket means ready
                 structlog.get_logger().info("public reads", bind=config.http.public_bind, size=store.size)
                 await serve(app, listener, stop=trio.sleep_forever)

@@ -29,7 +29,7 @@ from glasslog_node.condition import NodeStatus, cause_value, status_value
 from glasslog_node.desk import Desk, SubmissionState, state_value
 from glasslog_node.network.sockets import acquire
 from glasslog_node.telemetry import METRICS_CONTENT_TYPE, Metrics
-from glasslog_store.published_log import StoreReader
+from glasslog_store.published_log import PublishedLog
 from glasslog_store.spool import Stage
 
 BODIES_AT_ONCE = 8  # limits the memory for request bodies to this many times the body limit
@@ -54,7 +54,7 @@ class Writes:
     refresh: Callable[[], Awaitable[None]] = trio.lowlevel.checkpoint
 
 
-def node_routes(writes: Writes, reader: StoreReader) -> list[Route]:
+def node_routes(writes: Writes, reader: PublishedLog) -> list[Route]:
     """Return the routes for submissions, status, readiness and metrics."""
     slots = trio.Semaphore(BODIES_AT_ONCE)
 

@@ -33,7 +33,7 @@ from glasslog_host.log_folder import LogFolder
 from glasslog_node.api.problems import PUBLIC
 from glasslog_node.api.requests import read_number
 from glasslog_node.aside import read_aside
-from glasslog_store.published_log import StoreReader
+from glasslog_store.published_log import PublishedLog
 
 IMMUTABLE = {"cache-control": "public, max-age=31536000, immutable", **PUBLIC}
 CHANGING = {"cache-control": "no-cache", **PUBLIC}  # cacheable, but revalidated on each request
@@ -50,7 +50,7 @@ _DAY = re.compile(r"[0-9]{4}-[0-9]{2}-[0-9]{2}", re.ASCII)
 _KINDS = {0: "statement", 1: "sealed", 2: "height seal", 3: "block header", 4: "genesis", 5: "membership", 6: "change"}
 
 
-def read_routes(reader: StoreReader, witnessed: Path | None = None) -> list[Route]:
+def read_routes(reader: PublishedLog, witnessed: Path | None = None) -> list[Route]:
     """Return the read-only routes of a log.
 
     The same tiles are also served under ``/witnessed``, with the checkpoint from the folder ``witnessed``
@@ -120,7 +120,7 @@ def read_routes(reader: StoreReader, witnessed: Path | None = None) -> list[Rout
     ]
 
 
-def _date_routes(reader: StoreReader) -> list[Route]:
+def _date_routes(reader: PublishedLog) -> list[Route]:
     """Return the routes for timestamp evidence, at the same paths as in a mirror (specs/mirror.md, P9)."""
 
     async def dates(request: Request) -> Response:
@@ -138,7 +138,7 @@ def _date_routes(reader: StoreReader) -> list[Route]:
     return [Route("/dates/list", dates), Route("/dates/{day}", note_of_day)]
 
 
-def _epoch_routes(reader: StoreReader) -> list[Route]:
+def _epoch_routes(reader: PublishedLog) -> list[Route]:
     """Return the routes for reconfigurations and epoch transition proofs (specs/epochs.md, Y8 and Y11)."""
 
     async def change(request: Request) -> Response:
@@ -183,7 +183,7 @@ def entry_value(index: int, leaf: bytes) -> dict[str, object]:
     return value
 
 
-async def bundle_response(request: Request, reader: StoreReader, index: int | None) -> Response:
+async def bundle_response(request: Request, reader: PublishedLog, index: int | None) -> Response:
     """Respond with the proof bundle of entry ``index``, in the version that ``?version=`` selects (default 1).
 
     Raises:

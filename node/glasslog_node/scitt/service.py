@@ -18,7 +18,7 @@ from glasslog_host.errors import RequestError
 from glasslog_node.aside import read_entry
 from glasslog_node.desk import Desk
 from glasslog_store.ledger import Ledger
-from glasslog_store.search_index import Index
+from glasslog_store.search_index import SearchIndex
 
 ROOTS_KEPT = 64  # clients ask several validators for the same size within seconds
 CANDIDATES_MAX = 64
@@ -68,7 +68,7 @@ class SigningService(TransparencyService):
         issuer: str,
         signers: Sequence[ReceiptSigner],
         submissions: Desk,
-        search: Index | None = None,
+        search: SearchIndex | None = None,
     ) -> None:
         self._log = log
         self._origin = origin

@@ -22,8 +22,8 @@ from glasslog_store import schema
 from glasslog_store.backup import open_replica
 from glasslog_store.environment import open_environment, store_exists
 from glasslog_store.ledger import Ledger, seek
-from glasslog_store.published_log import make_hand_over
-from glasslog_store.search_index import INDEX_SUFFIX, Index
+from glasslog_store.published_log import make_transition_proof
+from glasslog_store.search_index import INDEX_SUFFIX, SearchIndex
 from glasslog_store.store import OWNER_FILE
 
 _VIEW_MAX = (1 << 64) - 1
@@ -152,7 +152,7 @@ class ReplicaFolder:
     def hand_over(self, epoch: int) -> bytes | None:
         """Return the proof of the transition from an epoch to the next, once it is complete."""
         with _report_corruption(self._ledger.environment.path):
-            return make_hand_over(self._ledger, epoch)
+            return make_transition_proof(self._ledger, epoch)
 
     def blocks_of(self, author: str) -> Iterator[range]:
         """Yield the index ranges of an author's blocks, newest first, from the store's author index."""
@@ -165,14 +165,14 @@ class ReplicaFolder:
         return None if index is None or not covered else (covered, _walk_back(index, kind, covered))
 
     @cached_property
-    def _index(self) -> Index | None:
+    def _index(self) -> SearchIndex | None:
         """The running node's index, if any. A copied store's index is not opened, because LMDB trusts its file."""
         path = self._ledger.environment.path
         path = path.with_name(path.name + INDEX_SUFFIX)
         if not self._is_live or not store_exists(path):
             return None
         try:
-            return Index(path, readonly=True)
+            return SearchIndex(path, readonly=True)
         except StoreError:
             return None  # the index is still being created; reading without it is slower but finds the same
 
@@ -219,7 +219,7 @@ class ReplicaFolder:
         return self._ledger.evidence()
 
 
-def _walk_back(index: Index, kind: str, before: int) -> Iterator[int]:
+def _walk_back(index: SearchIndex, kind: str, before: int) -> Iterator[int]:
     while found := index.newest_by_predicate(kind, before):
         yield from found
         before = found[-1]

@@ -15,7 +15,7 @@ from random import Random
 import trio
 
 from glasslog_cli.output import EXIT_AGAIN
-from glasslog_store.rollback_guard import create_mark, default_mark_path
+from glasslog_store.rollback_guard import create_guard, default_guard_path
 from glasslog_store.store import Store
 from system.chaos.links import Weather
 from system.chaos.rig import PATIENCE, Node, last_event, log_of, until, wait_for_growth
@@ -83,7 +83,7 @@ def roll_back(node: Node, older: os.PathLike[str]) -> None:
 def wipe(node: Node, older: os.PathLike[str]) -> None:
     """A new disk: neither folder nor mark."""
     shutil.rmtree(node.config.data)
-    default_mark_path(node.config.data).unlink()
+    default_guard_path(node.config.data).unlink()
 
 
 def own_votes(node: Node) -> set[bytes]:
@@ -164,10 +164,10 @@ async def stolen_key(world: World, rng: Random) -> None:
     if rng.random() < 0.5:
         await world.kill(original)
         shutil.copytree(original.config.data, twin.config.data)
-        shutil.copy2(default_mark_path(original.config.data), default_mark_path(twin.config.data))
+        shutil.copy2(default_guard_path(original.config.data), default_guard_path(twin.config.data))
         await world.start(original)
     else:
-        create_mark(default_mark_path(twin.config.data), world.testnet.genesis.hash)
+        create_guard(default_guard_path(twin.config.data), world.testnet.genesis.hash)
     others = [node for node in world.testnet.nodes if node is not original]
     try:
         await twins.start(twin)

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from glasslog_store.rollback_guard import default_mark_path
+from glasslog_store.rollback_guard import default_guard_path
 from glasslog_store.store import Store
 from glasslog_trials.fleet import Fleet
 from system.chaos.rig import (
@@ -38,7 +38,7 @@ def roll_back(node: Node, older: Path) -> None:
 def wipe(node: Node, _older: Path) -> None:
     """A new disk: neither data nor mark."""
     shutil.rmtree(node.config.data)
-    default_mark_path(node.config.data).unlink()
+    default_guard_path(node.config.data).unlink()
 
 
 def own_votes(node: Node) -> int:

@@ -18,7 +18,7 @@ from pathlib import Path
 import trio
 
 from glasslog_node.config import load_config
-from glasslog_store.rollback_guard import default_mark_path
+from glasslog_store.rollback_guard import default_guard_path
 from glasslog_trials.fleet import LOG_FILE, Fleet
 from glasslog_trials.testnet import Testnet, load_testnet
 from support.paths import ROOT
@@ -276,7 +276,7 @@ def disks(nodes: Iterable[Node]) -> Iterator[None]:
             disk.mkdir()
             _mount("-t", "tmpfs", "-o", f"size={DISK_BYTES},mode=700", f"{MARK}{os.getpid()}", disk)
             mounted.append(disk)
-            shutil.move(default_mark_path(node.config.data), default_mark_path(disk / "data"))
+            shutil.move(default_guard_path(node.config.data), default_guard_path(disk / "data"))
             text = node.config_path.read_text()
             node.config_path.write_text(text.replace('data = "data"', 'data = "disk/data"'))
         yield

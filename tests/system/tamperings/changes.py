@@ -22,7 +22,7 @@ from glasslog.errors import ProtocolError
 from glasslog.tiles import join_entries, split_entries
 from glasslog_host.errors import OperatingError
 from glasslog_reader.sources import open_source
-from glasslog_store import Store, create_mark, default_mark_path
+from glasslog_store import Store, create_guard, default_guard_path
 from glasslog_store.environment import LedgerDatabases, open_environment
 from support.audit_ledger import LAB, ORIGIN, OTHER_LAB, World, flip
 from system.tamperings.published import ServedFiles, files_of
@@ -57,7 +57,7 @@ def rows() -> Parts:
     found: Parts = {}
     with TemporaryDirectory() as name:
         folder = Path(name) / "store"
-        create_mark(default_mark_path(folder), world().membership.genesis_hash)
+        create_guard(default_guard_path(folder), world().membership.genesis_hash)
         with Store.open(folder, create=True, genesis=world().genesis) as store:
             for records in world().records:
                 store.commit(records)

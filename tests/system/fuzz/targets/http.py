@@ -27,7 +27,7 @@ from glasslog_node.batches import Batch, read_cbor_batch, read_cose_batch, read_
 from glasslog_node.condition import NodeStatus, PeerStatus, State
 from glasslog_node.desk import Acknowledgement, Desk, Run, SubmissionState
 from glasslog_node.telemetry import Metrics
-from glasslog_store.published_log import StoreReader
+from glasslog_store.published_log import PublishedLog
 from glasslog_store.spool import Stage
 from system.fuzz import specimens
 from system.fuzz.mutators import mutate_bytes, mutate_cbor, mutate_json
@@ -85,7 +85,7 @@ def run_entry_json(data: bytes) -> None:
 # --- requests -------------------------------------------------------------------------------------
 
 
-class _Log(StoreReader):
+class _Log(PublishedLog):
     """A published log of a world's leaves."""
 
     def __init__(self) -> None:

@@ -77,7 +77,7 @@ def run_token(data: bytes) -> None:
 
 
 def run_mark(data: bytes) -> None:
-    found = rollback_guard.read_mark(MemoryPath.of(data), b"\x01" * 32)
+    found = rollback_guard.read_guard(MemoryPath.of(data), b"\x01" * 32)
     if found is not None:
         slots = [data[:128], data[128:256]]
         assert rollback_guard._slot(found) in slots, "a mark that nobody wrote"
@@ -273,7 +273,7 @@ TARGETS = (
     Target(
         "mark",
         run_mark,
-        lambda: [b"".join(rollback_guard._slot(rollback_guard.Mark(b"\x01" * 32, number)) for number in (6, 7))],
+        lambda: [b"".join(rollback_guard._slot(rollback_guard.GuardValue(b"\x01" * 32, number)) for number in (6, 7))],
         mutators=(make_line_mutator(),),
         size_max=300,
     ),
