@@ -33,7 +33,7 @@ from glasslog_api.comparing import require_distinct, write_evidence
 from glasslog_host.commands import spell_command
 from glasslog_host.contexts import PolicyUsed, describe_policy, resolve_log, resolve_policy
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_reader.auditing.auditor import Auditor, Means, open_auditor
+from glasslog_reader.auditing.auditor import AuditOptions, Auditor, open_auditor
 from glasslog_reader.files import load_policy
 from glasslog_reader.sources import open_side, open_source
 
@@ -129,7 +129,7 @@ def audit(  # noqa: PLR0913  keyword arguments, one for each option of the comma
     require_positive(processes=processes)
     with translate_errors():
         target, trusted, used = resolve_settings(log, policy)
-        with open_auditor(Means(processes, scheduler, optional_path(state)), log=target) as auditor:
+        with open_auditor(AuditOptions(processes, scheduler, optional_path(state)), log=target) as auditor:
             attestations = auditor.claims() if claims else None
             growth = None if since is None else Since(_read_size(os.fspath(since)))
             listeners = [listener for listener in (attestations, growth) if listener is not None]

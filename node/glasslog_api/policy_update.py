@@ -8,7 +8,7 @@ from glasslog.light.refusals import LightError
 from glasslog.policy import Policy, PolicyMember
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_reader.sources import Upstream, open_source
-from glasslog_reader.sources.reader import SourceReader
+from glasslog_reader.sources.entry_reader import SourceReader
 
 
 def follow_epochs(log: str, policy: Policy) -> tuple[list[Epoch], int, int | None]:

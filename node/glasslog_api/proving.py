@@ -17,7 +17,7 @@ from glasslog_host.errors import RequestError, refuse
 from glasslog_host.files import cannot_write, write_whole
 from glasslog_reader.files import load_policy
 from glasslog_reader.sources import open_source
-from glasslog_reader.sources.reader import SourceReader
+from glasslog_reader.sources.entry_reader import SourceReader
 
 _ID = re.compile("[0-9a-f]{64}")
 

@@ -45,7 +45,7 @@ from glasslog.scitt.transparent import CWT_CLAIMS, SUB
 from glasslog.statement import Statement, decode_statement
 from glasslog.tiles import TILE_WIDTH, entries_path, split_entries, tile_width
 from glasslog_reader.sources import Upstream
-from glasslog_reader.sources.reader import SourceReader, read_published
+from glasslog_reader.sources.entry_reader import SourceReader, read_published
 
 _T = TypeVar("_T")
 _ENTRIES = STATEMENT_START, SEALED_START, SIGNED_START
@@ -55,7 +55,7 @@ _KEPT = 4  # cached entry bundles: finding a height's end reads ahead of the cur
 
 
 @dataclass(frozen=True, slots=True)
-class Wanted:
+class EntryFilter:
     """A filter for entries by author, kind and time (from ``begins``, before ``ends``). Empty sequences match all.
 
     Times are in milliseconds since 1970. Kinds are predicate types, ``SEALED_ENTRY`` and ``SIGNED_STATEMENT``.
@@ -68,7 +68,7 @@ class Wanted:
 
 
 @dataclass(frozen=True)
-class Listed:
+class ListedEntry:
     """A listed log entry. ``date`` is None if the end of its height is not yet published.
 
     The statement is decoded lazily, because counting entries needs only their kinds.
@@ -224,7 +224,7 @@ class CheckedLog:
         return found if self.by_tables else None
 
 
-def list_entries(log: CheckedLog, wanted: Wanted, followers: Followers | None) -> Iterator[Listed]:
+def list_entries(log: CheckedLog, wanted: EntryFilter, followers: Followers | None) -> Iterator[ListedEntry]:
     """Yield the matching entries, newest first; ``followers`` determines which dates have a lower bound (O5).
 
     Raises:
@@ -250,12 +250,12 @@ def list_entries(log: CheckedLog, wanted: Wanted, followers: Followers | None) -
                 if wanted.authors and by not in wanted.authors:
                     continue
                 date = None if ending is None else Date(ending.time, followers is not None and followers.is_bounded(at))
-                entry = Listed(at, leaf, by, date)
+                entry = ListedEntry(at, leaf, by, date)
                 if not wanted.kinds or entry.kind in wanted.kinds:
                     yield entry
 
 
-def _list_places(log: CheckedLog, selection: Wanted, stop: int) -> Iterator[range]:
+def _list_places(log: CheckedLog, selection: EntryFilter, stop: int) -> Iterator[range]:
     """Yield the index ranges to read below ``stop``, newest first: from an index if possible, else the whole log."""
     kinds = () if {SEALED_ENTRY, SIGNED_STATEMENT} & {*selection.kinds} else selection.kinds
     found = log.find_statements(kinds) or log.find_blocks(selection.authors) or iter([range(log.size)])

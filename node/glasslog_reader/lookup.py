@@ -32,10 +32,10 @@ from glasslog_host.log_folder import LogFolder
 from glasslog_host.node_address import UNIX_PREFIX, ConfiguredNode
 from glasslog_reader.light.client import verify_checkpoint
 from glasslog_reader.searching.index import AttestedIndex, IndexFiles, ReadFile
-from glasslog_reader.searching.proved import ProvedLog
+from glasslog_reader.searching.proved_log import ProvedLog
 from glasslog_reader.searching.query import DIGEST_ROLES, SUBJECT_ROLES, Entry, Query
 from glasslog_reader.sources import Upstream, open_source
-from glasslog_reader.sources.reader import read_published
+from glasslog_reader.sources.entry_reader import read_published
 from glasslog_reader.sources.tlog import TlogSource
 
 if TYPE_CHECKING:
@@ -304,7 +304,7 @@ class _OpenedLog:
         if not _is_address(self._target):
             return self._source.enter_context(open_source(self._target))
         from glasslog_host.web import KeptConnections  # a folder needs no HTTP client
-        from glasslog_reader.sources.address import LogAddress, base_address
+        from glasslog_reader.sources.remote import LogAddress, base_address
 
         self.connections = self.connections or KeptConnections(base_address(self._target))
         return LogAddress(self._target, connections=self.connections)

@@ -15,7 +15,7 @@ from glasslog.predicates.training import TrainingSegment
 from glasslog.rules import NEWEST
 from glasslog.statement import Statement, decode_statement, encode_statement
 from glasslog_reader.searching.query import Entry
-from glasslog_reader.searching.related import Related, find_related
+from glasslog_reader.searching.related import RelatedEntries, find_related
 
 if TYPE_CHECKING:
     from glasslog.audit.report import Report
@@ -112,7 +112,7 @@ def precheck(statements: Sequence[Statement | bytes], author: str, lookup: Looku
     pending = [_make_entry(size + position, author, statement) for position, statement in enumerate(statements)]
     if not pending:
         return []
-    related = Related([], []) if lookup is None else find_related(lookup, pending, author)
+    related = RelatedEntries([], []) if lookup is None else find_related(lookup, pending, author)
     times = {pending[-1].index: max(time.time_ns() // 1_000_000, 0 if lookup is None else lookup.time_ms)}
     if lookup is not None:  # no rule reads a segment's date, and there may be thousands
         dated = (entry for entry in related.entries if not isinstance(entry.predicate, TrainingSegment))
@@ -137,7 +137,7 @@ def _make_entry(index: int, author: str, statement: Statement | bytes) -> Entry:
     return entry
 
 
-def _list_added(before: Claims, after: Claims, related: Related, author: str) -> list[Problem]:
+def _list_added(before: Claims, after: Claims, related: RelatedEntries, author: str) -> list[Problem]:
     """Return the author's problems that only ``after`` has. The view is complete, except where ``related`` omits."""
     known = {(rule.name, judged) for rule, judged in _run_rules(before.by(author))}
     others = {entry.index for entry in related.entries if entry.author != author}

@@ -18,8 +18,8 @@ from glasslog_cli.__main__ import run
 from glasslog_explorer.page import find_network, make_page
 from glasslog_explorer.search_index import IndexState
 from glasslog_host.log_folder import LogFolder
-from glasslog_reader.mirror.site import SiteWish
-from glasslog_reader.mirror.syncing import sync_mirror
+from glasslog_reader.mirror.site import SiteOptions
+from glasslog_reader.mirror.sync import sync_mirror
 from glasslog_reader.sources.tlog import TilesFolder
 from reader.test_mirror import Site as Served
 from support.audit_ledger import LAB, World, flip, make_validator, make_world
@@ -38,10 +38,10 @@ def glasslog(capsys: pytest.CaptureFixture[str]) -> Glasslog:
     return call
 
 
-def mirror(world: World, folder: Path, wish: SiteWish | None = None) -> Path:
+def mirror(world: World, folder: Path, wish: SiteOptions | None = None) -> Path:
     """Bring ``folder / "site"`` up to the world."""
     write_mirror(world, folder / "source")
-    wish = wish or SiteWish(is_asked=True, copies=COPIES)
+    wish = wish or SiteOptions(is_asked=True, copies=COPIES)
     sync_mirror(TilesFolder(folder / "source"), folder / "site", None, lambda *_: None, threads=1, wish=wish)
     return folder / "site"
 
@@ -93,16 +93,18 @@ def test_site_stays_one_with_its_copies_and_follows_a_change(tmp_path: Path) -> 
     world = World(speak=True, governs=True)
     world.add_height(world.make_blocks(LAB, (2,)))
     world.publish()
-    assert not (mirror(world, tmp_path, SiteWish()) / "index.html").exists()
+    assert not (mirror(world, tmp_path, SiteOptions()) / "index.html").exists()
     site = mirror(world, tmp_path)
     assert not (site / "index").exists()
     world.change([make_validator(4, speaks=True, governs=True)], ["institute-1.example"], ["institute-2.example"])
     opening, world.note = world.note, world.hand_overs[1].closing
-    assert (mirror(world, tmp_path, SiteWish()) / "index.html").read_bytes() == page_of(world, 1)
+    assert (mirror(world, tmp_path, SiteOptions()) / "index.html").read_bytes() == page_of(world, 1)
     world.note = opening
-    assert (mirror(world, tmp_path, SiteWish()) / "index.html").read_bytes() == page_of(world, 2) != page_of(world, 1)
+    assert (
+        (mirror(world, tmp_path, SiteOptions()) / "index.html").read_bytes() == page_of(world, 2) != page_of(world, 1)
+    )
     assert (site / "policy").read_bytes() == world.policy.format()
-    network = find_network((mirror(world, tmp_path, SiteWish(is_asked=True, copies=())) / "index.html").read_bytes())
+    network = find_network((mirror(world, tmp_path, SiteOptions(is_asked=True, copies=())) / "index.html").read_bytes())
     assert network is not None
     assert network.copies == ()
 
@@ -152,7 +154,7 @@ def test_site_is_written_after_the_checkpoint_and_completed_by_the_next_run(
         patch.setattr(LogFolder, "write", end_at_the_policy)
         with pytest.raises(KeyboardInterrupt):
             mirror(world, tmp_path)
-    assert list_files(mirror(world, tmp_path, SiteWish())) == list_files(made)
+    assert list_files(mirror(world, tmp_path, SiteOptions())) == list_files(made)
 
 
 def test_no_index_is_made_of_a_bundle_that_was_damaged_on_the_disk(glasslog: Glasslog, made: Path, site: Path) -> None:

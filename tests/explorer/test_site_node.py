@@ -27,8 +27,8 @@ from glasslog_node.batches import batch_of
 from glasslog_node.config import NodeConfig, parse_config
 from glasslog_node.indexing import IndexKeeper, Pace
 from glasslog_node.site import Site, open_site
-from glasslog_reader.mirror.site import SiteWish
-from glasslog_reader.mirror.syncing import sync_mirror
+from glasslog_reader.mirror.site import SiteOptions
+from glasslog_reader.mirror.sync import sync_mirror
 from glasslog_reader.sources import open_source
 from glasslog_store import Store
 from glasslog_store.published_log import PublishedLog
@@ -60,7 +60,7 @@ def test_node_and_mirror_serve_equal_bytes(tmp_path: Path) -> None:
     world.publish()
     (tmp_path / "copies").write_text(LISTED)
     with open_source(str(write_store(config.data, world))) as source:
-        sync_mirror(source, mirror, None, lambda *_: None, threads=1, wish=SiteWish(is_asked=True, copies=COPIES))
+        sync_mirror(source, mirror, None, lambda *_: None, threads=1, wish=SiteOptions(is_asked=True, copies=COPIES))
     files = list_files(mirror)
     del files[".mirror.lock"], files["index/4096/0/summary"]
     assert {"index.html", "policy", "handover/1", "change/1", "index/list/4096", "index/4096/0/63"} < files.keys()

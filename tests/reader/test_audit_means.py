@@ -35,9 +35,9 @@ from glasslog.statement import decode_statement
 from glasslog_host.errors import OperatingError, StoreError
 from glasslog_host.executors import InlineExecutor, open_cluster
 from glasslog_host.process_pool import open_process_pool
-from glasslog_reader.auditing.auditor import Means, open_auditor
-from glasslog_reader.auditing.scouting import Scouts
-from glasslog_reader.auditing.shelf import SqliteShelf
+from glasslog_reader.auditing.auditor import AuditOptions, open_auditor
+from glasslog_reader.auditing.claim_store import SqliteClaimStore
+from glasslog_reader.auditing.parallel import ParallelRanges
 from glasslog_reader.sources import open_source
 from glasslog_trials.bench.replica import make_replica
 from support.audit_ledger import LAB, make_statement, write_tiles_folder
@@ -97,7 +97,7 @@ def everything(shelf: ClaimStore) -> list[object]:
 @given(batches(), st.dictionaries(_bytes, st.booleans()))
 def test_shelf_on_disk_answers_as_the_one_in_memory(given_batches: list[Batch], foreign: dict[bytes, bool]) -> None:
     with closing(sqlite3.connect("", isolation_level=None)) as database:
-        shelves: list[ClaimStore] = [MemoryClaimStore(), SqliteShelf(database)]
+        shelves: list[ClaimStore] = [MemoryClaimStore(), SqliteClaimStore(database)]
         for batch in given_batches:
             for shelf in shelves:
                 shelf.add(batch)
@@ -169,7 +169,7 @@ def test_audit_whose_processes_are_killed_walks_on_by_itself(replica: Path) -> N
         for process in multiprocessing.active_children():
             process.kill()
 
-    with open_auditor(Means(2), log=target) as auditor, open_source(target) as source:
+    with open_auditor(AuditOptions(2), log=target) as auditor, open_source(target) as source:
         report = auditor.audit(source, target, policy, auditor.claims(), kill_all)
     assert (report.size, report.findings.count) == (source.size, 0)
 
@@ -180,7 +180,7 @@ def test_task_that_falls_back_to_the_main_process_does_not_open_the_log_again(tm
     write_tiles_folder(story.world, tmp_path)
     with open_source(str(tmp_path)) as source:
         task = Errand(read_founding(source), source.size, None)
-        results = list(Scouts(str(tmp_path), source.size, InlineExecutor(), os.getpid()).stretches(task))
+        results = list(ParallelRanges(str(tmp_path), source.size, InlineExecutor(), os.getpid()).stretches(task))
         assert results == [(source.size, None)]
 
 
@@ -256,7 +256,7 @@ def test_cluster_of_two_workers_says_the_same(replica: Path, cluster: str) -> No
     target = str(replica / "replica")
     with open_source(target) as source, open_cluster(cluster) as executor:
         errand = Errand(read_founding(source), source.size, None)
-        walked = list(Scouts(target, source.size, executor).stretches(errand))
+        walked = list(ParallelRanges(target, source.size, executor).stretches(errand))
         assert executor.prefetch == 2 * 2 + 2, "two worker threads"
     edges = [(stretch.start.edge.size, stretch.end.edge.size) for _, stretch in walked if stretch is not None]
     assert [end for _, end in edges] == [*[start for start, _ in edges[1:]], source.size], (
@@ -272,7 +272,7 @@ def test_audit_whose_cluster_ends_walks_on_by_itself(replica: Path, what: str) -
     target, policy = str(replica / "replica"), read_policy((replica / "policy").read_bytes())
     with distributed.LocalCluster(n_workers=1, threads_per_worker=1, dashboard_address=":0") as local:
         end = local.close if what == "all of it" else lambda: local.scale(0)
-        means = Means(scheduler=local.scheduler_address)
+        means = AuditOptions(scheduler=local.scheduler_address)
         with open_auditor(means) as auditor, open_source(target) as source:
             report = auditor.audit(source, target, policy, auditor.claims(), lambda _done: end())
     assert (report.size, report.findings.count) == (source.size, 0)
@@ -298,7 +298,7 @@ def judge(story: Story, folder: Path, state: Path) -> dict[str, Any]:
 
 
 def judge_folder(story: Story, folder: Path, state: Path) -> dict[str, Any]:
-    with open_source(str(folder)) as source, open_auditor(Means(1, None, state)) as auditor:
+    with open_source(str(folder)) as source, open_auditor(AuditOptions(1, None, state)) as auditor:
         claims = auditor.claims()
         report = auditor.audit(source, str(folder), story.world.policy, claims)
         return {**check_claims(claims, report).to_value(), "notices": report.notices}
@@ -352,16 +352,16 @@ def test_state_of_another_version_is_begun_anew(tmp_path: Path) -> None:
 
 def test_state_file_that_is_none_or_in_use_is_refused(tmp_path: Path) -> None:
     (tmp_path / "text").write_text("a text of some length, and no database at all")
-    with pytest.raises(StoreError, match="STATE-02"), open_auditor(Means(state=tmp_path / "text")):
+    with pytest.raises(StoreError, match="STATE-02"), open_auditor(AuditOptions(state=tmp_path / "text")):
         pass
     with closing(sqlite3.connect(tmp_path / "other")) as database:
         database.execute("CREATE TABLE mine (x)")
-    with pytest.raises(StoreError, match="STATE-02"), open_auditor(Means(state=tmp_path / "other")):
+    with pytest.raises(StoreError, match="STATE-02"), open_auditor(AuditOptions(state=tmp_path / "other")):
         pass
-    state = Means(state=tmp_path / "state")
+    state = AuditOptions(state=tmp_path / "state")
     with open_auditor(state), pytest.raises(StoreError, match="STATE-03"), open_auditor(state):
         pass
-    with pytest.raises(StoreError, match="STATE-01"), open_auditor(Means(state=tmp_path / "no" / "state")):
+    with pytest.raises(StoreError, match="STATE-01"), open_auditor(AuditOptions(state=tmp_path / "no" / "state")):
         pass
 
 

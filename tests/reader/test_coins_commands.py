@@ -18,7 +18,7 @@ from glasslog.sealing.openings import encode_openings
 from glasslog.statement import from_json
 from glasslog_cli.__main__ import run
 from glasslog_lab.coins.key import ServingKey
-from glasslog_reader.throwing import throw
+from glasslog_reader.null_distribution import sample_null_distribution
 from support.audit_ledger import seed, write_tiles_folder
 from support.watermark_ledger import EXAMINER, LIST, SUSPECT, Trial, answer, learn, measure, think
 
@@ -246,12 +246,12 @@ def test_verify_says_what_these_files_are_for(place: Place, name: str, capsys: p
 
 def test_fresh_coins_fall_alike_with_and_without_numpy(monkeypatch: pytest.MonkeyPatch) -> None:
     table = make_table({}, 6, [(at, at % 7, float(at % 13 - 6)) for at in range(300)])
-    fast = throw(table, 2.0, count=2_000)
+    fast = sample_null_distribution(table, 2.0, count=2_000)
     monkeypatch.setitem(__import__("sys").modules, "numpy", None)
-    slow = throw(table, 2.0, count=2_000)
+    slow = sample_null_distribution(table, 2.0, count=2_000)
     for thrown in (fast, slow):
         assert thrown.count == 2_000
         assert abs(thrown.mean) < 0.12
         assert abs(thrown.deviation - 1) < 0.08
         assert 10 < thrown.as_far < 100  # of a normal's 2.3 %
-    assert throw(table, 2.0, seconds=0.0).count == 1
+    assert sample_null_distribution(table, 2.0, seconds=0.0).count == 1

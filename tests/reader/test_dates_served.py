@@ -17,7 +17,7 @@ from glasslog.errors import ProofError
 from glasslog_api.proving import make_from_log
 from glasslog_cli.__main__ import run
 from glasslog_node.api.app import public_app, serve
-from glasslog_reader.mirror.syncing import sync_mirror
+from glasslog_reader.mirror.sync import sync_mirror
 from glasslog_reader.sources import open_source
 from glasslog_store import Store, create_guard, default_guard_path
 from glasslog_store.backup import backup_replica

@@ -15,7 +15,7 @@ from glasslog.identity import Ed25519Key
 from glasslog.policy import Policy
 from glasslog_cli.__main__ import run
 from glasslog_host import web
-from glasslog_reader.sources.reader import SourceReader
+from glasslog_reader.sources.entry_reader import SourceReader
 from support.audit_ledger import seed
 from support.small_log import SmallLog, make_checkpoint, make_validators
 from support.web_server import PAGE, Reply, Script, serve

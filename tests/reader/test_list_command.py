@@ -28,7 +28,7 @@ from glasslog_cli.app import build_app
 from glasslog_cli.reading.list import ENTRY_COLUMNS, to_row, write_csv
 from glasslog_host.errors import OperatingError
 from glasslog_host.files import hold_lock
-from glasslog_reader.listing import CheckedLog, Listed, Wanted, list_entries
+from glasslog_reader.listing import CheckedLog, EntryFilter, ListedEntry, list_entries
 from glasslog_reader.sources import open_source
 from glasslog_store import SearchIndex, Store, create_guard, default_guard_path
 from glasslog_store.store import OWNER_FILE
@@ -77,7 +77,7 @@ def places(world: World, tmp_path_factory: pytest.TempPathFactory) -> list[str]:
     return [str(folder / "store"), str(folder / "tiles")]
 
 
-def read(place: str, wanted: Wanted) -> list[Listed]:
+def read(place: str, wanted: EntryFilter) -> list[ListedEntry]:
     with open_source(place) as source:
         log = CheckedLog(source)
         return list(list_entries(log, wanted, log.followers()))
@@ -106,7 +106,7 @@ def expected(world: World, is_wanted: Callable[[str, int], bool]) -> list[int]:
 def test_each_place_lists_what_its_leaves_say(
     world: World, places: list[str], authors: Sequence[str], first: int, last: int
 ) -> None:
-    wanted = Wanted(authors, (), START + first * DAY, START + (last + 1) * DAY)
+    wanted = EntryFilter(authors, (), START + first * DAY, START + (last + 1) * DAY)
     indices = expected(world, lambda author, day: first <= day <= last and (not authors or author in authors))
     for place in places:
         assert [entry.index for entry in read(place, wanted)] == indices
@@ -123,13 +123,13 @@ def owned(places: list[str]) -> Iterator[None]:
 
 @pytest.mark.parametrize("authors", [(), (OTHER_LAB,), (LAB, "institute-1.example")])
 def test_index_finds_what_reading_finds(places: list[str], owned: None, authors: Sequence[str]) -> None:
-    kinds = {entry.kind for entry in read(places[1], Wanted())}
+    kinds = {entry.kind for entry in read(places[1], EntryFilter())}
     with open_source(places[0]) as source:
         covered, found = source.statements_of("https://x.example/named/v1") or (0, iter(()))
         assert (0 < covered < source.size, len(list(found))) == (True, len(NAMES))
     for chosen in [*((kind,) for kind in kinds), tuple(kinds), tuple(kind for kind in kinds if ":" in kind)]:
         for ends in (None, START + DAY, START + 2 * DAY + 5):
-            wanted = Wanted(authors, chosen, START + 1, ends)
+            wanted = EntryFilter(authors, chosen, START + 1, ends)
             there, here = (read(place, wanted) for place in places)
             assert [(one.index, one.author, one.date) for one in there] == [
                 (one.index, one.author, one.date) for one in here
@@ -138,7 +138,7 @@ def test_index_finds_what_reading_finds(places: list[str], owned: None, authors:
 
 def test_dates_are_those_of_an_audit(world: World, places: list[str]) -> None:
     report = audit(world.source(), world.policy)
-    listed = read(places[0], Wanted())
+    listed = read(places[0], EntryFilter())
     assert {entry.date for entry in listed} == {
         report.date(entry.index, entry.date.time) for entry in listed if entry.date
     }
@@ -149,8 +149,8 @@ def test_kinds_are_told_apart_whatever_a_statement_holds(world: World, places: l
     """Each names a predicate type inside its predicate, as if that were its own."""
     kinds = {"https://x.example/named/v1": len(NAMES), "sealed entry": 1, "signed statement": 1, "a": 0}
     for kind, count in kinds.items():
-        assert len(read(places[1], Wanted(kinds=(kind,)))) == count
-    for entry in read(places[0], Wanted()):
+        assert len(read(places[1], EntryFilter(kinds=(kind,)))) == count
+    for entry in read(places[0], EntryFilter()):
         leaf = decode_leaf(world.leaves[entry.index]) if entry.kind != "signed statement" else None
         assert isinstance(leaf, SealedEntry) == (entry.kind == "sealed entry")
         if isinstance(leaf, StatementEntry):
@@ -158,7 +158,7 @@ def test_kinds_are_told_apart_whatever_a_statement_holds(world: World, places: l
 
 
 def test_csv_is_read_back_exactly_and_runs_nothing(places: list[str]) -> None:
-    rows = [to_row(entry, basis_known=True) for entry in read(places[1], Wanted(authors=(OTHER_LAB,)))]
+    rows = [to_row(entry, basis_known=True) for entry in read(places[1], EntryFilter(authors=(OTHER_LAB,)))]
     text = "".join(write_csv(ENTRY_COLUMNS, rows))
     cells = list(csv.DictReader(io.StringIO(text, newline="")))
     assert [row["subject"].removeprefix("'") for row in cells] == list(NAMES[::-1])
@@ -171,7 +171,7 @@ def test_leaf_that_is_not_of_the_signed_tree_is_never_listed(world: World, tmp_p
     bundle = next((tmp_path / "tile/entries/001.p").iterdir())
     bundle.write_bytes(bundle.read_bytes().replace(b"plain", b"PLAIN"))
     with pytest.raises(ProofError, match="MIRROR-01"):
-        read(str(tmp_path), Wanted())
+        read(str(tmp_path), EntryFilter())
 
 
 def test_block_that_a_replicas_tables_pass_over_is_missed(
@@ -181,7 +181,7 @@ def test_block_that_a_replicas_tables_pass_over_is_missed(
         blocks = [block for number, block in enumerate(source.blocks_of(LAB) or ()) if number != 1]
         monkeypatch.setattr(type(source), "blocks_of", lambda *_: iter(blocks))
         with pytest.raises(ProofError, match=f"LIST-02 entries of {LAB}"):
-            list(list_entries(CheckedLog(source), Wanted(authors=(LAB,)), None))
+            list(list_entries(CheckedLog(source), EntryFilter(authors=(LAB,)), None))
 
 
 def glasslog(places: list[str], *words: str) -> subprocess.CompletedProcess[bytes]:

@@ -19,7 +19,7 @@ from glasslog.tiles import TilePath, entries_path, split_entries, tile_path
 from glasslog_host.web import gunzip, read_encoded
 from glasslog_node.api import reads
 from glasslog_node.api.reads import BundleAnswers, prefers_gzip
-from glasslog_reader.sources.address import LogAddress
+from glasslog_reader.sources.remote import LogAddress
 from node.api_world import Api, with_api
 from node.author_world import Office
 from node.store_world import statement

@@ -27,7 +27,7 @@ from glasslog.entry import StatementEntry, decode_leaf
 from glasslog.errors import ProofError
 from glasslog.note import Note
 from glasslog.tiles import entries_path, split_entries, tile_path
-from glasslog_reader.mirror.syncing import sync_mirror
+from glasslog_reader.mirror.sync import sync_mirror
 from glasslog_reader.sources import open_source
 from glasslog_reader.sources.tlog import BUNDLE_BYTES_MAX, TilesFolder
 from glasslog_store import Store, create_guard, default_guard_path

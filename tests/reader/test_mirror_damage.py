@@ -14,9 +14,9 @@ import zstandard
 from explorer.mirrors import write_mirror
 from glasslog.dating import DATES, DateList
 from glasslog_cli.__main__ import run
-from glasslog_reader.mirror.checking import check_site
-from glasslog_reader.mirror.site import SiteWish
-from glasslog_reader.mirror.syncing import sync_mirror
+from glasslog_reader.mirror.site import SiteOptions
+from glasslog_reader.mirror.site_check import check_site
+from glasslog_reader.mirror.sync import sync_mirror
 from glasslog_reader.sources.tlog import TilesFolder, find_compression
 from reader.test_mirror import Site
 from support.audit_ledger import LAB, flip, make_dated_world, make_validator
@@ -26,7 +26,7 @@ DAY = "dates/2027-01-15"
 
 
 def sync(folder: Path) -> Path:
-    wish = SiteWish(is_asked=True)
+    wish = SiteOptions(is_asked=True)
     sync_mirror(TilesFolder(folder / "source"), folder / "site", None, lambda *_: None, threads=1, wish=wish)
     return folder / "site"
 

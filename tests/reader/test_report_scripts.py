@@ -16,8 +16,8 @@ from hypothesis import strategies as st
 
 from glasslog.report import ReportDocument
 from glasslog_host.errors import OperatingError
-from glasslog_reader.reporting.direction import find_direction, find_levels, order_runs, set_apart
-from glasslog_reader.reporting.legible import show
+from glasslog_reader.reporting.safe_text import show
+from glasslog_reader.reporting.typesetting import find_direction, find_levels, isolate, order_runs
 from reader.test_report_command import ASKED, glasslog
 from reader.test_report_faces import Page
 from support.claims_ledger import Story
@@ -33,8 +33,8 @@ from fpdf.bidi import BidiParagraph  # noqa: E402 - needs what was asked for abo
 from fpdf.enums import TextDirection  # noqa: E402 - needs what was asked for above
 
 from glasslog_reader.reporting import fonts  # noqa: E402 - needs what was asked for above
-from glasslog_reader.reporting.page import render_page  # noqa: E402 - needs what was asked for above
-from glasslog_reader.reporting.print import render_pdf  # noqa: E402 - needs what was asked for above
+from glasslog_reader.reporting.html_page import render_page  # noqa: E402 - needs what was asked for above
+from glasslog_reader.reporting.pdf import render_pdf  # noqa: E402 - needs what was asked for above
 
 PACKAGES = {"日本ごカナ": "fonts-wqy-microhei", "عربي": "fonts-hosny-amiri", "हिन्दी": "fonts-lohit-deva"}  # of Debian
 JAPANESE = (
@@ -107,18 +107,18 @@ def test_levels_are_those_of_another_hand(text: str) -> None:
 
 
 def test_name_from_the_right_stays_whole_in_a_sentence() -> None:
-    plain, levels = find_levels(f"By {set_apart('محمد 12')}, 2024")
+    plain, levels = find_levels(f"By {isolate('محمد 12')}, 2024")
     assert plain == "By محمد 12, 2024"
     assert levels[3:10] == [1, 1, 1, 1, 1, 2, 2]
     assert not any(levels[10:]), "what follows is not drawn into it"
     assert order_runs([0, 1, 2, 0]) == [0, 2, 1, 3]
-    assert set_apart("plain") == "plain"
+    assert isolate("plain") == "plain"
 
 
 def test_sentence_of_ours_is_not_turned_by_the_name_that_it_begins_with() -> None:
     assert find_direction("محمد says that the model was trained on it") == 0
     assert find_direction("GPT-4 هو نموذج لغوي كبير") == 1
-    assert find_direction(f"»  {set_apart(ARABIC)}") == 1
+    assert find_direction(f"»  {isolate(ARABIC)}") == 1
 
 
 def test_long_text_without_letters_has_a_direction() -> None:
@@ -324,7 +324,7 @@ def test_font_of_many_weights_is_printed_in_the_regular_one(tmp_path: Path) -> N
 
     font.setupGvar({"one": [TupleVariation({"wght": (0, 1, 1)}, shifts)]})
     font.save(tmp_path / "many.ttf")
-    face = fonts.cut_font(tmp_path / "many.ttf", [0x4E00], tmp_path / "cut.ttf")
+    face = fonts.subset_font(tmp_path / "many.ttf", [0x4E00], tmp_path / "cut.ttf")
     with TTFont(face.path) as made:
         assert "fvar" not in made
         assert made["glyf"][made.getBestCmap()[0x4E00]].xMax == 400, "300 of 800 on the way from 100 to 900"
@@ -340,4 +340,4 @@ def test_font_without_outlines_is_refused(arabic: Path, tmp_path: Path) -> None:
             del font["loca"]
         font.save(tmp_path / "pictures.ttf")
     with pytest.raises(OperatingError, match=r"REPORT-10 .* no outlines"):
-        fonts.cut_font(tmp_path / "pictures.ttf", [0x20], tmp_path / "cut.ttf")
+        fonts.subset_font(tmp_path / "pictures.ttf", [0x20], tmp_path / "cut.ttf")

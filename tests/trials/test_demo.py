@@ -22,7 +22,7 @@ from glasslog.statement import encode_statement, from_json
 from glasslog_cli.trials import demo as demo_command
 from glasslog_host.errors import OperatingError
 from glasslog_reader.files import load_policy
-from glasslog_reader.mirror.checking import check_site
+from glasslog_reader.mirror.site_check import check_site
 from glasslog_trials.demo import training
 from glasslog_trials.demo.lineage import Follower
 from glasslog_trials.demo.screen import Screen

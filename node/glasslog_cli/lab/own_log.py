@@ -12,7 +12,7 @@ from glasslog.statement import decode_statement
 from glasslog_host.errors import refuse
 from glasslog_host.node_address import UNIX_PREFIX
 from glasslog_lab.coins.beacons import Entered
-from glasslog_reader.listing import CheckedLog, Wanted, list_entries
+from glasslog_reader.listing import CheckedLog, EntryFilter, list_entries
 from glasslog_reader.sources import Upstream, open_source
 
 
@@ -39,7 +39,7 @@ def list_beacons(log: CheckedLog, author: str) -> Iterator[Entered]:
     Raises:
         ProtocolError: MIRROR-01 if an entry is not in the published log.
     """
-    for entry in list_entries(log, Wanted((author,), (Beacon.type_uri(),)), None):
+    for entry in list_entries(log, EntryFilter((author,), (Beacon.type_uri(),)), None):
         leaf = decode_leaf(entry.leaf)
         if isinstance(leaf, StatementEntry) and entry.date is not None:
             yield Entered.read(decode_statement(leaf.statement), entry.index, entry.date.time)

@@ -136,7 +136,7 @@ def follow_copy(folder: Path, founders: Policy) -> Policy:
     """Return the trust policy for a copy: the founders', followed through the copy's epoch transition proofs."""
     from glasslog.light.epochs import follow_policy, judge_note
     from glasslog_reader.sources import open_source
-    from glasslog_reader.sources.reader import SourceReader
+    from glasslog_reader.sources.entry_reader import SourceReader
 
     with (
         open_source(str(folder)) as source,

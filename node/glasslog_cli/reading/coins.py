@@ -50,9 +50,9 @@ from glasslog_host.texts import quote
 from glasslog_lab.coins.key import ServingKey
 from glasslog_reader.auditing.auditor import open_auditor
 from glasslog_reader.files import about_file, load_policy
+from glasslog_reader.null_distribution import NullDistribution, sample_null_distribution
 from glasslog_reader.sources import open_source
-from glasslog_reader.sources.reader import SourceReader
-from glasslog_reader.throwing import Thrown, throw
+from glasslog_reader.sources.entry_reader import SourceReader
 
 EXIT_UNTESTED, EXIT_LEAD, EXIT_NOTHING = 1, 3, 4
 _LIST_BYTES_MAX = 16 << 20
@@ -251,7 +251,9 @@ def judge_table(  # noqa: PLR0913 - a command's options
     if suspects is not None:
         given = replace(given, named=_check_list(suspects, case))
     judged = judge(given, case, None if log is None else _count_attempts(log, policy, at, case, *known))
-    tested = _TestResult(given, case, judged, None if judged.lean is None else throw(given.table, judged.lean.z))
+    tested = _TestResult(
+        given, case, judged, None if judged.lean is None else sample_null_distribution(given.table, judged.lean.z)
+    )
     found = {"evidence": 0, "lead": EXIT_LEAD, "nothing": EXIT_NOTHING}[judged.grade]
     status = EXIT_UNTESTED if judged.outcome == "unable" else found
     _report(tested, examiner, to, policy, status)
@@ -300,7 +302,7 @@ class _TestResult:
     given: Given
     case: OpenedCase
     judged: Judged
-    thrown: Thrown | None
+    thrown: NullDistribution | None
 
     def to_value(self) -> dict[str, Any]:
         """Return the result as JSON fields."""

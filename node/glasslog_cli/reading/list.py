@@ -38,7 +38,7 @@ from glasslog_host.commands import spell_command
 from glasslog_host.contexts import PolicyUsed, Setting, describe_policy
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_reader.files import load_policy
-from glasslog_reader.listing import CheckedLog, Listed, Wanted, list_entries
+from glasslog_reader.listing import CheckedLog, EntryFilter, ListedEntry, list_entries
 from glasslog_reader.sources import open_source
 
 _SHOWN, _IN_JSON = 100, 10_000  # the default --limit for text and JSON; CSV has none
@@ -107,7 +107,7 @@ def command(  # noqa: PLR0913, PLR0917 - a command's options
         refuse("LIST-03", "--csv and --json are both given", "leave one out")
     place = _select_log(log, config, policy, author or ())
     kinds = [uri for text in kind or () for uri in _read_kinds(text)]
-    filters = Wanted(place.authors, kinds, *_read_days(first, last))
+    filters = EntryFilter(place.authors, kinds, *_read_days(first, last))
     with open_source(place.log) as source:
         published = CheckedLog(source)
         _require_members(place.authors, published)
@@ -226,7 +226,7 @@ class _Listing:
     evaluation: Evaluation | None
     basis_known: bool
 
-    def show(self, entries: Iterator[Listed], limit: int | None, *, summary: bool, form: str) -> None:
+    def show(self, entries: Iterator[ListedEntry], limit: int | None, *, summary: bool, form: str) -> None:
         """Print the entries or their counts as text, JSON or CSV. With CSV, the summary goes to standard error."""
         counts = Counts()
         taken = counts.watch(islice(entries, limit))
@@ -282,7 +282,7 @@ def describe_kind(kind: str) -> str:
     return WORDS.get(kind, UNKNOWN_TYPE)
 
 
-def to_row(entry: Listed, *, basis_known: bool) -> Row:
+def to_row(entry: ListedEntry, *, basis_known: bool) -> Row:
     """Return an entry's fields, with None for unknown values."""
     subject = entry.subjects[0] if entry.subjects else None
     date, finding = entry.date, entry.finding
@@ -333,7 +333,7 @@ class Counts:
     _counts: Counter[tuple[str, str]] = field(default_factory=Counter[tuple[str, str]])
     _times: dict[tuple[str, str], list[int | None]] = field(default_factory=dict[tuple[str, str], list[int | None]])
 
-    def watch(self, entries: Iterable[Listed]) -> Iterator[Listed]:
+    def watch(self, entries: Iterable[ListedEntry]) -> Iterator[ListedEntry]:
         """Count entries, which must come newest first, while yielding them."""
         for entry in entries:
             key = entry.author, entry.kind
@@ -344,7 +344,7 @@ class Counts:
             self._times.setdefault(key, [time, time])[0] = time
             yield entry
 
-    def rows(self, watched: Iterable[Listed]) -> Iterator[Row]:
+    def rows(self, watched: Iterable[ListedEntry]) -> Iterator[Row]:
         """Consume the entries, then yield the counts by author, the most frequent type first."""
         for _ in watched:
             pass

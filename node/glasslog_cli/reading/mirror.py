@@ -19,8 +19,8 @@ from glasslog_host.commands import spell_command
 from glasslog_host.contexts import describe_policy
 from glasslog_host.errors import ForkedError, refuse
 from glasslog_reader.files import load_policy
-from glasslog_reader.mirror.site import SiteWish
-from glasslog_reader.mirror.syncing import Mirrored, sync_mirror
+from glasslog_reader.mirror.site import SiteOptions
+from glasslog_reader.mirror.sync import SyncResult, sync_mirror
 from glasslog_reader.sources import open_source
 
 _THREADS = 8  # for a URL, where latency dominates
@@ -61,7 +61,7 @@ def sync(
 
 def _run(source: str, folder: Path, policy: Path | None, copies: Path | None, *, site: bool, json: bool) -> None:
     trusted = None if policy is None else load_policy(policy)
-    site_options = SiteWish(site or copies is not None, None if copies is None else read_copies(copies), policy)
+    site_options = SiteOptions(site or copies is not None, None if copies is None else read_copies(copies), policy)
     if "://" not in source and Path(source).resolve() == folder.resolve():
         refuse("MIRROR-08", f"{folder} would be a mirror of itself")
     with open_source(source) as upstream, show_progress("mirroring", "mirrored") as progress:
@@ -76,7 +76,7 @@ def _run(source: str, folder: Path, policy: Path | None, copies: Path | None, *,
         print_lines(_describe(mirrored, folder, policy))
 
 
-def _describe(mirrored: Mirrored, folder: Path, policy: Path | None) -> list[str]:
+def _describe(mirrored: SyncResult, folder: Path, policy: Path | None) -> list[str]:
     new = mirrored.size - mirrored.before
     grown = f"{new} leaves more than before" if mirrored.before else "from the first leaf on"
     lines = [f"{folder}: {mirrored.origin} up to size {mirrored.size}, {grown}" if new else f"{folder}: nothing new"]

@@ -27,8 +27,8 @@ from glasslog_explorer.site import PAGE, POLICY
 from glasslog_host.commands import spell_command, spell_serving
 from glasslog_host.contexts import PolicyUsed, describe_policy
 from glasslog_reader.files import load_policy
-from glasslog_reader.mirror.checking import CheckedSite, check_site
 from glasslog_reader.mirror.site import Site
+from glasslog_reader.mirror.site_check import CheckedSite, check_site
 
 _STATUSES = {"sound": 0, "broken": EXIT_BROKEN, "incomplete": EXIT_UNABLE, "unconfirmed": EXIT_UNCONFIRMED}
 _FAULTS_SHOWN = 20

@@ -20,8 +20,8 @@ from glasslog.policy import Policy
 from glasslog_host.executors import Executor, open_cluster
 from glasslog_host.process_pool import can_fork, open_process_pool
 from glasslog_host.processors import count_processors
-from glasslog_reader.auditing.scouting import WORTH_LEAVES, PackingReader, Scouts
-from glasslog_reader.auditing.shelf import SqliteShelf
+from glasslog_reader.auditing.claim_store import SqliteClaimStore
+from glasslog_reader.auditing.parallel import PARALLEL_LEAVES_MIN, PackingReader, ParallelRanges
 from glasslog_reader.auditing.state import AuditState, open_database
 
 if TYPE_CHECKING:
@@ -56,7 +56,7 @@ def measure_software() -> Software:
 
 
 @dataclass(frozen=True, slots=True)
-class Means:
+class AuditOptions:
     """The resources for an audit: local ``processes`` (None: one per CPU), or a Dask ``scheduler``'s workers.
 
     ``state`` is a file that records the audit's progress, so that a later audit can resume.
@@ -76,10 +76,10 @@ class Means:
 class Auditor:
     """An audit runner that collects attestations in SQLite, so that they need not fit in memory."""
 
-    means: Means
+    means: AuditOptions
     processes: Executor | None
     database: sqlite3.Connection
-    shelf: SqliteShelf
+    shelf: SqliteClaimStore
     collected: Claims | None = None
 
     def claims(self, up_to: int | None = None) -> Claims:
@@ -121,15 +121,15 @@ class Auditor:
             report.notices.append(f"leaves 0 to {size - 1} were verified by the audit of {day} and not read again")
         return report
 
-    def _start_workers(self, stack: ExitStack, source: Source, target: str) -> Scouts | None:
+    def _start_workers(self, stack: ExitStack, source: Source, target: str) -> ParallelRanges | None:
         if self.means.scheduler is not None:
             cluster = stack.enter_context(open_cluster(self.means.scheduler, patience=_NO_WORKERS_SECONDS))
-            return Scouts(target, source.size, cluster)
+            return ParallelRanges(target, source.size, cluster)
         count = self.means.count
-        if count == 1 or (self.processes is None and source.size < WORTH_LEAVES):
+        if count == 1 or (self.processes is None and source.size < PARALLEL_LEAVES_MIN):
             return None
         processes = self.processes or stack.enter_context(open_process_pool(count))
-        return None if processes is None else Scouts(target, source.size, processes, os.getpid())
+        return None if processes is None else ParallelRanges(target, source.size, processes, os.getpid())
 
     def _state_key(self) -> str:
         """Return the key of a resumable state file: the software digest, and whether attestations are collected."""
@@ -137,20 +137,20 @@ class Auditor:
 
 
 @contextmanager
-def open_auditor(means: Means | None = None, *, log: str = "") -> Generator[Auditor]:
+def open_auditor(means: AuditOptions | None = None, *, log: str = "") -> Generator[Auditor]:
     """Open an auditor and its database. If ``log`` is a large store, start the workers before that is opened.
 
     Raises:
         StoreError: STATE-01 to STATE-03.
     """
-    means = means or Means()
+    means = means or AuditOptions()
     with ExitStack() as stack:
         is_large = _is_large(log)
         if is_large:
             import_module("glasslog_reader.sources.replica")  # import once, before forking
         processes = stack.enter_context(open_process_pool(means.count)) if means.count > 1 and is_large else None
         database = stack.enter_context(open_database(means.state))
-        yield Auditor(means, processes, database, SqliteShelf(database))
+        yield Auditor(means, processes, database, SqliteClaimStore(database))
 
 
 def _is_large(log: str) -> bool:
@@ -159,4 +159,4 @@ def _is_large(log: str) -> bool:
         size = (Path(log) / "data.mdb").stat().st_size if log else 0
     except (OSError, ValueError):
         return False  # an unreadable path is reported when the log is opened
-    return size >= (_LARGE_BYTES if can_fork() else WORTH_LEAVES * _LEAF_BYTES)
+    return size >= (_LARGE_BYTES if can_fork() else PARALLEL_LEAVES_MIN * _LEAF_BYTES)

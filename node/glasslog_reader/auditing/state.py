@@ -19,8 +19,8 @@ from glasslog.audit.stretch import is_of, load_stretch, save_stretch
 from glasslog.claims import Claims
 from glasslog.errors import DecodeError
 from glasslog_host.errors import StoreError
-from glasslog_reader.auditing.scouting import STRETCH_LEAVES, Scouts
-from glasslog_reader.auditing.shelf import SqliteShelf
+from glasslog_reader.auditing.claim_store import SqliteClaimStore
+from glasslog_reader.auditing.parallel import RANGE_LEAVES, ParallelRanges
 
 _APPLICATION_ID = 0x676C6173  # "glas": identifies glasslog's state files to `file` and to the check below
 
@@ -36,9 +36,9 @@ class AuditState:
     source: Source
     maker: str
     database: sqlite3.Connection
-    shelf: SqliteShelf
+    shelf: SqliteClaimStore
     claims: Claims | None = None
-    workers: Scouts | None = None
+    workers: ParallelRanges | None = None
     resumed: tuple[int, int] | None = None
     _known: Stretch | None = field(init=False, default=None)
 
@@ -56,7 +56,7 @@ class AuditState:
         return chain(here, self._ends(first) if self.workers is None else self.workers.from_leaf(first, task))
 
     def _ends(self, first: int) -> Iterator[tuple[int, None]]:
-        for last in range(first + STRETCH_LEAVES, self.source.size + STRETCH_LEAVES, STRETCH_LEAVES):
+        for last in range(first + RANGE_LEAVES, self.source.size + RANGE_LEAVES, RANGE_LEAVES):
             yield min(last, self.source.size), None
 
     def keep(self, walked: Stretch) -> None:

@@ -30,7 +30,7 @@ from glasslog_host.genesis import load_genesis
 from glasslog_host.texts import plain_lines
 from glasslog_reader.files import read_note_file
 from glasslog_reader.sources import Upstream, open_source
-from glasslog_reader.sources.reader import SourceReader
+from glasslog_reader.sources.entry_reader import SourceReader
 
 PATIENCE_SECONDS = 60.0
 _TRIES = 16

@@ -18,7 +18,7 @@ import networkx as nx
 from glasslog.claims.lineage import PartKind
 from glasslog.report.document import ShownLineage, ShownPart, TestedLink
 from glasslog.sentences import say
-from glasslog_reader.reporting.legible import show
+from glasslog_reader.reporting.safe_text import show
 
 BOX_WIDTH = 216
 LINE_HEIGHT = 17

@@ -1,110 +1,237 @@
-"""Checks the files that a mirror serves beside its tiles: dates, epoch transitions, the witnessed checkpoint (P13)."""
+"""Copy and verify a mirror's side files: the date list, witnessed checkpoint and epoch transitions.
+
+See specs/mirror.md, P8, P9 and P10.
+
+What a mirror keeps of a network's changes: who approved each, and what leads over it (specs/mirror.md, P10).
+"""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
-from functools import partial
+from collections.abc import Callable
+from contextlib import suppress
+from dataclasses import dataclass
 from itertools import pairwise
-from typing import NamedTuple
+from pathlib import Path
 
-from glasslog.dating import DATES, DateList, note_path, read_said
-from glasslog.errors import ProtocolError
-from glasslog.light.epochs import HANDOVER_BYTES_MAX, change_path, hand_over_path
+from glasslog.audit.trusted import TrustedTiles
+from glasslog.bundle.making import read_tenures
+from glasslog.change.deciding import check_approvals
+from glasslog.change.decision import decode_decision
+from glasslog.change.tenure import Tenure, Tenures, list_signing
+from glasslog.checkpoint import Checkpoint
+from glasslog.dating import DATE_LIST_BYTES_MAX, DATES, DateList, find_spoken, note_path
+from glasslog.entry import Genesis, decode_leaf
+from glasslog.errors import MissingError, ProofError, ProtocolError
+from glasslog.light.epochs import HANDOVER_BYTES_MAX, Epoch, HandOver, change_path, hand_over_path, judge_note
 from glasslog.limits import MESSAGE_BYTES_MAX
-from glasslog.note import NOTE_BYTES_MAX
-from glasslog.tiles import TILE_WIDTH
+from glasslog.note import NOTE_BYTES_MAX, Note
+from glasslog.policy import Policy, make_policy
+from glasslog.tiles import TILE_WIDTH, entries_path, join_entries, split_entries, tile_path, tile_width
+from glasslog_host.log_folder import LogFolder
 from glasslog_reader.files import read_checkpoint
-from glasslog_reader.mirror.beside import WITNESSED, check_note
-from glasslog_reader.mirror.epochs import Epochs, check_change, check_hand_over
-from glasslog_reader.mirror.verified import VerifiedCopy
+from glasslog_reader.sources import Upstream
+from glasslog_reader.sources.entry_reader import SourceReader
+from glasslog_reader.sources.tlog import BUNDLE_BYTES_MAX, TilesFolder, TlogSource
+
+WITNESSED = "witnessed/checkpoint"
 
 
-class Fault(NamedTuple):
-    """A problem with a site's file, or with a validator's attestation of its search index."""
+@dataclass(frozen=True)
+class Epochs:
+    """The epochs of a mirrored log, from its verified leaves; ``tenures`` is empty during the first epoch."""
 
-    code: str
-    fact: str
+    genesis: Genesis
+    tenures: Tenures
 
+    def policy_of(self, tenure: Tenure) -> Policy:
+        """Return the trust policy of an epoch's members."""
+        return make_policy(self.genesis.origin, self.genesis.network, tenure.members)
 
-class VoteFinder:
-    """A leaf reader that also records voting-rule entries, so that two checks share one read of each bundle."""
-
-    def __init__(self, copy: VerifiedCopy) -> None:
-        self._copy = copy
-        self._seen: set[int] = set()
-        self._authors: dict[int, str] = {}
-
-    def leaves(self, bundle: int) -> list[bytes]:
-        """Return the verified leaves of an entry bundle."""
-        leaves = self._copy.leaves(bundle)
-        if bundle not in self._seen:
-            self._seen.add(bundle)
-            for index, leaf in enumerate(leaves, bundle * TILE_WIDTH):
-                if (declaration := read_said(leaf)) is not None:
-                    self._authors[index] = declaration.author
-        return leaves
-
-    def finish(self) -> dict[int, str]:
-        """Read the remaining bundles, and return each such entry's author by log index."""
-        for bundle in range(-(-self._copy.size // TILE_WIDTH)):
-            if bundle not in self._seen:
-                self.leaves(bundle)
-        return self._authors
+    def choose_policy(self, size: int, present: Policy) -> Policy:
+        """Return the trust policy for a checkpoint of this size: ``present``, or that of an earlier epoch."""
+        signing = list_signing(self.tenures, size) if self.tenures else ()
+        return present if not signing or signing[-1] is self.tenures[-1] else self.policy_of(signing[-1])
 
 
-def check_dates(copy: VerifiedCopy, epochs: Epochs, data: bytes | None, votes: dict[int, str]) -> Iterator[Fault]:
-    """Compare the date list with the leaves, and verify each day's checkpoint. ``data`` is the list as served."""
-    listed = None if data is None else DateList.decode(data)
-    if listed is None or listed.encode() != data:
-        yield Fault("SITE-04", f"{DATES} is {'missing' if data is None else 'damaged'}")
-        return
-    if listed.size > copy.size or (listed.size < copy.size and "://" not in copy.label):  # a node publishes meanwhile
-        yield Fault("SITE-04", f"{DATES} is for size {listed.size}, and the checkpoint has size {copy.size}")
-        return
-    validators = {member.name for tenure in epochs.tenures for member in tenure.members.validators}
-    possible = {index for index in votes if index < listed.size}
-    required = {index for index in possible if votes[index] in validators}  # a node lists only these
-    if not required <= set(listed.votes) <= possible or len(set(listed.votes)) < len(listed.votes):
-        yield Fault("SITE-03", f"{DATES} does not list the log's entries about voting rules")
-    present = epochs.policy_of(epochs.tenures[-1])
-    for day, size in listed.notes.items():
-        if size <= copy.size:
-            policy, path = epochs.choose_policy(size, present), note_path(day)
-            check = partial(check_note, path, size, copy.stated.origin, copy.trusted, policy, strict=True)
-            yield from _check_file(copy, path, NOTE_BYTES_MAX, check, is_required=True)
-        else:
-            yield Fault("SITE-04", f"{DATES} has size {size} for {day}, and the checkpoint has size {copy.size}")
+def copy_epochs(upstream: Upstream, folder: LogFolder, trusted: TrustedTiles) -> Epochs | None:
+    """Copy the approvals and transition proofs of reconfigurations that the mirror lacks (P10).
 
+    Returns None if reading the membership needs newer software; the log is mirrored anyway.
 
-def check_epochs(copy: VerifiedCopy, epochs: Epochs) -> Iterator[Fault]:
-    """Verify the approved reconfiguration and transition proof of each past epoch, if they are served (P10)."""
-    for before, after in pairwise(epochs.tenures):
-        check = partial(check_change, before, after)
-        yield from _check_file(copy, change_path(before.epoch), MESSAGE_BYTES_MAX, check)
-        check = partial(check_hand_over, copy.trusted, epochs, before, after)
-        yield from _check_file(copy, hand_over_path(before.epoch), HANDOVER_BYTES_MAX, check)
-
-
-def check_witnessed(copy: VerifiedCopy) -> Iterator[Fault]:
-    """Check that the witnessed checkpoint, if any, is of this log. Its witnesses are for an audit's trust policy."""
-
-    def check(data: bytes) -> None:
-        size = read_checkpoint(data, WITNESSED)[1].size
-        if size <= copy.size:
-            check_note(WITNESSED, size, copy.stated.origin, copy.trusted, None, data)
-
-    return _check_file(copy, WITNESSED, NOTE_BYTES_MAX, check)
-
-
-def _check_file(
-    copy: VerifiedCopy, path: str, size_max: int, check: Callable[[bytes], None], *, is_required: bool = False
-) -> Iterator[Fault]:
-    data = copy.read(path, size_max=size_max)
-    if data is None:
-        if is_required:
-            yield Fault("SITE-04", f"{path} is missing")
-        return
+    Raises:
+        ProofError: MIRROR-01, a file is not of this log.
+        StoreError: MIRROR-06.
+    """
+    reader = SourceReader(TilesFolder(folder.path))
+    genesis = decode_leaf(reader.entry(0) or b"")
+    assert isinstance(genesis, Genesis), "the mirror was completed before"
     try:
-        check(data)
+        epochs = Epochs(genesis, read_tenures(reader, trusted.size))
+    except MissingError:
+        return None
+    for before, after in pairwise(epochs.tenures):
+        _copy_change(upstream, folder, before, after)
+        _copy_hand_over(upstream, folder, trusted, epochs, (before, after))
+    return epochs
+
+
+def _copy_change(upstream: Upstream, folder: LogFolder, before: Tenure, after: Tenure) -> None:
+    name = change_path(before.epoch)
+    data = None if folder.read(name, MESSAGE_BYTES_MAX) is not None else upstream.approved(before.epoch)
+    if data is not None:
+        check_change(before, after, data)
+        folder.put(name, data)
+
+
+def check_change(before: Tenure, after: Tenure, data: bytes) -> None:
+    """Verify the approved reconfiguration that ended an epoch. Raises ``ProofError`` MIRROR-01."""
+    name = change_path(before.epoch)
+    try:
+        approved = decode_decision(data)
+        check_approvals(approved.change, approved.approvals, before.members)
     except ProtocolError as error:
-        yield Fault("SITE-03", error.fact if path in error.fact else f"{path} does not verify: {error.fact}")
+        raise _refuse(name, error) from error
+    if approved.change != after.change:
+        raise _refuse(name)
+
+
+def _copy_hand_over(
+    upstream: Upstream, folder: LogFolder, trusted: TrustedTiles, epochs: Epochs, around: tuple[Tenure, Tenure]
+) -> None:
+    """Copy an epoch transition proof. A proof without its closing checkpoint is fetched again, as that may follow."""
+    before, after = around
+    name = hand_over_path(before.epoch)
+    known = folder.read(name, HANDOVER_BYTES_MAX)
+    data = None if known is not None and HandOver.decode(known).closing else upstream.hand_over(before.epoch)
+    if data is not None and data != known:
+        check_hand_over(trusted, epochs, before, after, data)
+        folder.put(name, data)
+
+
+def check_hand_over(trusted: TrustedTiles, epochs: Epochs, before: Tenure, after: Tenure, data: bytes) -> None:
+    """Require the proof of the transition between two epochs. Raises ``ProofError`` MIRROR-01."""
+    name = hand_over_path(before.epoch)
+    try:
+        given = HandOver.decode(data)
+        if given.closing:
+            given.follow(Epoch(before.epoch, epochs.policy_of(before)), before.members.genesis_hash)
+        stated = judge_note(given.opening, epochs.policy_of(after)).checkpoint
+    except ProtocolError as error:
+        raise _refuse(name, error) from error
+    root = trusted.prefix(after.begins).root()
+    if (stated.size, stated.root, given.members) != (after.begins, root, after.members.leaves()):
+        raise _refuse(name)
+
+
+def _refuse(name: str, error: ProtocolError | None = None) -> ProofError:
+    why = "" if error is None else f": {error.fact} ({error.code})"
+    return ProofError("MIRROR-01", f"{name} does not match the log that is served with it{why}")
+
+
+def copy_dates(
+    upstream: Upstream, folder: LogFolder, origin: str, trusted: TrustedTiles, choose: Callable[[int], Policy] | None
+) -> None:
+    """Update the mirror's date list from the new entries, and copy the daily checkpoints that it lacks.
+
+    ``trusted`` is the mirror's verified tree. ``choose`` returns the trust policy for a checkpoint of a given size.
+
+    Raises:
+        ProofError: MIRROR-01, a checkpoint is not of this log.
+        ProtocolError: NOTE-nn, CHECKPOINT-nn or POLICY-nn, a checkpoint is malformed or lacks a quorum of signatures.
+        StoreError: MIRROR-06.
+    """
+    data = folder.read(DATES, DATE_LIST_BYTES_MAX)
+    old = (None if data is None else DateList.decode(data)) or DateList()
+    listed = upstream.dates() or DateList()
+    notes = dict(old.notes)
+    for day, size in listed.notes.items():
+        is_kept = day in notes and folder.read(note_path(day), NOTE_BYTES_MAX) is not None
+        note = upstream.note_of_day(day) if not is_kept and 0 < size <= trusted.size else None
+        if note is not None:
+            check_note(note_path(day), size, origin, trusted, None if choose is None else choose(size), note)
+            folder.write(note_path(day), note)
+            notes[day] = size
+    votes = (*old.votes, *_find_rule_declarations(folder, old.size, trusted.size))
+    new = DateList(trusted.size, votes, dict(sorted(notes.items())))
+    if new != old:
+        folder.settle(*map(note_path, notes.keys() - old.notes.keys()))
+        folder.write(DATES, new.encode())
+        folder.settle(DATES)
+
+
+def check_note(
+    path: str,
+    size: int,
+    origin: str,
+    trusted: TrustedTiles,
+    policy: Policy | None,
+    data: bytes,
+    *,
+    strict: bool = False,
+) -> None:
+    """Require a signed checkpoint of the mirrored log at ``size``; if ``strict``, with no keys but the policy's."""
+    note, stated = read_checkpoint(data, path)
+    if stated != Checkpoint(origin, size, trusted.prefix(size).root()):
+        raise ProofError("MIRROR-01", f"{path} does not match the log that is served with it")
+    if policy is not None:
+        policy.check(note, strict=strict)
+
+
+def _find_rule_declarations(folder: LogFolder, start: int, size: int) -> list[int]:
+    """Return the indices, from ``start`` on, of the mirror's leaves that declare or withdraw voting rules."""
+    found: list[int] = []
+    for index in range(start // TILE_WIDTH, -(-size // TILE_WIDTH)):
+        bundle = folder.read(entries_path(index, tile_width(size, 0, index)), BUNDLE_BYTES_MAX)
+        leaves = [] if bundle is None else split_entries(bundle)
+        found += [at for at, _ in find_spoken(leaves, index * TILE_WIDTH) if at >= start]
+    return found
+
+
+def read_witnessed(upstream: Upstream) -> bytes | None:
+    """Return a source's witnessed checkpoint; for a node's store, from the folder next to it."""
+    if isinstance(upstream, TlogSource):
+        return upstream.read(WITNESSED, size_max=NOTE_BYTES_MAX)
+    return LogFolder(Path(locate_witnessed(upstream))).read("checkpoint", NOTE_BYTES_MAX)
+
+
+def locate_witnessed(upstream: Upstream) -> str:
+    """Return the URL prefix or folder of a log's witnessed checkpoint."""
+    label = upstream.label.rstrip("/")
+    return f"{label}/witnessed" if isinstance(upstream, TlogSource) else f"{label}.witnessed"
+
+
+def read_witnessed_size(folder: LogFolder) -> int:
+    """Return the size of the mirror's own witnessed checkpoint; 0 where it has none."""
+    data = folder.read(WITNESSED, NOTE_BYTES_MAX)
+    return 0 if data is None else Checkpoint.parse(Note.parse(data).text).size
+
+
+def copy_witnessed(upstream: Upstream, folder: LogFolder, origin: str, trusted: TrustedTiles) -> None:
+    """Copy a newer witnessed checkpoint, writing its partial tiles first. ``trusted`` is the mirror's verified tree.
+
+    Raises:
+        ProofError: MIRROR-01, the checkpoint is not of this log.
+        StoreError: MIRROR-06.
+    """
+    data = read_witnessed(upstream)
+    if data is None:
+        return
+    _, checkpoint = read_checkpoint(data, WITNESSED)
+    if not read_witnessed_size(folder) < checkpoint.size <= trusted.size:
+        return  # a checkpoint that is ahead of this mirror is copied by the next sync
+    edge = trusted.prefix(checkpoint.size)
+    if (checkpoint.origin, checkpoint.root) != (origin, edge.root()):
+        raise ProofError("MIRROR-01", f"{WITNESSED} does not match the log that is served with it")
+    for level, hashes in enumerate(edge.partials):
+        if hashes:
+            folder.write(tile_path(level, checkpoint.size >> 8 * (level + 1), len(hashes) // 32), hashes)
+    index, width = divmod(checkpoint.size, TILE_WIDTH)
+    if width:
+        longer = min(TILE_WIDTH, trusted.size - index * TILE_WIDTH)
+        bundle = folder.read(entries_path(index, longer), BUNDLE_BYTES_MAX)
+        assert bundle is not None, "the mirror was completed before"
+        folder.write(entries_path(index, width), join_entries(split_entries(bundle)[:width]))
+    folder.write(WITNESSED, data)
+    folder.settle(WITNESSED)
+    with suppress(OSError):  # the link exists, or the file system has no links and the web server must rewrite
+        (folder.path / WITNESSED).with_name("tile").symlink_to("../tile")

@@ -14,12 +14,12 @@ from glasslog_explorer.search_index import Progress, update_index
 from glasslog_explorer.site import PAGE, POLICY, choose_epoch, format_policy, make_site_files
 from glasslog_host.errors import StoreError
 from glasslog_host.log_folder import LogFolder
-from glasslog_reader.mirror.verified import VerifiedCopy
+from glasslog_reader.mirror.verified_copy import VerifiedCopy
 from glasslog_reader.sources.tlog import TilesFolder
 
 
 @dataclass(frozen=True, slots=True)
-class SiteWish:
+class SiteOptions:
     """The options for a mirror's site: whether to create one, the log ``copies`` to list, and the user's policy file.
 
     If ``copies`` is None, an existing site keeps its list.
@@ -51,12 +51,12 @@ class Site:
             "copies": [copy._asdict() for copy in self.copies],
             "own_policy": self.has_own_policy,
             "indexed": self.indexed,
-            "stated": list_stated(self.true_statements),
-            "stated_falsely": list_stated(self.false_statements),
+            "stated": describe_index_attestations(self.true_statements),
+            "stated_falsely": describe_index_attestations(self.false_statements),
         }
 
 
-def list_stated(statements: tuple[Stated, ...]) -> list[dict[str, object]]:
+def describe_index_attestations(statements: tuple[Stated, ...]) -> list[dict[str, object]]:
     """Return validators' search index attestations as JSON objects."""
     return [
         {"author": attested.author, "index": attested.index, "size": attested.size, "sha256": attested.digest.hex()}
@@ -64,7 +64,7 @@ def list_stated(statements: tuple[Stated, ...]) -> list[dict[str, object]]:
     ]
 
 
-def choose_copies(folder: LogFolder, wish: SiteWish) -> tuple[Copy, ...] | None:
+def choose_copies(folder: LogFolder, wish: SiteOptions) -> tuple[Copy, ...] | None:
     """Return the log copies that the mirror's site should list; None if the mirror has and needs no site.
 
     Raises:

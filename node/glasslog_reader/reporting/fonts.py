@@ -50,7 +50,7 @@ class Face(NamedTuple):
     bold: bool
 
 
-def cut_font(path: Path, letters: Iterable[int], target: Path) -> Face:
+def subset_font(path: Path, letters: Iterable[int], target: Path) -> Face:
     """Write a subset of a font with only these code points. For a font collection, use its first font.
 
     Raises:

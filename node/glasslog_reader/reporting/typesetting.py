@@ -3,12 +3,16 @@
 fpdf2 handles text in the built-in font. For other scripts it breaks lines only at spaces, separates letters from their
 marks before shaping, and misorders nested directions. Such lines are therefore assembled here, shaped by HarfBuzz, and
 only drawn by fpdf2.
+
+Resolve text direction, so that right-to-left names keep their order inside English sentences (UAX 9).
 """
 
 from __future__ import annotations
 
 import math
+import re
 import unicodedata
+from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from importlib import import_module
@@ -17,15 +21,20 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from fpdf import FPDF
+from fpdf.bidi import BidiParagraph
 from fpdf.enums import Align, MethodReturnValue, TextDirection, TextMode, XPos, YPos
 from fpdf.fonts import TTFFont
 from fpdf.line_break import Fragment, TextLine
 from fpdf.util import Padding
 
-from glasslog_reader.reporting.direction import ISOLATES, find_direction, find_levels, order_runs
 from glasslog_reader.reporting.fonts import Face
-from glasslog_reader.reporting.legible import UNSEEN, leans
+from glasslog_reader.reporting.safe_text import UNSEEN, is_combining
 
+ISOLATES = _ISOLATE, _END = "\u2068", "\u2069"
+_APART = re.compile(f"{_ISOLATE}([^{_END}]*){_END}")
+_STRONG = {"L": 0, "R": 1, "AL": 1}
+_DIRECTED = {*_STRONG, "EN", "AN"}
+_ROW_MAX = 200
 find_script: Any = import_module("fontTools.unicodedata").script  # publishes no types
 _STROKE = 0.03  # stroke width for synthetic bold, as a fraction of the font size
 _LARGER = {"Arab": 1.2}  # scale factors for scripts that look small beside Latin
@@ -34,6 +43,54 @@ _UNSPACED = ("Hani", "Hira", "Kana", "Bopo", "Yiii")  # scripts in which a line 
 _NEVER_FIRST = frozenset("ーぁぃぅぇぉっゃゅょゎゕゖァィゥェォッャュョヮヵヶ々〻ゝゞヽヾ\u00a0")
 _OPENING, _CLOSING = ("Ps", "Pi"), ("Pe", "Pf", "Po")
 _SHARED = ("Zyyy", "Zinh")  # ISO 15924 codes for characters shared between scripts
+
+
+def isolate(text: str) -> str:
+    """Wrap text in Unicode directional isolates if it contains right-to-left letters."""
+    return f"{_ISOLATE}{text}{_END}" if any(_STRONG.get(unicodedata.bidirectional(c)) for c in text) else text
+
+
+def find_direction(text: str) -> int:
+    """Return 1 if most of a paragraph's letters are right-to-left, counting isolated text only if there is no other.
+
+    The usual rule, by the first letter, would reverse an English sentence that begins with a right-to-left name.
+    """
+    for candidate in (_APART.sub("", text), text):
+        letters = Counter(_STRONG.get(unicodedata.bidirectional(character)) for character in candidate)
+        if letters[0] or letters[1]:
+            return int(letters[1] > letters[0])
+    return 0
+
+
+def find_levels(text: str) -> tuple[str, list[int]]:
+    """Return a paragraph without its isolates, and each character's embedding level (odd: right-to-left)."""
+    base = TextDirection.RTL if find_direction(text) else TextDirection.LTR
+    read = [letter for part in _split(text) for letter in BidiParagraph(part, base, preserve_bn_chars=True)
+            .get_characters_with_embedding_level() if letter.character not in ISOLATES]  # fmt: skip
+    return "".join(letter.character for letter in read), [letter.embedding_level for letter in read]
+
+
+def _split(text: str) -> Iterator[str]:
+    """Split a paragraph inside long runs of neutral characters, which would overflow fpdf2's recursion."""
+    start = row = 0
+    for at, character in enumerate(text):
+        row = 0 if unicodedata.bidirectional(character) in _DIRECTED else row + 1
+        if row > _ROW_MAX:
+            yield text[start:at]
+            start, row = at, 0
+    yield text[start:]
+
+
+def order_runs(levels: list[int]) -> list[int]:
+    """Return the left-to-right order of a line's runs, given their embedding levels (UAX 9, rule L2)."""
+    order = list(range(len(levels)))
+    for level in range(max(levels, default=0), 0, -1):
+        turned = list[int]()
+        for high, group in groupby(order, lambda place: levels[place] >= level):  # noqa: B023 - used at once
+            places = list(group)
+            turned += reversed(places) if high else places
+        order = turned
+    return order
 
 
 class _Setting(NamedTuple):
@@ -80,7 +137,7 @@ class _Paragraph:
         """Yield the positions where a line may break."""
         for at in range(1, len(self.text)):
             before, after = self.text[at - 1], self.text[at]
-            if after in _PAUSES or leans(after):
+            if after in _PAUSES or is_combining(after):
                 continue
             if before in _PAUSES or (
                 (self.settings[at - 1].script in _UNSPACED or self.settings[at].script in _UNSPACED)
@@ -200,7 +257,7 @@ class Typesetter(FPDF):
             font, script, _ = settings[-1] if settings else _Setting(self._family, _SHARED[0], 0)
             if character not in UNSEEN:
                 has = [name for name, letters in having if ord(character) in letters]
-                font = font if leans(character) and font in has else has[0]
+                font = font if is_combining(character) and font in has else has[0]
                 found = find_script(character)
                 script = script if found in _SHARED else found
             settings.append(_Setting(font, script, level))
@@ -211,7 +268,7 @@ class Typesetter(FPDF):
         at = 0
         for end in paragraph.find_ends():
             if self._measure(paragraph, at, paragraph.trim(at, end)) > room:
-                yield from (place for place in range(at + 1, end) if not leans(paragraph.text[place]))
+                yield from (place for place in range(at + 1, end) if not is_combining(paragraph.text[place]))
             yield end
             at = end
 

@@ -27,7 +27,7 @@ from glasslog.searching.reading import (
 from glasslog.searching.shards import LARGE, SMALL, Range
 from glasslog.tiles import TILE_WIDTH
 from glasslog_host.errors import refuse
-from glasslog_reader.searching.proved import Fetch, ProvedLog
+from glasslog_reader.searching.proved_log import Fetch, ProvedLog
 from glasslog_reader.searching.query import Query
 
 ReadFile: TypeAlias = Callable[[str, int], bytes | None]

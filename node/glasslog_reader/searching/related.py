@@ -56,14 +56,14 @@ class Searcher(Protocol):
 
 
 @dataclass(frozen=True, slots=True)
-class Related:
+class RelatedEntries:
     """Entries in log order. ``omitted`` is empty unless a limit on other members' attestations was reached."""
 
     entries: list[Entry]
     omitted: list[str]
 
 
-def find_lineage(log: Searcher, root: bytes, author: str | None, *, segments: bool) -> Related:
+def find_lineage(log: Searcher, root: bytes, author: str | None, *, segments: bool) -> RelatedEntries:
     """Return the attestations in a content root's lineage; ``author`` defaults to the first who attested the root."""
     for types in (_MODEL, _ORIGINS | _RESULTS) if author is None else ():
         query = Query(frozenset([root]), _SUBJECT, types=types)
@@ -73,13 +73,13 @@ def find_lineage(log: Searcher, root: bytes, author: str | None, *, segments: bo
             author = first.author
             break
     if author is None:
-        return Related([], [])
+        return RelatedEntries([], [])
     walk = _Walk(log, author, segments=segments)
     walk.start([root])
     return walk.finish()
 
 
-def find_related(log: Searcher, pending: Sequence[Entry], author: str) -> Related:
+def find_related(log: Searcher, pending: Sequence[Entry], author: str) -> RelatedEntries:
     """Return the logged attestations that the custody rules need to check pending ones, and their logged copies."""
     walk = _Walk(log, author, segments=True)
     ids, types = frozenset(entry.id for entry in pending), frozenset(entry.type for entry in pending)
@@ -165,7 +165,7 @@ class _Walk:
             if mention.algorithm in (TENSORS, RECORDS) and (mention.names or mention.member in _BASES):
                 frontier.shared.add(mention.digest)
 
-    def finish(self) -> Related:
+    def finish(self) -> RelatedEntries:
         """Follow all references, then add the withdrawals of what was found."""
         while self._waiting:
             author = next(name for name in (*self._cited, *self._waiting) if name in self._waiting)
@@ -183,7 +183,7 @@ class _Walk:
             withdrawals = self._search_within_limits(Query(frozenset(digests), types=_WITHDRAWAL, author=author))
             if withdrawals is not None:  # an attestation is never returned without its withdrawal
                 found |= {entry.index: entry for entry in (*entries, *withdrawals)}
-        return Related([found[index] for index in sorted(found)], list(dict.fromkeys(self._omitted)))
+        return RelatedEntries([found[index] for index in sorted(found)], list(dict.fromkeys(self._omitted)))
 
     def _expand(self, author: str, frontier: _Frontier) -> None:
         self._shared |= frontier.shared

@@ -60,7 +60,7 @@ def open_source(target: str, *, patience: float | None = None, is_proven: bool =
             read.
     """
     if target.startswith(("http://", "https://")):
-        from glasslog_reader.sources.address import LogAddress
+        from glasslog_reader.sources.remote import LogAddress
 
         yield LogAddress(target, patience)
         return

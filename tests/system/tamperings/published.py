@@ -15,10 +15,10 @@ from glasslog.identity import Ed25519Key, MlDsa44Key
 from glasslog.light.trusted import TrustedLog
 from glasslog.policy import Policy
 from glasslog.tiles import entries_path, join_entries, tile_path
-from glasslog_reader.mirror.syncing import sync_mirror
+from glasslog_reader.mirror.sync import sync_mirror
 from glasslog_reader.reporting.bundle import examine, open_bundle
 from glasslog_reader.reporting.signature import ExaminerKeys, verify_signature
-from glasslog_reader.sources.reader import SourceReader
+from glasslog_reader.sources.entry_reader import SourceReader
 from glasslog_reader.sources.tlog import TlogSource
 from support.audit_ledger import LAB, World, flip, seed
 from support.claims_ledger import Story

@@ -17,7 +17,7 @@ from glasslog.report.document import (
     VerdictAnswer,
 )
 from glasslog.sentences import format_log_indices, say
-from glasslog_reader.reporting.legible import show
+from glasslog_reader.reporting.safe_text import show
 
 SECTIONS = ("stated", "tested", "log", "rules", "lineage", "record", "keys", "not", "reply", "again")
 DRAWN_MAX, ABREAST_MAX = 24, 3  # lineage nodes drawn in total and per row; a table lists the rest

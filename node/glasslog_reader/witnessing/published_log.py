@@ -18,7 +18,7 @@ from glasslog.merkle import EMPTY_ROOT
 from glasslog.note import Note
 from glasslog.tiles import HashReader, split_entries, tile_width
 from glasslog_reader.sources import Upstream, open_source
-from glasslog_reader.sources.reader import SourceReader
+from glasslog_reader.sources.entry_reader import SourceReader
 from glasslog_reader.sources.replica import ReplicaFolder
 from glasslog_store.ledger import Ledger
 
@@ -55,7 +55,7 @@ def read_note(log: Log) -> bytes | None:
         return published.checkpoint()
 
 
-def list_silent(log: Log, note: Note) -> list[str]:
+def list_missing_signers(log: Log, note: Note) -> list[str]:
     """Return the validators whose log signature is missing from a published checkpoint.
 
     Raises:
@@ -81,7 +81,7 @@ def list_silent(log: Log, note: Note) -> list[str]:
 
 
 @dataclass(frozen=True, slots=True)
-class Growth:
+class ConsistencyProof:
     """An RFC 9162 consistency proof from the log at ``size``, with this ``root``, to a later checkpoint."""
 
     size: int
@@ -89,7 +89,7 @@ class Growth:
     proof: tuple[bytes, ...]
 
 
-def prove_growth(log: Log, size: int, checkpoint: Checkpoint) -> Growth:
+def prove_consistency(log: Log, size: int, checkpoint: Checkpoint) -> ConsistencyProof:
     """Return the log's root at ``size``, and the consistency proof from there to the checkpoint.
 
     Every tile is first verified against the checkpoint, so that disk corruption is not mistaken for a witness's
@@ -100,11 +100,11 @@ def prove_growth(log: Log, size: int, checkpoint: Checkpoint) -> Growth:
         OperatingError: the log cannot be read.
     """
     if not size:
-        return Growth(0, EMPTY_ROOT, ())
+        return ConsistencyProof(0, EMPTY_ROOT, ())
     with log.open() as published:
         tiles = TrustedTiles(checkpoint.size, checkpoint.root, SourceReader(published).tile)
         root = tiles.prefix(size).root()
         if size == checkpoint.size:
-            return Growth(size, root, ())
+            return ConsistencyProof(size, root, ())
         reader = HashReader(checkpoint.size, lambda level, index, _width: tiles.tile(level, index))
-        return Growth(size, root, tuple(reader.consistency_proof(size)))
+        return ConsistencyProof(size, root, tuple(reader.consistency_proof(size)))

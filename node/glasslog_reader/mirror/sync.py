@@ -21,21 +21,20 @@ from glasslog.policy import Policy
 from glasslog.tiles import TILE_WIDTH, entries_path, tile_path, tile_width
 from glasslog_host.errors import ForkedError, StoreError
 from glasslog_host.log_folder import LogFolder
-from glasslog_reader.mirror.beside import copy_dates, copy_witnessed, read_witnessed_size
-from glasslog_reader.mirror.epochs import copy_epochs
-from glasslog_reader.mirror.site import Site, SiteWish, choose_copies, update_site
-from glasslog_reader.mirror.verified import is_of, require_entries
+from glasslog_reader.mirror.side_files import copy_dates, copy_epochs, copy_witnessed, read_witnessed_size
+from glasslog_reader.mirror.site import Site, SiteOptions, choose_copies, update_site
+from glasslog_reader.mirror.verified_copy import has_hashes, require_entries
 from glasslog_reader.sources import Upstream
-from glasslog_reader.sources.reader import SourceReader, read_published
+from glasslog_reader.sources.entry_reader import SourceReader, read_published
 from glasslog_reader.sources.tlog import BUNDLE_BYTES_MAX
 
 CHECKPOINT = "checkpoint"
 _AHEAD = 16  # entry bundles to prefetch
-_KEEP_SITE = SiteWish()
+_KEEP_SITE = SiteOptions()
 
 
 @dataclass(frozen=True, slots=True)
-class Mirrored:
+class SyncResult:
     """The result of a sync: log sizes before and after, files and bytes written, and whether a policy confirmed it.
 
     The files of the ``site``'s search index are not counted.
@@ -66,8 +65,8 @@ def sync_mirror(
     progress: Callable[[int, int], None],
     *,
     threads: int,
-    wish: SiteWish = _KEEP_SITE,
-) -> Mirrored:
+    wish: SiteOptions = _KEEP_SITE,
+) -> SyncResult:
     """Update the mirror at ``path`` to the upstream's checkpoint, calling ``progress`` with leaves done and total.
 
     Raises:
@@ -106,7 +105,9 @@ def sync_mirror(
         copy_witnessed(upstream, folder, new.origin, trusted)
         folder.sweep({*names, *_list_partials(before), *_list_partials(read_witnessed_size(folder))})
         site = None if copies is None else update_site(folder, copies, wish.trusted, progress)
-        return Mirrored(new.origin, before, new.size, new.root, folder.written, folder.bytes, policy is not None, site)
+        return SyncResult(
+            new.origin, before, new.size, new.root, folder.written, folder.bytes, policy is not None, site
+        )
 
 
 def _require_same_log(folder: LogFolder, old: Checkpoint, new: Checkpoint) -> None:
@@ -153,7 +154,7 @@ def _copy(
             width = tile_width(size, 0, index)
             expected = trusted.tile(0, index)
             kept, bundle = future.result()
-            if kept is None or not is_of(kept, expected):
+            if kept is None or not has_hashes(kept, expected):
                 name, served = entries_path(index, width), upstream.entries(index, width) if bundle is None else bundle
                 folder.write(name, require_entries(served, name, expected))
             _write_tile(folder, tile_path(0, index, width), expected)

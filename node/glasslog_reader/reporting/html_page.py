@@ -16,8 +16,8 @@ from glasslog.claims.lineage import PartKind
 from glasslog.report import ReportDocument
 from glasslog.sentences import format_log_indices, say
 from glasslog_reader.lineage.svg import draw_svg
-from glasslog_reader.reporting import words
-from glasslog_reader.reporting.legible import SHOWN_MAX, show, show_lines
+from glasslog_reader.reporting import labels
+from glasslog_reader.reporting.safe_text import SHOWN_MAX, show, show_lines
 
 _ENDS = re.compile(
     r"(?<=\w[./_:@])(?=[^\W\d])"
@@ -33,18 +33,18 @@ def render_page(document: ReportDocument, signature: bytes | None = None) -> byt
     )
     filters: dict[str, Any] = {
         "show": _show, "plain": show, "lines": show_lines, "say": say, "places": format_log_indices,
-        "heading": words.title_section, "read": words.read_dates, "date": words.show_date,
-        "dated": words.describe_date, "newest": words.describe_newest,
-        "describe": words.RESULTS.__getitem__, "about": words.describe_about, "compared": words.COMPARED.__getitem__,
-        "grade": words.grade, "kind": lambda kind: PartKind(kind).label,
-        "tested": words.title_tests, "tests": words.list_tests, "verdict": words.name_verdict,
-        "tabulate": words.tabulate_claims, "points": words.title_points,
+        "heading": labels.title_section, "read": labels.read_dates, "date": labels.show_date,
+        "dated": labels.describe_date, "newest": labels.describe_newest,
+        "describe": labels.RESULTS.__getitem__, "about": labels.describe_about, "compared": labels.COMPARED.__getitem__,
+        "grade": labels.grade, "kind": lambda kind: PartKind(kind).label,
+        "tested": labels.title_tests, "tests": labels.list_tests, "verdict": labels.name_verdict,
+        "tabulate": labels.tabulate_claims, "points": labels.title_points,
     }  # fmt: skip
     environment.filters.update(filters)
     style = _load(_STYLE)
     drawing = None
     if document.lineage is not None:
-        svg = draw_svg(document.lineage, parts_max=words.DRAWN_MAX, row_max=words.ABREAST_MAX, alone=False)
+        svg = draw_svg(document.lineage, parts_max=labels.DRAWN_MAX, row_max=labels.ABREAST_MAX, alone=False)
         drawing = Markup(svg)  # noqa: S704 - escaped there
     text = environment.get_template(_TEMPLATE).render(
         document=document,
@@ -53,9 +53,9 @@ def render_page(document: ReportDocument, signature: bytes | None = None) -> byt
         style_digest=b64encode(sha256(style.encode()).digest()).decode(),
         source=b64encode(document.to_json()).decode(),
         drawing=drawing,
-        drawn_max=words.DRAWN_MAX,
-        sections=words.SECTIONS,
-        rules=words.order_rules(document.custody_rules),
+        drawn_max=labels.DRAWN_MAX,
+        sections=labels.SECTIONS,
+        rules=labels.order_rules(document.custody_rules),
         signatures=[] if signature is None else json.loads(signature)["signatures"],
     )
     return text.encode()

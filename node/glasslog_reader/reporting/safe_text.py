@@ -44,7 +44,7 @@ def show_lines(text: str) -> list[str]:
     return ["".join(_visible(line)) for line in plain.split("\n")]
 
 
-def leans(character: str) -> bool:
+def is_combining(character: str) -> bool:
     """Return whether a character attaches to the preceding letter: a combining mark or a zero-width character."""
     return character in UNSEEN or unicodedata.category(character) in ("Mn", "Mc", "Me")
 

@@ -12,13 +12,13 @@ from glasslog.entry import MEMBERSHIP_START, Genesis
 from glasslog.errors import MissingError, ProofError, ProtocolError
 from glasslog.membership import read_genesis
 from glasslog.tiles import entries_path, split_entries, split_whole, tile_width
-from glasslog_reader.sources.reader import SourceReader, read_published
+from glasslog_reader.sources.entry_reader import SourceReader, read_published
 from glasslog_reader.sources.tlog import TlogSource
 
 _KEPT = 16  # cached entry bundles: building a small range of the search index reads each twice
 
 
-def is_of(bundle: bytes, expected: bytes) -> bool:
+def has_hashes(bundle: bytes, expected: bytes) -> bool:
     """Return whether an entry bundle's leaves have the expected hashes."""
     try:
         return merkle.hash_leaves(split_entries(bundle)) == expected
@@ -35,7 +35,7 @@ def require_entries(bundle: bytes | None, name: str, expected: bytes) -> bytes:
     """
     if bundle is None:
         raise MissingError("MIRROR-01", f"{name} is missing")
-    if not is_of(bundle, expected):
+    if not has_hashes(bundle, expected):
         if expected.startswith(merkle.hash_leaves(split_whole(bundle))):
             raise MissingError("MIRROR-01", f"{name} is cut short")
         raise ProofError("MIRROR-01", f"{name} has entries that are not in the checkpoint's tree")

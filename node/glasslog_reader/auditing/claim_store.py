@@ -38,7 +38,7 @@ CACHE_KIB = 32 << 10
 _TIME_BYTES = 8  # stored as bytes: a height's time is an unsigned 64-bit number, and SQLite's integers are signed
 
 
-class SqliteShelf:
+class SqliteClaimStore:
     """A claim store in a SQLite database, which the caller opens with ``isolation_level=None`` and commits."""
 
     def __init__(self, database: sqlite3.Connection) -> None:

@@ -24,7 +24,13 @@ from glasslog.witnessing import ANSWER_BYTES_MAX, add_cosignatures, format_reque
 from glasslog_host.errors import ForkedError, OperatingError, refuse
 from glasslog_host.log_folder import LogFolder
 from glasslog_host.web import Answer, UnansweredError, ask
-from glasslog_reader.witnessing.published import Growth, Log, list_silent, prove_growth, read_note
+from glasslog_reader.witnessing.published_log import (
+    ConsistencyProof,
+    Log,
+    list_missing_signers,
+    prove_consistency,
+    read_note,
+)
 from glasslog_store.witness_config import Witnessing, WitnessSettings
 
 ANSWER_SECONDS_MAX = 15.0
@@ -89,7 +95,7 @@ class RefusedError(Exception):
 
 
 @dataclass(frozen=True)
-class Offered:
+class OfferedCheckpoint:
     """A published checkpoint to submit, as a signed note and parsed."""
 
     note: Note
@@ -116,7 +122,7 @@ class Feeder:
         self._settings = settings
         self._folder = folder
         self._logger: structlog.typing.FilteringBoundLogger = structlog.get_logger("witnesses")
-        self._newest: Offered | None = None
+        self._newest: OfferedCheckpoint | None = None
         self._renewed = trio.Event()
         # By checkpoint text: the published signed note, and each witness's cosignatures.
         self._gathered: OrderedDict[str, tuple[Note, dict[str, tuple[NoteLine, ...]]]] = OrderedDict()
@@ -176,7 +182,7 @@ class Feeder:
         checkpoint = Checkpoint.parse(note.text)
         if self._newest is not None and checkpoint.size < self._newest.checkpoint.size:
             return  # a lagging replica behind a load balancer
-        self._newest = Offered(note, checkpoint)
+        self._newest = OfferedCheckpoint(note, checkpoint)
         lines = self._gathered.pop(note.text, (note, {}))[1]
         self._gathered[note.text] = (note, lines)
         while len(self._gathered) > _GATHERED_MAX:
@@ -202,10 +208,10 @@ class Feeder:
             await trio.sleep(max(pause, longer))
 
     @staticmethod
-    def _is_due(state: WitnessState, offered: Offered) -> bool:
+    def _is_due(state: WitnessState, offered: OfferedCheckpoint) -> bool:
         return state.last != offered.checkpoint or time.monotonic() - state.at > RENEWED_SECONDS
 
-    async def _try(self, state: WitnessState, offered: Offered) -> float | None:
+    async def _try(self, state: WitnessState, offered: OfferedCheckpoint) -> float | None:
         """Submit once. Return None on success, else the number of seconds that the witness asks to wait."""
         try:
             lines = await self._ask(state, offered)
@@ -227,7 +233,7 @@ class Feeder:
             state.trouble = str(error)
         return error.pause or 0.0
 
-    async def _ask(self, state: WitnessState, offered: Offered) -> tuple[NoteLine, ...]:
+    async def _ask(self, state: WitnessState, offered: OfferedCheckpoint) -> tuple[NoteLine, ...]:
         """Submit the checkpoint with a consistency proof from the witness's size, and return its cosignatures (N3)."""
         size = 0 if state.last is None else state.last.size
         for _ in range(CONFLICTS_MAX):
@@ -253,15 +259,15 @@ class Feeder:
             size = stated
         raise RefusedError("WITNESS-08", "other feeders keep advancing the witness first", pause=0.1)
 
-    async def _prove(self, size: int, checkpoint: Checkpoint) -> Growth:
-        work = partial(prove_growth, self._log, size, checkpoint)
+    async def _prove(self, size: int, checkpoint: Checkpoint) -> ConsistencyProof:
+        work = partial(prove_consistency, self._log, size, checkpoint)
         try:
             return await trio.to_thread.run_sync(work, abandon_on_cancel=self._log.slow)
         except OperatingError as error:
             raise RefusedError(error.code, f"the witness was not contacted: {error.fact}") from error
 
     async def _explain_refusal(
-        self, state: WitnessState, offered: Offered, growth: Growth, answer: Answer
+        self, state: WitnessState, offered: OfferedCheckpoint, growth: ConsistencyProof, answer: Answer
     ) -> RefusedError:
         """Return the error for a response that has neither cosignatures nor the witness's current size."""
         origin, pause = offered.checkpoint.origin, answer.retry_after
@@ -281,9 +287,9 @@ class Feeder:
                 fact = f"the witness answered {status}: {answer.body[:80].decode('utf-8', 'backslashreplace')!r}"
                 return RefusedError("WITNESS-04", fact + await self._explain_silence(offered), pause)
 
-    async def _explain_silence(self, offered: Offered) -> str:
+    async def _explain_silence(self, offered: OfferedCheckpoint) -> str:
         """Explain which validators' signatures are missing, which a witness with only one log key cannot know (N2)."""
-        work = partial(list_silent, self._log, offered.note)
+        work = partial(list_missing_signers, self._log, offered.note)
         try:
             silent = await trio.to_thread.run_sync(work, abandon_on_cancel=self._log.slow)
         except OperatingError:
@@ -297,14 +303,14 @@ class Feeder:
 
     # --- forks ---
 
-    async def _stop_at_fork(self, state: WitnessState, offered: Offered) -> None:
+    async def _stop_at_fork(self, state: WitnessState, offered: OfferedCheckpoint) -> None:
         """Save both checkpoints and raise ``ForkedError``: the log contradicts one that the witness cosigned (N6)."""
         cosigned = self._folder.note(f"{state.name}.note")
         assert cosigned is not None, "it was read from there"
         sides = (*self._keep_both(state.name, cosigned.format(), offered), self._log.name)
         raise ForkedError("WITNESS-05", _describe_fork(state, offered), sides, proven=True)
 
-    async def _examine(self, state: WitnessState, offered: Offered, growth: Growth) -> RefusedError:
+    async def _examine(self, state: WitnessState, offered: OfferedCheckpoint, growth: ConsistencyProof) -> RefusedError:
         """Investigate a refused valid proof: fetch the witness's checkpoint, and save the evidence (N6)."""
         shown = await state.client.read_checkpoint(offered.checkpoint.origin)
         try:
@@ -329,7 +335,7 @@ class Feeder:
         self._logger.error("a witness contradicts the log", witness=state.name, code="WITNESS-05", fact=fact, next=step)
         return RefusedError("WITNESS-05", fact, _CONTRADICTED_SECONDS)
 
-    def _keep_both(self, witness: str, seen: bytes, offered: Offered) -> tuple[Path, Path]:
+    def _keep_both(self, witness: str, seen: bytes, offered: OfferedCheckpoint) -> tuple[Path, Path]:
         """Save the witness's checkpoint and the published one, and return their paths."""
         size = offered.checkpoint.size
         theirs = self._folder.put(f"conflicts/{witness}-{size}-seen.note", seen)
@@ -337,7 +343,7 @@ class Feeder:
 
     # --- storing cosignatures ---
 
-    async def _keep(self, state: WitnessState, offered: Offered, lines: tuple[NoteLine, ...]) -> None:
+    async def _keep(self, state: WitnessState, offered: OfferedCheckpoint, lines: tuple[NoteLine, ...]) -> None:
         """Store a witness's cosignatures durably, then publish the checkpoint if a quorum is reached (N5)."""
         keep = partial(self._folder.put, f"{state.name}.note", add_cosignatures(offered.note, lines).format())
         await trio.to_thread.run_sync(keep)
@@ -354,5 +360,5 @@ class Feeder:
         self._logger.info("witnessed", size=offered.checkpoint.size, witnesses=sorted(gathered))
 
 
-def _describe_fork(state: WitnessState, offered: Offered) -> str:
+def _describe_fork(state: WitnessState, offered: OfferedCheckpoint) -> str:
     return f"the log at size {offered.checkpoint.size} does not extend the checkpoint that {state.name} cosigned"

@@ -23,10 +23,10 @@ from glasslog_host.errors import OperatingError
 from glasslog_host.executors import Executor, Task
 from glasslog_reader.sources import open_source
 
-STRETCH_LEAVES = 1 << 16  # leaves per range, or one whole height if that is longer
+RANGE_LEAVES = 1 << 16  # leaves per range, or one whole height if that is longer
 _SHORTEST = 1 << 13  # starting a range costs as much as auditing 1,500 leaves
-_AHEAD_LEAVES = 2 * STRETCH_LEAVES  # leaves in flight per worker; finished results wait in memory for their turn
-WORTH_LEAVES = 1 << 17  # a smaller log is audited faster than a process is spawned
+_AHEAD_LEAVES = 2 * RANGE_LEAVES  # leaves in flight per worker; finished results wait in memory for their turn
+PARALLEL_LEAVES_MIN = 1 << 17  # a smaller log is audited faster than a process is spawned
 
 
 _UNPACKED = 2_048  # rows kept as objects before packing, which makes them ten times smaller
@@ -74,7 +74,7 @@ class PackingReader(ClaimsReader):
 
 
 @dataclass(slots=True)
-class Scouts:
+class ParallelRanges:
     """A scheduler that audits ranges of a log of ``size`` leaves in parallel, ahead of the main audit.
 
     ``main_pid`` is set for a local pool, whose tasks fall back to the main process if a worker dies.
@@ -110,11 +110,13 @@ class Scouts:
     def _send(self, task: Errand) -> None:
         while self._first < min(self.size, self._taken + _AHEAD_LEAVES * self._workers):
             # Ranges shrink towards the end, so that all workers finish together.
-            length = min(STRETCH_LEAVES, max(_SHORTEST, (self.size - self._first) // (2 * self._workers)))
+            length = min(RANGE_LEAVES, max(_SHORTEST, (self.size - self._first) // (2 * self._workers)))
             last, started = min(self._first + max(self._least, length), self.size), None
             with self._tolerate_failure():
                 if not self._has_no_workers:
-                    started = self.executor.start(scout, self.target, task, self._first, last, self.main_pid)
+                    started = self.executor.start(
+                        audit_range_packed, self.target, task, self._first, last, self.main_pid
+                    )
             self._in_flight.append((last, started))
             self._first = last
 
@@ -126,7 +128,7 @@ class Scouts:
                 if result is not None:
                     leaves = result.end.edge.size - result.start.edge.size
                     is_one_height = result.end.height == result.start.height + 1  # the next are probably as long
-                    self._least = leaves if is_one_height and leaves > STRETCH_LEAVES else 0
+                    self._least = leaves if is_one_height and leaves > RANGE_LEAVES else 0
                 self._send(task)
                 yield self._taken, result
         finally:
@@ -150,7 +152,7 @@ class Scouts:
             self._has_no_workers |= isinstance(error, OperatingError) and error.code == "CLUSTER-02"
 
 
-def scout(target: str, task: Errand, first: int, last: int, main_pid: int | None) -> bytes:
+def audit_range_packed(target: str, task: Errand, first: int, last: int, main_pid: int | None) -> bytes:
     """Audit one range of the log at ``target`` in a worker, and return the result packed to save memory."""
     if os.getpid() == main_pid:
         return b""  # LMDB must not be opened twice in one process, so leave the range to the main audit

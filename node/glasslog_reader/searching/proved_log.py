@@ -13,7 +13,7 @@ from glasslog.errors import ProtocolError
 from glasslog.tiles import TILE_WIDTH, HashReader, entries_path, split_entries, tile_width
 from glasslog_host.errors import refuse
 from glasslog_reader.sources import Upstream
-from glasslog_reader.sources.reader import SourceReader, read_published
+from glasslog_reader.sources.entry_reader import SourceReader, read_published
 
 _T = TypeVar("_T")
 Fetch: TypeAlias = Callable[[Callable[[_T], bytes | None], Sequence[_T]], Iterable[bytes | None]]

@@ -14,12 +14,12 @@ from operator import mul
 
 from glasslog.detection.table import Table, read_columns
 
-THROWS = 10_000
+SAMPLES = 10_000
 SECONDS = 10.0
 
 
 @dataclass(frozen=True, slots=True)
-class Thrown:
+class NullDistribution:
     """Statistics of the z-scores under ``count`` random keys; ``as_far`` counts those that reach the observed z."""
 
     count: int
@@ -29,18 +29,20 @@ class Thrown:
     as_far: int
 
 
-def throw(table: Table, z: float, *, count: int = THROWS, seconds: float = SECONDS) -> Thrown:
+def sample_null_distribution(
+    table: Table, z: float, *, count: int = SAMPLES, seconds: float = SECONDS
+) -> NullDistribution:
     """Score a table under ``count`` random keys, or as many as fit into ``seconds``, and compare with ``z``."""
-    sample, ends = _prepare(table), time.monotonic() + seconds
+    sample, ends = _make_sampler(table), time.monotonic() + seconds
     scores = list[float]()
     while len(scores) < count and (not scores or time.monotonic() < ends):
         scores.append(sample())
     mean = sum(scores) / len(scores) if scores else 0.0
     deviation = math.sqrt(sum((score - mean) ** 2 for score in scores) / len(scores)) if scores else 0.0
-    return Thrown(len(scores), mean, deviation, max(scores, default=0.0), sum(score >= z for score in scores))
+    return NullDistribution(len(scores), mean, deviation, max(scores, default=0.0), sum(score >= z for score in scores))
 
 
-def _prepare(table: Table) -> Callable[[], float]:
+def _make_sampler(table: Table) -> Callable[[], float]:
     """Return a function that samples random g-values and returns the z-score. With numpy it is 20 times faster."""
     size, layers = len(table), table.layers
     sums = bytes([2 * (g_sums & (1 << layers) - 1).bit_count() - layers & 255 for g_sums in range(256)])
