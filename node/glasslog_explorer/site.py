@@ -6,12 +6,12 @@ from collections.abc import Iterable
 from hashlib import sha256
 from typing import NamedTuple
 
-from glasslog.change.tenure import Tenure, Tenures, list_signing
 from glasslog.entry import Genesis
 from glasslog.errors import ProtocolError
 from glasslog.note import Note
 from glasslog.policy import make_policy
 from glasslog.predicates.base import Subject
+from glasslog.reconfiguration.epoch_history import EpochHistory, EpochMembership, list_signing
 from glasslog.statement import Statement, decode_statement
 from glasslog_explorer.page import Copy, make_page
 from glasslog_explorer.search_index import IndexState, attest_index
@@ -27,15 +27,15 @@ class SiteFiles(NamedTuple):
     policy: bytes
 
 
-def make_site_files(genesis: Genesis, tenure: Tenure, copies: Iterable[Copy]) -> SiteFiles:
+def make_site_files(genesis: Genesis, epoch_info: EpochMembership, copies: Iterable[Copy]) -> SiteFiles:
     """Return the explorer page and the trust policy file for an epoch."""
-    policy = format_policy(genesis, tenure)
-    return SiteFiles(make_page(policy.decode(), tenure.members.genesis_hash, genesis.origin, copies), policy)
+    policy = format_policy(genesis, epoch_info)
+    return SiteFiles(make_page(policy.decode(), epoch_info.members.genesis_hash, genesis.origin, copies), policy)
 
 
-def format_policy(genesis: Genesis, tenure: Tenure) -> bytes:
+def format_policy(genesis: Genesis, epoch_info: EpochMembership) -> bytes:
     """Return an epoch's trust policy as derived from the log, without addresses or witnesses."""
-    return make_policy(genesis.origin, genesis.network, tenure.members).format()
+    return make_policy(genesis.origin, genesis.network, epoch_info.members).format()
 
 
 def attest_site(indexed: IndexState, page: bytes) -> Statement:
@@ -52,13 +52,13 @@ def attests_page(statement: bytes, digest: bytes) -> bool:
             return False
 
 
-def choose_epoch(genesis: Genesis, tenures: Tenures, size: int, note: bytes) -> Tenure:
+def choose_epoch(genesis: Genesis, epoch_history: EpochHistory, size: int, note: bytes) -> EpochMembership:
     """Return the epoch whose trust policy verifies the published checkpoint ``note``.
 
     At an epoch boundary this is the new epoch only once its validators have signed, because a page with the new policy
     could not verify the previous epoch's last checkpoint.
     """
-    *ending, newest = list_signing(tenures, size)
+    *ending, newest = list_signing(epoch_history, size)
     if not ending:
         return newest
     try:

@@ -20,8 +20,8 @@ from shlex import join
 from tempfile import gettempdir
 from typing import TYPE_CHECKING
 
-from glasslog.agreement.change_file import ChangeFile
-from glasslog.change.forms import Approval, Stopped, approval_bytes
+from glasslog.consensus.reconfiguration_file import ChangeFile
+from glasslog.reconfiguration.messages import Approval, Stopped, approval_bytes
 from glasslog_host.candidates import find_key, read_owner, signing_key
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.files import HAS_MODES, cannot_write, hold_lock, write_private

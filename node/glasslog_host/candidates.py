@@ -13,12 +13,12 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from glasslog.agreement.change_file import ChangeFile
-from glasslog.change.forms import Candidate, candidate_bytes
+from glasslog.consensus.reconfiguration_file import ChangeFile
 from glasslog.entry import Member, Role
 from glasslog.identity import Ed25519Key, MlDsa44Key
 from glasslog.limits import BLOCK_BYTES_MAX, BLOCK_ENTRIES_MAX
 from glasslog.membership import Membership
+from glasslog.reconfiguration.messages import Candidate, candidate_bytes
 from glasslog_host.errors import refuse
 from glasslog_host.governance import Governance
 from glasslog_host.keys import Purpose, SecretKey, create_key, decode_key, key_path, read_key, read_private_file

@@ -25,11 +25,11 @@ from hashlib import sha256
 from pathlib import Path
 from shlex import quote
 
-from glasslog.change.founding import Card, check_card, founding_bytes, list_founders
 from glasslog.codec import is_name
 from glasslog.entry import Member
 from glasslog.errors import ProtocolError
 from glasslog.identity import verify_ed25519
+from glasslog.reconfiguration.bootstrap import Card, check_card, founding_bytes, list_founders
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.files import read_small
 from glasslog_host.genesis import GENESIS_FILE_BYTES_MAX, NetworkGenesis, parse_genesis

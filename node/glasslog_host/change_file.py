@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from glasslog.agreement.change_file import FILE_BYTES_MAX, ChangeFile
+from glasslog.consensus.reconfiguration_file import FILE_BYTES_MAX, ChangeFile
 from glasslog.errors import ProtocolError
 from glasslog_host.errors import OperatingError
 from glasslog_host.files import read_small, write_whole

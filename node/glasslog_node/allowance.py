@@ -10,8 +10,8 @@ from __future__ import annotations
 from collections import defaultdict
 from dataclasses import dataclass, field
 
-from glasslog.agreement.effects import Effect, Send
-from glasslog.agreement.messages import BlockRequest, ChainRequest, RunRequest
+from glasslog.consensus.effects import Effect, Send
+from glasslog.consensus.messages import BlockRequest, ChainRequest, RunRequest
 from glasslog.limits import REQUEST_BLOCKS_MAX
 
 UNITS_PER_SECOND = 3_000

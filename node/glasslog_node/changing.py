@@ -8,13 +8,13 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from glasslog.agreement.change_file import ChangeFile
-from glasslog.agreement.closing import ClosingStatement, check_tip, find_tip
-from glasslog.agreement.durable import Epoch
-from glasslog.agreement.effects import CloseNow, Drain, Undrain
-from glasslog.agreement.messages import Certificate, Participation, Proposal
-from glasslog.change.deciding import check_approvals
-from glasslog.change.forms import RULES_MIN
+from glasslog.consensus.closing_statement import ClosingStatement, check_tip, find_tip
+from glasslog.consensus.durable_state import Epoch
+from glasslog.consensus.effects import CloseNow, Drain, Undrain
+from glasslog.consensus.messages import Certificate, Participation, Proposal
+from glasslog.consensus.reconfiguration_file import ChangeFile
+from glasslog.reconfiguration.messages import RULES_MIN
+from glasslog.reconfiguration.validation import check_approvals
 from glasslog.rules import Rules
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.genesis import load_genesis

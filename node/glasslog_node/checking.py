@@ -15,8 +15,8 @@ from typing import Any
 
 import trio
 
-from glasslog.agreement.durable import Epoch
 from glasslog.codes import find_next_step
+from glasslog.consensus.durable_state import Epoch
 from glasslog.entry import Member
 from glasslog.limits import CLOCK_SKEW_MS_MAX
 from glasslog.tiles import TILE_WIDTH

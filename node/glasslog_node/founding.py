@@ -14,13 +14,13 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from glasslog.change.deciding import check_governed, list_new_keys
-from glasslog.change.forms import NO_NETWORK, Candidate, candidate_bytes
-from glasslog.change.founding import NO_EPOCH, Card, founding_bytes
 from glasslog.codec import is_name
 from glasslog.entry import Member, MembershipLeaf, Role, decode_leaf, encode_leaf
 from glasslog.limits import BLOCK_BYTES_MAX, BLOCK_ENTRIES_MAX, CLOCK_SKEW_MS_MAX
 from glasslog.policy import make_policy, write_addresses
+from glasslog.reconfiguration.bootstrap import NO_EPOCH, Card, founding_bytes
+from glasslog.reconfiguration.messages import NO_NETWORK, Candidate, candidate_bytes
+from glasslog.reconfiguration.validation import check_governed, list_new_keys
 from glasslog_explorer.page import COPIES_MAX, normalize_address
 from glasslog_host.candidates import KEYS_OF_ROLE, MEMBER_KEYS, read_owner, signing_key
 from glasslog_host.cards import Signature, check_addresses, check_signatures

@@ -13,9 +13,9 @@ from typing import TypeVar
 import structlog
 import trio
 
-from glasslog.agreement.config import Timing
-from glasslog.agreement.durable import Epoch
 from glasslog.checkpoint import CosignerKeys
+from glasslog.consensus.config import Timing
+from glasslog.consensus.durable_state import Epoch
 from glasslog.entry import Member, Role
 from glasslog.identity import Ed25519Key, MlDsa44Key
 from glasslog_host.candidates import find_key, list_folders

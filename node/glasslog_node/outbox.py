@@ -14,29 +14,29 @@ from typing import Protocol
 import structlog
 import trio
 
-from glasslog.agreement.closing import ClosingStatement
-from glasslog.agreement.effects import (
+from glasslog.consensus.closing_statement import ClosingStatement
+from glasslog.consensus.effects import (
     Audience,
     AuthorRecovered,
     Broadcast,
     CheckpointPublished,
-    Closed,
     Cosign,
     Effect,
+    EpochClosed,
     EpochEnded,
-    Finalized,
-    Forgot,
     Gossip,
     Halt,
-    Misbehaved,
+    HeightFinalized,
+    PeerMisbehaved,
     Persist,
     Record,
-    Refused,
     Report,
+    RequestRefused,
+    RollbackDetected,
     Send,
     Serve,
 )
-from glasslog.agreement.wire import encode_message
+from glasslog.consensus.wire import encode_message
 from glasslog_node.durably import await_commit
 from glasslog_node.network.transport import Transport
 from glasslog_node.serving import send_message
@@ -60,7 +60,7 @@ class Shell(Protocol):
         """Sign a checkpoint and pass the signature to the replica."""
         ...
 
-    def finalized(self, height: Finalized) -> None:
+    def finalized(self, height: HeightFinalized) -> None:
         """Handle a height that is finalized and durable."""
         ...
 
@@ -84,7 +84,7 @@ class Shell(Protocol):
         """Keep this validator's closing statement, which is now durable."""
         ...
 
-    def refused(self, refusal: Refused) -> None:
+    def refused(self, refusal: RequestRefused) -> None:
         """Report that an operator's request was rejected."""
         ...
 
@@ -92,7 +92,7 @@ class Shell(Protocol):
         """Stop this replica, because the next epoch has durably begun."""
         ...
 
-    def forgot(self, vote: Forgot) -> None:
+    def forgot(self, vote: RollbackDetected) -> None:
         """Stop this replica, because the store has now recorded that state was lost."""
         ...
 
@@ -150,7 +150,7 @@ class Outbox:
                     self._metrics.commit_seconds.observe(time.perf_counter() - begun)
                     records = []
                 self._execute(effect)
-                if isinstance(effect, EpochEnded | Forgot):
+                if isinstance(effect, EpochEnded | RollbackDetected):
                     self._transport.flush()
                     return
             self._transport.flush()
@@ -181,7 +181,7 @@ class Outbox:
                 self._handler.serve(effect)
             case Cosign():
                 self._handler.cosign(effect)
-            case Finalized():
+            case HeightFinalized():
                 self._handler.finalized(effect)
             case CheckpointPublished():
                 self._handler.published(effect)
@@ -189,21 +189,21 @@ class Outbox:
                 self._handler.report(evidence)
             case AuthorRecovered():
                 self._handler.author_recovered()
-            case Misbehaved(peer, code, fact):
+            case PeerMisbehaved(peer, code, fact):
                 self._metrics.misbehaved.labels(peer=peer, code=code).inc()
                 self._log.warning("peer violated the protocol", peer=peer, code=code, fact=fact)
             case Halt():
                 self._handler.halted(effect)
-            case Forgot():
+            case RollbackDetected():
                 self._handler.forgot(effect)
-            case Closed() | EpochEnded() | Refused():
+            case EpochClosed() | EpochEnded() | RequestRefused():
                 self._handle_epoch_effect(effect)
 
-    def _handle_epoch_effect(self, effect: Closed | EpochEnded | Refused) -> None:
+    def _handle_epoch_effect(self, effect: EpochClosed | EpochEnded | RequestRefused) -> None:
         match effect:
-            case Closed(statement):
+            case EpochClosed(statement):
                 self._handler.closed(statement)
             case EpochEnded():
                 self._handler.epoch_ended()
-            case Refused():
+            case RequestRefused():
                 self._handler.refused(effect)

@@ -15,40 +15,40 @@ from hashlib import sha256
 import structlog
 import trio
 
-from glasslog.agreement.closing import ClosingStatement
-from glasslog.agreement.config import ReplicaConfig, Timing
-from glasslog.agreement.cosigning import Cosigners
-from glasslog.agreement.effects import (
+from glasslog.block import Block
+from glasslog.checkpoint import Checkpoint, CosignerKeys
+from glasslog.consensus.closing_statement import ClosingStatement
+from glasslog.consensus.config import ReplicaConfig, Timing
+from glasslog.consensus.cosigning import Cosigners
+from glasslog.consensus.effects import (
     Audience,
     CheckpointPublished,
     Cosign,
-    Cosigned,
+    CosignatureMade,
     Effect,
     EpochEnded,
     Event,
-    Finalized,
-    Forgot,
     Halt,
+    HeightFinalized,
     HeldBlock,
-    Misbehaved,
     Now,
+    OperatorRequest,
     OwnBlock,
     PeerDown,
+    PeerMisbehaved,
     PeerUp,
     Received,
-    Refused,
-    RefusedAsTwin,
+    RefusedAsDuplicate,
+    RequestRefused,
+    RollbackDetected,
     Serve,
     Tick,
-    Wish,
-    find_last_line,
+    find_transition_cosign,
 )
-from glasslog.agreement.evidence import decode_evidence
-from glasslog.agreement.messages import LINK_VERSION, BlockBody, Cosignature, Message
-from glasslog.agreement.replica import Replica
-from glasslog.agreement.wire import decode_message
-from glasslog.block import Block
-from glasslog.checkpoint import Checkpoint, CosignerKeys
+from glasslog.consensus.evidence import decode_evidence
+from glasslog.consensus.messages import LINK_VERSION, BlockBody, Cosignature, Message
+from glasslog.consensus.replica import Replica
+from glasslog.consensus.wire import decode_message
 from glasslog.errors import DecodeError, ProtocolError
 from glasslog.identity import verify_ed25519
 from glasslog.predicates.misbehaviour import evidence_statement
@@ -138,12 +138,14 @@ class Runtime:
         self.transport = transport
         self.metrics = metrics
         self.halt: Halt | None = None
-        self.operator_requests: Sequence[Wish] = ()  # pending operator requests
-        self.last_line: Cosigned | None = None  # this validator's cosignature for the epoch transition (epochs.md, Y11)
-        self.keep_line: Callable[[Cosigned], None] = lambda _line: None  # stores it for the next epoch
+        self.operator_requests: Sequence[OperatorRequest] = ()  # pending operator requests
+        self.last_line: CosignatureMade | None = (
+            None  # this validator's cosignature for the epoch transition (epochs.md, Y11)
+        )
+        self.keep_line: Callable[[CosignatureMade], None] = lambda _line: None  # stores it for the next epoch
         self.closing: ClosingStatement | None = None
-        self.refusal: Refused | None = None  # of an earlier operator request
-        self._answered: Refused | None = None  # a refusal that was already reported to the caller
+        self.refusal: RequestRefused | None = None  # of an earlier operator request
+        self._answered: RequestRefused | None = None  # a refusal that was already reported to the caller
         self.over = trio.Event()  # set when the replica has finished
         self.forgotten: Forgotten | None = None
         self._has_listened = trio.Event()
@@ -167,7 +169,7 @@ class Runtime:
             boot_nonce=secrets.token_bytes(16),
             timing=timing,
             cosigners_before=schemes[0] if len(schemes) > 1 else None,
-            is_wary=True,
+            detects_rollback=True,
         )
         self.replica = Replica(config, durable)
         self._old_evidence = frozenset(durable.evidence)  # which the replica reports again at every start
@@ -240,22 +242,22 @@ class Runtime:
     def _put(self, effects: Sequence[Effect]) -> None:
         for effect in effects:
             self._rate_limiter.note_asked(effect)
-            if isinstance(effect, EpochEnded | Forgot) and self.author is not None:
+            if isinstance(effect, EpochEnded | RollbackDetected) and self.author is not None:
                 self.author.leave()  # before the record is queued, so that no block is closed after it
-        if (intent := find_last_line(effects)) is not None:
+        if (intent := find_transition_cosign(effects)) is not None:
             self.keep_line(self._sign(intent))  # only the next epoch's replica sends it, once the intent is durable
         self.outbox.put(effects)
         self.acted.set()
         self.acted = trio.Event()
 
-    def ask(self, request: Wish) -> None:
+    def ask(self, request: OperatorRequest) -> None:
         """Pass an operator's reconfiguration request to the replica (specs/epochs.md).
 
         Raises:
             OperatingError: CLOSING-nn or CHANGE-nn, the replica rejects it.
         """
         for effect in self.step(request):
-            if isinstance(effect, Refused):
+            if isinstance(effect, RequestRefused):
                 self._answered = effect
                 refuse(effect.code, effect.fact)
 
@@ -304,7 +306,7 @@ class Runtime:
             case PeerLost(peer, reason, code):
                 self._log.info("peer lost", peer=peer, reason=reason)
                 if code is not None:
-                    self.outbox.put([Misbehaved(peer, code, reason)])
+                    self.outbox.put([PeerMisbehaved(peer, code, reason)])
                 self._rate_limiter.forget_asked(peer)
                 self.step(PeerDown(peer))
             case TwinReported(peer):
@@ -312,9 +314,9 @@ class Runtime:
 
     def refused_as_twin(self, peer: str) -> None:
         """Handle a peer's report of a duplicate node, logging it once: a duplicate can equivocate provably (A19)."""
-        known = len(self.replica.twin_at)
-        self.step(RefusedAsTwin(peer))
-        if len(self.replica.twin_at) > known:  # the peer repeats its report every few seconds
+        known = len(self.replica.duplicate_reporters)
+        self.step(RefusedAsDuplicate(peer))
+        if len(self.replica.duplicate_reporters) > known:  # the peer repeats its report every few seconds
             self._log.error("TWIN-01 refused: another process runs with this node's keys", peer=peer)
 
     def _receive(self, peer: str, data: bytes, link: int = LINK_VERSION) -> list[Received]:
@@ -327,7 +329,7 @@ class Runtime:
             if peer == self.name:
                 raise DecodeError("WIRE-07", "a message under this node's own name")
         except ProtocolError as error:
-            self.outbox.put([Misbehaved(peer, error.code, error.fact)])
+            self.outbox.put([PeerMisbehaved(peer, error.code, error.fact)])
             return []
         return [Received(peer, message)]
 
@@ -387,16 +389,16 @@ class Runtime:
         """Sign with all three keys; the intent is durable by now (specs/log.md, L9)."""
         self.step(self._sign(intent))
 
-    def _sign(self, intent: Cosign) -> Cosigned:
+    def _sign(self, intent: Cosign) -> CosignatureMade:
         index = self.replica.index
         assert self._keys is not None
         assert index is not None
         checkpoint = Checkpoint(self.cosigners.origin, intent.size, intent.root)
         log, ed25519, mldsa44 = self._keys.cosigner.sign(checkpoint, intent.time)
         place = intent.size, intent.root, intent.time
-        return Cosigned(Cosignature(*place, log, ed25519, mldsa44, index, intent.epoch))
+        return CosignatureMade(Cosignature(*place, log, ed25519, mldsa44, index, intent.epoch))
 
-    def finalized(self, height: Finalized) -> None:
+    def finalized(self, height: HeightFinalized) -> None:
         """Wake the indexer and the clients that wait for a finalized height."""
         self._log.debug("finalized", height=height.height, size=height.size)
         self._grown.set()
@@ -455,13 +457,13 @@ class Runtime:
             self._log.info("closed the epoch", epoch=statement.epoch)
         self.closing = statement
 
-    def refused(self, refusal: Refused) -> None:
+    def refused(self, refusal: RequestRefused) -> None:
         """Keep a request's rejection for the operator's next query."""
         if refusal is not self._answered:
             self._log.warning("an operator request was rejected", code=refusal.code, fact=refusal.fact)
             self.refusal = refusal
 
-    def forgot(self, vote: Forgot) -> None:
+    def forgot(self, vote: RollbackDetected) -> None:
         """Log a detected rollback and finish, so that a new runtime starts in recovery (A20)."""
         fact = "TWIN-02 this node's key signed a vote that its store does not have: an older disk, or a duplicate node"
         self._log.error(fact, epoch=vote.epoch, view=vote.view)

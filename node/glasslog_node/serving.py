@@ -11,8 +11,8 @@ from collections.abc import Collection, Iterator
 import structlog
 import trio
 
-from glasslog.agreement.effects import Serve
-from glasslog.agreement.messages import (
+from glasslog.consensus.effects import Serve
+from glasslog.consensus.messages import (
     LINK_VERSIONS,
     BlockBody,
     BlockRequest,
@@ -24,7 +24,7 @@ from glasslog.agreement.messages import (
     NextMembers,
     RunRequest,
 )
-from glasslog.agreement.wire import encode_message, has_form
+from glasslog.consensus.wire import encode_message, has_form
 from glasslog_node.network.transport import Lane, Transport
 from glasslog_store.archive_reader import ArchiveError
 from glasslog_store.store import Store

@@ -5,8 +5,8 @@ from pathlib import Path
 
 import structlog
 
-from glasslog.change.tenure import Tenure
 from glasslog.entry import Genesis
+from glasslog.reconfiguration.epoch_history import EpochMembership
 from glasslog_explorer.page import Copy, read_copies
 from glasslog_explorer.site import SiteFiles, choose_epoch, make_site_files
 from glasslog_host.errors import OperatingError
@@ -45,8 +45,8 @@ class Site:
             raise cannot_read(self.folder / path, error) from error
 
     def _find_front(self, size: int, note: bytes) -> SiteFiles:
-        tenures = tuple([Tenure(epoch.members, epoch.size) for epoch in self._log.epochs()])
-        return self._front_of(choose_epoch(self._genesis, tenures, size, note))
+        epoch_history = tuple([EpochMembership(epoch.members, epoch.size) for epoch in self._log.epochs()])
+        return self._front_of(choose_epoch(self._genesis, epoch_history, size, note))
 
 
 def open_site(config: NodeConfig, log: Ledger, genesis: Genesis) -> Site:

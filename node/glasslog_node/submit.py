@@ -17,9 +17,9 @@ from operator import add
 import structlog
 import trio
 
-from glasslog.agreement.effects import HeldBlock
 from glasslog.block import Block, build_block
 from glasslog.codec import encode_head
+from glasslog.consensus.effects import HeldBlock
 from glasslog.entry import SIGNED_START, LeafKind, SealedEntry, encode_leaf, entry_prefix
 from glasslog.errors import ProtocolError
 from glasslog.gate.check import GATE

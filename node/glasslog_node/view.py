@@ -14,9 +14,9 @@ from pathlib import Path
 
 import trio
 
-from glasslog.agreement.messages import Participation, VoteKind
-from glasslog.agreement.replica import Replica
 from glasslog.codes import find_next_step
+from glasslog.consensus.messages import Participation, VoteKind
+from glasslog.consensus.replica import Replica
 from glasslog.entry import Member
 from glasslog_host.commands import spell_command
 from glasslog_host.version import read_version
@@ -226,7 +226,7 @@ class RuntimeView:
 
     def _twin(self) -> list[Cause]:
         """Report a duplicate of this node. It blocks only if f + 1 validators say so, since f may be Byzantine."""
-        witnesses = [member for member in self._validators if member.name in self._replica.twin_at]
+        witnesses = [member for member in self._validators if member.name in self._replica.duplicate_reporters]
         if not witnesses:
             return []
         is_believed = len(witnesses) > self._replica.membership.faults

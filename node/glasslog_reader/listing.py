@@ -20,7 +20,6 @@ from glasslog import codec, merkle
 from glasslog.audit.trusted import TrustedTiles
 from glasslog.block import decode_header_leaf
 from glasslog.bundle.making import read_tenures
-from glasslog.change.tenure import Tenures
 from glasslog.claims.digest_search import SEALED_ENTRY, SIGNED_STATEMENT
 from glasslog.cose import parse_signed_statement
 from glasslog.dating import Date, Followers, Said, Voting, read_said
@@ -41,6 +40,7 @@ from glasslog.errors import DecodeError, MissingError, ProofError
 from glasslog.membership import list_validators, quorum_size
 from glasslog.predicates.base import Subject, read_subjects
 from glasslog.predicates.examination import Finding, GradedFinding
+from glasslog.reconfiguration.epoch_history import EpochHistory
 from glasslog.scitt.transparent import CWT_CLAIMS, SUB
 from glasslog.statement import Statement, decode_statement
 from glasslog.tiles import TILE_WIDTH, entries_path, split_entries, tile_width
@@ -172,8 +172,8 @@ class CheckedLog:
 
     def members(self) -> list[str]:
         """Return the names of all past and present members."""
-        if self.tenures:
-            return sorted({member.name for tenure in self.tenures for member in tenure.members.members})
+        if self.epoch_history:
+            return sorted({member.name for epoch_info in self.epoch_history for member in epoch_info.members.members})
         names: list[str] = []
         for _, leaf in self.read_on(1):
             if not leaf.startswith(MEMBERSHIP_START):
@@ -183,7 +183,7 @@ class CheckedLog:
         return names
 
     @cached_property
-    def tenures(self) -> Tenures:
+    def epoch_history(self) -> EpochHistory:
         """The log's epochs; none while it is in its first one."""
         return read_tenures(self._reader, self.size)
 
@@ -193,7 +193,9 @@ class CheckedLog:
             return None
         validators = list_validators(leaf for _, leaf in self.read_on(0))
         followers = Followers(validators, quorum_size(len(validators)))
-        changes: list[tuple[int, Said | Voting]] = [(tenure.begins - 1, tenure.voting) for tenure in self.tenures[1:]]
+        changes: list[tuple[int, Said | Voting]] = [
+            (epoch_info.begins - 1, epoch_info.voting) for epoch_info in self.epoch_history[1:]
+        ]
         for index, _ in self._reader.votes_said(self.size):
             declaration = read_said(self.leaves(index // TILE_WIDTH)[index % TILE_WIDTH])
             ending = None if declaration is None else self.find_ending(index)

@@ -18,8 +18,8 @@ from contextlib import closing, contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
-from glasslog.agreement.wire import decode_proposal
 from glasslog.block import Ref
+from glasslog.consensus.wire import decode_proposal
 from glasslog.tiles import join_entries, split_entries
 from glasslog_host.errors import StoreError
 from glasslog_host.files import hold_lock, sync_folder

@@ -6,12 +6,12 @@ proof are stored in the ``epochs`` table.
 
 from __future__ import annotations
 
-from glasslog.agreement.durable import Epoch
-from glasslog.agreement.messages import EndingRun, NextMembers
-from glasslog.agreement.wire import decode_proposal
-from glasslog.change.decision import Decision, decode_decision
+from glasslog.consensus.durable_state import Epoch
+from glasslog.consensus.messages import EndingRun, NextMembers
+from glasslog.consensus.wire import decode_proposal
 from glasslog.limits import RUN_HEIGHTS_MAX
 from glasslog.membership import Membership, read_genesis, read_members
+from glasslog.reconfiguration.messages import Decision, decode_decision
 from glasslog.tiles import split_entries
 from glasslog_store import schema
 from glasslog_store.environment import LedgerDatabases, ReadTxn

@@ -15,9 +15,11 @@ from functools import cached_property
 
 import lmdb
 
-from glasslog.agreement.durable import Epoch
-from glasslog.agreement.effects import PublishedNote
-from glasslog.agreement.messages import (
+from glasslog.block import Ref, decode_header_leaf
+from glasslog.bundle.making import read_tenures
+from glasslog.consensus.durable_state import Epoch
+from glasslog.consensus.effects import PublishedNote
+from glasslog.consensus.messages import (
     BlockBody,
     Certificate,
     Chain,
@@ -27,15 +29,13 @@ from glasslog.agreement.messages import (
     Proposal,
     VoteKind,
 )
-from glasslog.agreement.wire import decode_certificate, decode_proposal
-from glasslog.block import Ref, decode_header_leaf
-from glasslog.bundle.making import read_tenures
-from glasslog.change.decision import Decision
-from glasslog.change.tenure import Tenures
+from glasslog.consensus.wire import decode_certificate, decode_proposal
 from glasslog.dating import DateList, read_said
 from glasslog.ledger import Tip
 from glasslog.limits import BLOCK_ENTRIES_MAX, MESSAGE_BYTES_MAX, RUN_HEIGHTS_MAX
 from glasslog.membership import list_validators
+from glasslog.reconfiguration.epoch_history import EpochHistory
+from glasslog.reconfiguration.messages import Decision
 from glasslog.tiles import TILE_WIDTH, Edge, HashReader, join_entries, split_entries
 from glasslog_host.errors import StoreError
 from glasslog_store import schema
@@ -89,7 +89,7 @@ class Ledger:
         self._db = environment.db
         self._declarations: dict[int, bytes] = {}  # validators' rule declarations, by log index
         self._next_unscanned: dict[str, int] = {}  # by validator, the number of its first entry that is not scanned yet
-        self._tenures: Tenures = ()  # empty while the log is in its first epoch
+        self._tenures: EpochHistory = ()  # empty while the log is in its first epoch
 
     # --- leaves -----------------------------------------------------------------------------------
 
@@ -372,7 +372,7 @@ class Ledger:
     def votes_said(self, end: int) -> Iterable[tuple[int, bytes]]:
         """Return validators' rule declarations below leaf ``end``, with their indices. Scans each block once."""
         self._tenures = read_tenures(self, self.size, self._tenures)
-        later = {validator.name for tenure in self._tenures for validator in tenure.members.validators}
+        later = {validator.name for epoch_info in self._tenures for validator in epoch_info.members.validators}
         for name in later | {*self._validators}:
             self._scan_declarations(name)
         return sorted(item for item in self._declarations.copy().items() if item[0] < end)  # other threads add to it

@@ -16,13 +16,13 @@ from contextlib import suppress
 from hashlib import sha256
 from pathlib import Path
 
-from glasslog.agreement.change_file import ChangeFile
-from glasslog.agreement.effects import ApplyChange, Cosigned, Drain, Wish
-from glasslog.agreement.messages import Cosignature
-from glasslog.agreement.wire import decode_message, encode_message
-from glasslog.change.decision import Decision
+from glasslog.consensus.effects import ApplyChange, CosignatureMade, Drain, OperatorRequest
+from glasslog.consensus.messages import Cosignature
+from glasslog.consensus.reconfiguration_file import ChangeFile
+from glasslog.consensus.wire import decode_message, encode_message
 from glasslog.errors import ProtocolError
 from glasslog.limits import MESSAGE_BYTES_MAX
+from glasslog.reconfiguration.messages import Decision
 from glasslog_host.change_file import load_change, write_change
 from glasslog_host.errors import OperatingError
 from glasslog_host.files import cannot_write, read_small, sync_folder, write_private
@@ -79,13 +79,13 @@ class OperatorRequests:
         """
         return load_change(self._change) if self._change.exists() else None
 
-    def list(self, epoch: int) -> list[Wish]:
+    def list(self, epoch: int) -> list[OperatorRequest]:
         """Return the pending requests for this epoch. Deletes those for earlier epochs and keeps later ones.
 
         Raises:
             OperatingError: KEY-02 or KEY-04 the token is readable by others or damaged; FILE-nn; CHANGE-nn.
         """
-        requests: list[Wish] = []
+        requests: list[OperatorRequest] = []
         closes, token = self._read_token()
         if closes == epoch:
             requests.append(Drain(sha256(token).digest()))
@@ -109,7 +109,7 @@ class OperatorRequests:
         own = token if closes == change.present.epoch else None
         return ApplyChange(decision, change.following.leaves(), change.run, own)
 
-    def keep_line(self, line: Cosigned) -> None:
+    def keep_line(self, line: CosignatureMade) -> None:
         """Store this validator's last cosignature of an epoch, which it resends after each start in the next.
 
         Raises:
@@ -117,7 +117,7 @@ class OperatorRequests:
         """
         write_private(self._line, encode_message(line.cosignature), replace=True)
 
-    def last_line(self, epoch: int) -> Cosigned | None:
+    def last_line(self, epoch: int) -> CosignatureMade | None:
         """Return this validator's last cosignature of the epoch before ``epoch``.
 
         Raises:
@@ -128,7 +128,7 @@ class OperatorRequests:
         with suppress(ProtocolError):  # if it is damaged, the transition proof must do without it
             line = decode_message(read_small(self._line, MESSAGE_BYTES_MAX))
             if isinstance(line, Cosignature) and line.epoch == epoch - 1:
-                return Cosigned(line)
+                return CosignatureMade(line)
         return None
 
     def _read_token(self) -> tuple[int, bytes]:

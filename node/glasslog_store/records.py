@@ -8,9 +8,12 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 
-from glasslog.agreement.closing import decode_closing
-from glasslog.agreement.durable import Durable, Epoch, Floor, genesis_floor
-from glasslog.agreement.effects import (
+from glasslog.block import Ref
+from glasslog.checkpoint import read_note_time
+from glasslog.codec import read_head
+from glasslog.consensus.closing_statement import decode_closing
+from glasslog.consensus.durable_state import DurableState, Epoch, LastFinalized, genesis_floor
+from glasslog.consensus.effects import (
     CosignIntent,
     DroppedBlocks,
     EpochBegun,
@@ -27,17 +30,14 @@ from glasslog.agreement.effects import (
     StateLost,
     StateRecovered,
 )
-from glasslog.agreement.messages import Certificate, SignedProposal, Vote, VoteKind
-from glasslog.agreement.wire import (
+from glasslog.consensus.messages import Certificate, SignedProposal, Vote, VoteKind
+from glasslog.consensus.wire import (
     decode_certificate,
     decode_message,
     decode_proposal,
     encode_certificate,
     encode_message,
 )
-from glasslog.block import Ref
-from glasslog.checkpoint import read_note_time
-from glasslog.codec import read_head
 from glasslog.dating import day_of
 from glasslog.ledger import Tip
 from glasslog.membership import read_genesis
@@ -262,7 +262,7 @@ def _next_number(txn: WriteTxn, database: Database) -> bytes:
         return schema.u64(schema.read_u64(cursor.key()) + 1 if cursor.last() else 0)
 
 
-def load(environment: Environment) -> Durable:
+def load(environment: Environment) -> DurableState:
     """Load the replica's start-up state in one transaction: everything above the last finalized height.
 
     Raises:
@@ -277,7 +277,7 @@ def load(environment: Environment) -> Durable:
         finalize = _meta(txn, db, schema.META_FINALIZE)
         edge = _meta(txn, db, schema.META_EDGE)
         closed, statement = _meta(txn, db, schema.META_CLOSED), _meta(txn, db, schema.META_CLOSING)
-        return Durable(
+        return DurableState(
             genesis=genesis,
             floor=floor,
             edge=Edge.empty() if edge is None else Edge.decode(edge),
@@ -311,15 +311,15 @@ def _rows(txn: ReadTxn | WriteTxn, database: Database, start: bytes = b"") -> It
             more = cursor.next()
 
 
-def _floor(txn: ReadTxn, db: Databases, epoch: Epoch) -> Floor | None:
+def _floor(txn: ReadTxn, db: Databases, epoch: Epoch) -> LastFinalized | None:
     value = _meta(txn, db, schema.META_FLOOR)
     if value is None:
         return None
     _, digest, encoded = schema.read_height(value)
     proposal = decode_proposal(encoded)
     if proposal.epoch < epoch.members.epoch:  # the reconfiguration's height, on which the next epoch starts (Y8)
-        return Floor(epoch.members.epoch, 0, proposal.height, digest, proposal.time)
-    return Floor(proposal.epoch, proposal.view, proposal.height, digest, proposal.time)
+        return LastFinalized(epoch.members.epoch, 0, proposal.height, digest, proposal.time)
+    return LastFinalized(proposal.epoch, proposal.view, proposal.height, digest, proposal.time)
 
 
 def _votes(txn: ReadTxn, db: Databases) -> dict[tuple[int, VoteKind], Vote]:
@@ -340,7 +340,7 @@ def _proposals(txn: ReadTxn, db: Databases) -> dict[bytes, SignedProposal]:
     return proposals
 
 
-def _certificates(txn: ReadTxn, db: Databases, floor: Floor) -> dict[tuple[int, VoteKind], Certificate]:
+def _certificates(txn: ReadTxn, db: Databases, floor: LastFinalized) -> dict[tuple[int, VoteKind], Certificate]:
     """Return the certificates above the last finalized height; older ones stay on disk."""
     start = schema.view_key(floor.epoch, floor.view + 1)
     found = (decode_certificate(value) for _, value in _rows(txn, db.certificates, start))

@@ -14,9 +14,9 @@ from hashlib import sha256
 from pathlib import Path
 from typing import Self, TypeVar
 
-from glasslog.agreement.durable import Durable
-from glasslog.agreement.effects import HeldBlock, Record
 from glasslog.block import Ref
+from glasslog.consensus.durable_state import DurableState
+from glasslog.consensus.effects import HeldBlock, Record
 from glasslog.ledger import Tip, genesis_state
 from glasslog.limits import BLOCK_BYTES_MAX, BLOCK_ENTRIES_MAX
 from glasslog.membership import read_genesis
@@ -283,7 +283,7 @@ class Store(Ledger):
 
     # --- lifecycle --------------------------------------------------------------------------------
 
-    def load(self) -> Durable:
+    def load(self) -> DurableState:
         """Return the replica's start-up state, which results from applying every committed record.
 
         Raises:

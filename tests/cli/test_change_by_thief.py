@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from glasslog.agreement.durable import Epoch
+from glasslog.consensus.durable_state import Epoch
 from glasslog_cli.__main__ import run
 from glasslog_cli.network import check_change
 from glasslog_trials.testnet import new_testnet

@@ -9,10 +9,10 @@ from pathlib import Path
 
 import pytest
 
-from glasslog.agreement.durable import Epoch
-from glasslog.change.deciding import check_approvals
-from glasslog.change.forms import Stopped
+from glasslog.consensus.durable_state import Epoch
 from glasslog.membership import Membership
+from glasslog.reconfiguration.messages import Stopped
+from glasslog.reconfiguration.validation import check_approvals
 from glasslog_cli.__main__ import run
 from glasslog_cli.network.check_change import _find_open_ends, _Here, _list_old_keys
 from glasslog_cli.network.review_change import format_fingerprint

@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from glasslog.agreement.durable import Epoch
+from glasslog.consensus.durable_state import Epoch
 from glasslog.entry import Member, Role
 from glasslog_cli.__main__ import run
 from glasslog_cli.network.check_change import _find_missing, _find_old_rules, _Here, _warn_of_old_followers

@@ -16,7 +16,7 @@ from typing import Any
 import pytest
 from typer.testing import CliRunner
 
-from glasslog.agreement.effects import PublishedNote
+from glasslog.consensus.effects import PublishedNote
 from glasslog.errors import DecodeError, ProtocolError
 from glasslog.statement import decode_statement, to_json
 from glasslog_cli.__main__ import run

@@ -17,10 +17,10 @@ from pathlib import Path
 import pytest
 from pkcs11.exceptions import TemplateInconsistent
 
-from glasslog.agreement.change_file import ChangeFile
-from glasslog.agreement.closing import ClosingStatement
-from glasslog.change.deciding import check_approvals
+from glasslog.consensus.closing_statement import ClosingStatement
+from glasslog.consensus.reconfiguration_file import ChangeFile
 from glasslog.identity import Ed25519Key
+from glasslog.reconfiguration.validation import check_approvals
 from glasslog_host import passphrases
 from glasslog_host.cards import read_exchanged
 from glasslog_host.change_file import load_change, write_change

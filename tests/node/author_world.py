@@ -8,8 +8,8 @@ from pathlib import Path
 
 import trio
 
-from glasslog.agreement.effects import HeldBlock, PublishedNote
 from glasslog.block import Block
+from glasslog.consensus.effects import HeldBlock, PublishedNote
 from glasslog.identity import Ed25519Key, Verify, verify_ed25519
 from glasslog.ledger import Tip
 from glasslog.rules import FIRST_TERM, Term

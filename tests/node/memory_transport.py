@@ -12,7 +12,7 @@ from dataclasses import dataclass, field
 
 import trio
 
-from glasslog.agreement.messages import LINK_VERSION
+from glasslog.consensus.messages import LINK_VERSION
 from glasslog.limits import MESSAGE_BYTES_MAX
 from glasslog_host.errors import OperatingError
 from glasslog_node.network.transport import (

@@ -18,7 +18,7 @@ from typing import Any, Self, TypeVar
 import trio
 from nacl.signing import SigningKey
 
-from glasslog.agreement.messages import LINK_VERSION
+from glasslog.consensus.messages import LINK_VERSION
 from glasslog_node.network import no_fastecdsa
 from glasslog_node.network.libp2p import Libp2pTransport
 from glasslog_node.network.link import Waits

@@ -6,8 +6,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from glasslog.agreement.effects import Send
-from glasslog.agreement.messages import (
+from glasslog.block import Ref
+from glasslog.consensus.effects import Send
+from glasslog.consensus.messages import (
     NO_DIGEST,
     BlockBody,
     BlockRequest,
@@ -26,8 +27,7 @@ from glasslog.agreement.messages import (
     Vote,
     VoteKind,
 )
-from glasslog.agreement.wire import encode_message
-from glasslog.block import Ref
+from glasslog.consensus.wire import encode_message
 from glasslog.limits import REQUEST_BLOCKS_MAX
 from glasslog_node.allowance import ASKED_MAX, BURST_UNITS, UNITS_PER_SECOND, Allowances, cost_of
 

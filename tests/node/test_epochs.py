@@ -9,9 +9,9 @@ from shutil import rmtree
 import pytest
 import trio
 
-from glasslog.agreement.change_file import ChangeFile
-from glasslog.change.forms import Approval, Stopped, approval_bytes
+from glasslog.consensus.reconfiguration_file import ChangeFile
 from glasslog.light.epochs import HandOver
+from glasslog.reconfiguration.messages import Approval, Stopped, approval_bytes
 from glasslog_host.approving import find_governance_key
 from glasslog_host.candidates import MEMBER_KEYS, Wish, ask_for, signing_key
 from glasslog_host.errors import OperatingError

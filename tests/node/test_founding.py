@@ -16,9 +16,9 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from glasslog.change.founding import Card, list_founders
 from glasslog.entry import Role
 from glasslog.errors import AdmissionError, DecodeError
+from glasslog.reconfiguration.bootstrap import Card, list_founders
 from glasslog_host.cards import Signature, check_signatures, parse_card, print_card, print_signature, read_exchanged
 from glasslog_host.errors import OperatingError
 from glasslog_host.files import write_private

@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from glasslog.agreement.messages import LINK_VERSIONS
+from glasslog.consensus.messages import LINK_VERSIONS
 from glasslog.errors import AdmissionError, DecodeError
 from glasslog.limits import MESSAGE_BYTES_MAX
 from glasslog_node.network.frames import FRAME_BYTES_MAX, FrameReader, frame_header, join_payloads, split_payloads

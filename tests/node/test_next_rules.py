@@ -8,8 +8,8 @@ from pathlib import Path
 import pytest
 import trio
 
-from glasslog.agreement.change_file import ChangeFile
 from glasslog.block import decode_header_leaf
+from glasslog.consensus.reconfiguration_file import ChangeFile
 from glasslog.entry import HEADER_START
 from glasslog_node.batches import StatementRefusedError, read_json_batch
 from glasslog_store.spool import Stage

@@ -13,7 +13,7 @@ from typing import Any
 import pytest
 import trio
 
-from glasslog.agreement.effects import PublishedNote
+from glasslog.consensus.effects import PublishedNote
 from glasslog.scitt.keys import Es256Signer, format_keyring
 from glasslog.scitt.transparent import TransparentStatement
 from glasslog_cli.__main__ import run

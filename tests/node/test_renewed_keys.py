@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from glasslog.agreement.durable import Epoch
+from glasslog.consensus.durable_state import Epoch
 from glasslog.membership import Membership
 from glasslog_host.candidates import signing_key
 from glasslog_host.keys import Purpose, create_key, key_path

@@ -17,9 +17,9 @@ import pytest
 import trio
 from starlette.applications import Starlette
 
-from glasslog.agreement.effects import OwnVote, PublishedNote, Serve
-from glasslog.agreement.messages import BlockBody, BlockRequest, VoteKind
 from glasslog.bundle.making import read_tenures
+from glasslog.consensus.effects import OwnVote, PublishedNote, Serve
+from glasslog.consensus.messages import BlockBody, BlockRequest, VoteKind
 from glasslog.entry import Member, Role
 from glasslog.ledger import Tip
 from glasslog.predicates.members import state_rules
@@ -420,11 +420,11 @@ def test_who_was_when_a_member_needs_no_archive(tmp_path: Path, monkeypatch: pyt
         for _ in range(2):
             store.commit([world.change(), *world.height(world.block("lab-a", 300))])
         store.commit([PublishedNote(world.state.size, b"note")])
-        tenures = read_tenures(store, store.size)
+        epoch_history = read_tenures(store, store.size)
     archive_store(place.data, place.cold)
     shutil.rmtree(place.cold)
     with Store.open(place.data) as store:
-        assert (read_tenures(store, store.size), len(tenures)) == (tenures, 3)
+        assert (read_tenures(store, store.size), len(epoch_history)) == (epoch_history, 3)
 
 
 def test_a_check_that_has_no_time_to_read_still_misses_no_file(place: Place) -> None:

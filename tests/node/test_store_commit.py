@@ -13,8 +13,8 @@ from pathlib import Path
 import lmdb
 import pytest
 
-from glasslog.agreement.effects import CosignIntent, DroppedBlocks, OwnVote, StateRecovered
-from glasslog.agreement.messages import VoteKind
+from glasslog.consensus.effects import CosignIntent, DroppedBlocks, OwnVote, StateRecovered
+from glasslog.consensus.messages import VoteKind
 from glasslog_host.errors import StoreError
 from glasslog_store import Store, create_guard, default_guard_path
 from glasslog_store.rollback_guard import GuardValue, read_guard

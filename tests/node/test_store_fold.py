@@ -9,9 +9,10 @@ from tempfile import TemporaryDirectory
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
-from glasslog.agreement.closing import ClosingStatement
-from glasslog.agreement.durable import Durable
-from glasslog.agreement.effects import (
+from glasslog.block import Block
+from glasslog.consensus.closing_statement import ClosingStatement
+from glasslog.consensus.durable_state import DurableState
+from glasslog.consensus.effects import (
     CosignIntent,
     DroppedBlocks,
     EvidenceFound,
@@ -25,8 +26,7 @@ from glasslog.agreement.effects import (
     StateLost,
     StateRecovered,
 )
-from glasslog.agreement.messages import VoteKind
-from glasslog.block import Block
+from glasslog.consensus.messages import VoteKind
 from glasslog_store import Store, create_guard, default_guard_path
 from node.store_world import AUTHORS, World, certificate, held, key, signed, vote
 from support.example_counts import few
@@ -117,7 +117,7 @@ class History:
 @settings(max_examples=few(40), deadline=None)
 def test_loading_equals_the_fold_of_everything_committed(steps: list[tuple[str, int, VoteKind, str]]) -> None:
     history = History()
-    expected = Durable.fresh(history.world.genesis)
+    expected = DurableState.fresh(history.world.genesis)
     waiting: list[Record] = []
     with TemporaryDirectory(prefix="store-") as folder:
         path = Path(folder) / "s"

@@ -9,9 +9,9 @@ from pathlib import Path
 
 import pytest
 
-from glasslog.agreement.effects import SavedCertificate
-from glasslog.agreement.messages import BlockBody, VoteKind
 from glasslog.block import Block, Ref
+from glasslog.consensus.effects import SavedCertificate
+from glasslog.consensus.messages import BlockBody, VoteKind
 from glasslog.errors import ProofError
 from glasslog.limits import RUN_HEIGHTS_MAX
 from glasslog.merkle import hash_leaf, verify_consistency, verify_inclusion

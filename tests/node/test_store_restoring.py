@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from glasslog.agreement.effects import OwnVote
-from glasslog.agreement.messages import VoteKind
+from glasslog.consensus.effects import OwnVote
+from glasslog.consensus.messages import VoteKind
 from glasslog.ledger import Tip
 from glasslog_host.errors import StoreError
 from glasslog_store import Store, backup_replica, create_guard, default_guard_path

@@ -12,8 +12,8 @@ from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, precondition, rule
 
-from glasslog.agreement.effects import HeldBlock
 from glasslog.block import Block, build_block
+from glasslog.consensus.effects import HeldBlock
 from glasslog.entry import number_entry
 from glasslog.ledger import Tip
 from glasslog_host.errors import RequestError, StoreError

@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from glasslog.agreement.effects import ApplyChange, Cosigned, Drain
-from glasslog.agreement.messages import Cosignature
+from glasslog.consensus.effects import ApplyChange, CosignatureMade, Drain
+from glasslog.consensus.messages import Cosignature
 from glasslog_host.errors import OperatingError
 from glasslog_store.operator_requests import OperatorRequests
 from support.change_files import PRESENT, decide
@@ -40,7 +40,7 @@ def test_wishes_of_a_later_epoch_wait(tmp_path: Path) -> None:
 
 
 def test_last_line_of_an_epoch_is_told_after_each_start_in_the_next_one(tmp_path: Path) -> None:
-    line = Cosigned(Cosignature(9, bytes(32), 5, bytes(64), bytes(64), bytes(2420), 1, epoch=2))
+    line = CosignatureMade(Cosignature(9, bytes(32), 5, bytes(64), bytes(64), bytes(2420), 1, epoch=2))
     OperatorRequests(tmp_path / "data").keep_line(line)
     assert [OperatorRequests(tmp_path / "data").last_line(epoch) for epoch in (2, 3, 3, 4)] == [None, line, line, None]
     (tmp_path / "data.line").write_bytes(b"torn")

@@ -147,7 +147,7 @@ def judge(number: int, inserted: Sequence[Intrusion]) -> Verdict:
             reader.take(story.steps[name].author, said, time, story.roots[name])
     shelf.add(reader.batch)
     claims = Claims(shelf)
-    claims.tenures = judgement.claims.tenures
+    claims.epoch_history = judgement.claims.epoch_history
     assessment = assess(claims, judgement.report, root("tuned"), publisher=LAB)
     failed, undetermined = (
         frozenset(result.rule.name for result in assessment.judgement.weighing if result.counts[outcome])

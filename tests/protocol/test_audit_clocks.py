@@ -9,14 +9,14 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from glasslog.agreement.cosigning import Cosigners
-from glasslog.agreement.messages import Cosignature
 from glasslog.audit import Report, Stretch, Verdict, audit
 from glasslog.audit.stretch import load_stretch, save_stretch
 from glasslog.block import Block, build_block
 from glasslog.checkpoint import Checkpoint
 from glasslog.claims import Claims, ClaimsVerdict, Outcome, check_claims
 from glasslog.claims.claim_store import MemoryClaimStore
+from glasslog.consensus.cosigning import Cosigners
+from glasslog.consensus.messages import Cosignature
 from glasslog.entry import HeightEnd, decode_leaf, number_entry
 from support.audit_ledger import LAB, OTHER_LAB, START, MemorySource, World, make_dated_world, make_keys, make_statement
 from support.audit_workers import Scouts, verify_once

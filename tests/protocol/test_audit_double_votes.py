@@ -9,10 +9,10 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from glasslog.agreement.evidence import decode_evidence, verify_evidence
-from glasslog.agreement.messages import NO_DIGEST, Certificate, VoteKind, vote_bytes
-from glasslog.agreement.wire import decode_certificate, decode_proposal, encode_certificate
 from glasslog.audit import Report, Side, Verdict, audit, audit_against
+from glasslog.consensus.evidence import decode_evidence, verify_evidence
+from glasslog.consensus.messages import NO_DIGEST, Certificate, VoteKind, vote_bytes
+from glasslog.consensus.wire import decode_certificate, decode_proposal, encode_certificate
 from glasslog.entry import Member
 from glasslog.identity import Ed25519Key, verify_ed25519
 from glasslog.membership import read_genesis

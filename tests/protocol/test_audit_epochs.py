@@ -8,22 +8,21 @@ from functools import cache
 
 import pytest
 
-from glasslog.agreement.evidence import Evidence, Fault, of_votes
-from glasslog.agreement.messages import Vote, VoteKind, vote_bytes
 from glasslog.audit import Relation, Report, Shows, Side, Verdict, audit, audit_against
 from glasslog.audit.comparison import compare
 from glasslog.audit.stretch import load_stretch, save_stretch
-from glasslog.change.decision import Decision, decode_decision
-from glasslog.change.forms import Change
 from glasslog.claims import Claims, Outcome, check_claims
 from glasslog.claims.claim_store import MemoryClaimStore
 from glasslog.codec import encode
+from glasslog.consensus.evidence import Evidence, Fault, of_votes
+from glasslog.consensus.messages import Vote, VoteKind, vote_bytes
 from glasslog.entry import CHANGE_START, ChangeLeaf, encode_leaf
 from glasslog.predicates.base import Subject
 from glasslog.predicates.members import CompromiseNotice
 from glasslog.predicates.misbehaviour import evidence_statement
 from glasslog.predicates.values import RECORDS, Resource
 from glasslog.predicates.withdrawal import Withdrawal
+from glasslog.reconfiguration.messages import Change, Decision, decode_decision
 from support.audit_ledger import (
     LAB,
     OTHER_LAB,
@@ -162,7 +161,7 @@ def test_change_of_something_else_is_found(alter: Callable[[Change], Change], fa
 
 
 def make_newer_format() -> bytes:
-    return encode_leaf(ChangeLeaf(encode(["glasslog/change/v2", "whatever", 7])))
+    return encode_leaf(ChangeLeaf(encode(["glasslog/reconfiguration/v2", "whatever", 7])))
 
 
 @pytest.mark.parametrize("newer", ["rules", "format"])

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from glasslog.agreement.catchup import Bridge
-from glasslog.agreement.durable import Floor
-from glasslog.agreement.effects import Effect, Halt, Misbehaved, Send
-from glasslog.agreement.messages import Certificate, Chain, ChainRequest, Participation, Proposal, Status, VoteKind
+from glasslog.consensus.durable_state import LastFinalized
+from glasslog.consensus.effects import Effect, Halt, PeerMisbehaved, Send
+from glasslog.consensus.messages import Certificate, Chain, ChainRequest, Participation, Proposal, Status, VoteKind
+from glasslog.consensus.sync import Backfill
 from support.replica_harness import ONE, TIMING, Bench, body, certify, sent
 
 PIECE = 3  # heights in an answer here
@@ -66,7 +66,7 @@ def test_believes_only_what_the_certificate_names() -> None:
     assert bench.hear("v1", Chain(tuple(other))) is not None
     assert bench.replica.branches.floor.height == 0
     broken = Chain((HEIGHTS[0], *HEIGHTS[7:]))
-    refused = [effect.code for effect in bench.hear("v1", broken) if isinstance(effect, Misbehaved)]
+    refused = [effect.code for effect in bench.hear("v1", broken) if isinstance(effect, PeerMisbehaved)]
     assert refused == ["RUN-01"]
 
 
@@ -106,9 +106,9 @@ def test_another_history_with_more_heights_below_the_floor_stops_the_replica_too
 
 def test_passes_over_what_is_of_an_earlier_epoch() -> None:
     """Y13: a store has heights, not epochs, and answers down to the one that ended the epoch before."""
-    floor = Floor(2, 0, 8, HEIGHTS[7].digest, 0)
+    floor = LastFinalized(2, 0, 8, HEIGHTS[7].digest, 0)
     first = replace(HEIGHTS[8], epoch=2, view=1, parent_view=0)
     second = replace(HEIGHTS[9], epoch=2, view=2, parent_view=1, parent_digest=first.digest)
-    bridge = Bridge()
+    bridge = Backfill()
     bridge.aim(2, second.digest)
     assert bridge.take(Chain((*HEIGHTS[5:8], first, second)), floor) == (first, second)

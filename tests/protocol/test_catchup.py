@@ -6,10 +6,10 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from glasslog.agreement.catchup import check_run
-from glasslog.agreement.config import Timing
-from glasslog.agreement.messages import Certificate, FinalizedRun, Proposal, Status, VoteKind
-from glasslog.agreement.others import FAR_BEHIND, Catchup
+from glasslog.consensus.config import Timing
+from glasslog.consensus.messages import Certificate, FinalizedRun, Proposal, Status, VoteKind
+from glasslog.consensus.peer_state import FAR_BEHIND, PeerTracker
+from glasslog.consensus.sync import check_run
 from glasslog.errors import AdmissionError
 
 TIMING = Timing()
@@ -54,7 +54,7 @@ def status(height: int) -> Status:
 
 
 def test_far_behind_asks_at_once_near_waits_for_what_is_under_way() -> None:
-    catchup = Catchup(TIMING)
+    catchup = PeerTracker(TIMING)
     catchup.heard("v1", status(3))
     assert catchup.run_to_ask(3, 0, 10) == (None, None)
     assert catchup.run_to_ask(2, 0, 10) == (None, TIMING.fetch)
@@ -63,7 +63,7 @@ def test_far_behind_asks_at_once_near_waits_for_what_is_under_way() -> None:
 
 
 def test_peers_ahead_are_asked_in_turn_and_not_more_often_than_the_retry() -> None:
-    catchup = Catchup(TIMING)
+    catchup = PeerTracker(TIMING)
     for name in ("v1", "v2"):
         catchup.heard(name, status(50))
     asked, now = list[str](), 0
@@ -81,14 +81,14 @@ def test_peers_ahead_are_asked_in_turn_and_not_more_often_than_the_retry() -> No
 
 def test_stale_votes_are_answered_now_and_then() -> None:
     """P5, but not an answer for each: a flood of old votes would be amplified."""
-    catchup = Catchup(TIMING)
+    catchup = PeerTracker(TIMING)
     answers = [catchup.may_answer_stale("v1", now) for now in range(0, 3 * TIMING.fetch, 100)]
     assert sum(answers) == 3
     assert catchup.may_answer_stale("v2", 0)
 
 
 def test_certificates_of_a_view_are_asked_for_again_after_a_while() -> None:
-    catchup = Catchup(TIMING)
+    catchup = PeerTracker(TIMING)
     retry = TIMING.fetch_retry
     assert catchup.views_to_ask([4, 5], 0) == ((4, 5), retry)
     assert catchup.views_to_ask([4, 5, 6], 1) == ((6,), retry)

@@ -13,12 +13,10 @@ from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
 from glasslog import block, codec, cose
-from glasslog.agreement import messages as m
-from glasslog.agreement import wire
-from glasslog.agreement.closing import ClosingStatement, decode_closing
-from glasslog.agreement.evidence import Evidence, Fault, decode_evidence
-from glasslog.change.forms import NO_NETWORK, Approval, Candidate, Change, Stopped, approval_bytes, candidate_bytes
-from glasslog.change.founding import Card, founding_bytes
+from glasslog.consensus import messages as m
+from glasslog.consensus import wire
+from glasslog.consensus.closing_statement import ClosingStatement, decode_closing
+from glasslog.consensus.evidence import Evidence, Fault, decode_evidence
 from glasslog.entry import (
     ChangeLeaf,
     Genesis,
@@ -34,6 +32,16 @@ from glasslog.entry import (
     check_entry,
     decode_leaf,
     encode_leaf,
+)
+from glasslog.reconfiguration.bootstrap import Card, founding_bytes
+from glasslog.reconfiguration.messages import (
+    NO_NETWORK,
+    Approval,
+    Candidate,
+    Change,
+    Stopped,
+    approval_bytes,
+    candidate_bytes,
 )
 from glasslog.rules import KNOWN, NEWEST, Rules
 from glasslog.statement import STATEMENT_TYPE, encode_statement
@@ -206,7 +214,7 @@ _MESSAGES: list[m.Message] = [
     m.Cosignature(1, H, 2, S, S, bytes(2420), 3), m.Status(1, 2, 3, 4, 5, 6, 7), m.RecoveryRequest(bytes(16), "lab"),
     m.RecoveryRequest(bytes(16), None), m.RecoveryReply(bytes(16), _CERTIFICATE, _CERTIFICATE, 1, b"h"),
     m.RecoveryReply(bytes(16), None, None, 1, None, 1, m.Vote(1, 2, m.VoteKind.NULLIFY, b"", 3, S)),
-    m.ChainRequest(1, 2, H), m.Chain((_PROPOSAL,)), m.Published(b"note"), m.Announcement((b"h",)),
+    m.ChainRequest(1, 2, H), m.Chain((_PROPOSAL,)), m.CheckpointMessage(b"note"), m.Announcement((b"h",)),
     m.EndingRun((_PROPOSAL,), _DECISION), m.NextMembers(2, (b"leaf",)), m.NoteRequest(7),
 ]  # fmt: skip
 _decode_link_1 = partial(wire.decode_message, link=1)

@@ -9,15 +9,15 @@ from typing import Any
 import pytest
 from hypothesis import given
 
-from glasslog.agreement.crossing import cross
-from glasslog.agreement.durable import Floor, genesis_floor
-from glasslog.change.deciding import check_approvals, check_candidate, decide_members
-from glasslog.change.forms import NO_NETWORK, Approval, Change, Stopped, approval_bytes
+from glasslog.consensus.durable_state import LastFinalized, genesis_floor
+from glasslog.consensus.epoch_transition import build_transition_height
 from glasslog.entry import ChangeLeaf, HeightEnd, Role, decode_leaf
 from glasslog.errors import AdmissionError, ProtocolError
 from glasslog.ledger import genesis_state
 from glasslog.membership import Membership
 from glasslog.merkle import hash_leaves, root
+from glasslog.reconfiguration.messages import NO_NETWORK, Approval, Change, Stopped, approval_bytes
+from glasslog.reconfiguration.validation import check_approvals, check_candidate, decide_members
 from support.reconfigurations import candidate_of, key_of, make_governed, propose
 from support.wire_values import changes
 
@@ -112,13 +112,13 @@ def test_every_node_appends_the_same_height() -> None:
     state, _ = genesis_state(genesis, 5)
     tip = genesis_floor(PRESENT, 5)
     change, following = propose(PRESENT, tip.digest, [candidate_of("v9", PRESENT, jurisdiction="ZA")])
-    crossing = cross(tip, state, change, PRESENT, following)
+    crossing = build_transition_height(tip, state, change, PRESENT, following)
     ending = decode_leaf(crossing.leaves[-1])
     assert ending == HeightEnd(1, 1, 1, 6, following.membership_hash, 0)
     assert decode_leaf(crossing.leaves[0]) == ChangeLeaf(change.encode())
     assert crossing.leaves[1:-1] == following.leaves()
     assert crossing.state.root == root(hash_leaves([*genesis, *crossing.leaves]))
-    assert crossing.floor == Floor(2, 0, 1, crossing.proposal.digest, 6)
+    assert crossing.floor == LastFinalized(2, 0, 1, crossing.proposal.digest, 6)
 
 
 @pytest.mark.parametrize(
@@ -136,7 +136,7 @@ def test_change_of_something_else_appends_nothing(alter: Callable[[Any], Any]) -
     tip = genesis_floor(PRESENT, 5)
     change, following = propose(PRESENT, tip.digest)
     with pytest.raises(AdmissionError, match="CHANGE-05"):
-        cross(tip, state, alter(change), PRESENT, following)
+        build_transition_height(tip, state, alter(change), PRESENT, following)
 
 
 def test_members_of_a_changed_network_are_a_membership_like_any() -> None:

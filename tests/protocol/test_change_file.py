@@ -9,10 +9,10 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from glasslog.agreement.change_file import ChangeFile
-from glasslog.change.deciding import check_change
-from glasslog.change.forms import Approval, Stopped
+from glasslog.consensus.reconfiguration_file import ChangeFile
 from glasslog.errors import ProtocolError
+from glasslog.reconfiguration.messages import Approval, Stopped
+from glasslog.reconfiguration.validation import check_change
 from support.change_files import EMPTY, FOUNDED, PRESENT, TIP, close, decide
 from support.reconfigurations import candidate_of
 from support.wire_values import names, proposals, uints

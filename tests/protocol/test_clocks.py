@@ -7,11 +7,11 @@ from dataclasses import replace
 from hypothesis import given
 from hypothesis import strategies as st
 
-from glasslog.agreement.config import Timing
-from glasslog.agreement.effects import Cosign, Misbehaved, Now, PeerUp, Received, Tick
-from glasslog.agreement.messages import Have, Status, VoteKind
-from glasslog.agreement.others import STALE_MS, Clocks
-from glasslog.agreement.replica import Replica
+from glasslog.consensus.config import Timing
+from glasslog.consensus.effects import Cosign, Now, PeerMisbehaved, PeerUp, Received, Tick
+from glasslog.consensus.messages import Have, Status, VoteKind
+from glasslog.consensus.peer_state import STALE_MS, Clocks
+from glasslog.consensus.replica import Replica
 from glasslog.dating import DATE_WITHIN_SECONDS
 from glasslog.limits import CLOCK_SKEW_MS_MAX
 from support.replica_harness import ONE, TIMING, WALL, Bench, body, own_kinds
@@ -97,7 +97,7 @@ def test_view_of_a_time_that_is_too_old_is_given_up_at_once_and_nobody_is_accuse
     signed = bench.proposal(1, ONE, time=WALL - HOUR)
     effects = bench.hear("v1", body(ONE), Have((ONE.ref,)), signed)
     assert own_kinds(effects) == [VoteKind.NULLIFY]
-    assert [effect for effect in effects if isinstance(effect, Misbehaved)] == []
+    assert [effect for effect in effects if isinstance(effect, PeerMisbehaved)] == []
 
 
 def test_votes_by_the_clock_of_all_where_its_own_is_wrong() -> None:

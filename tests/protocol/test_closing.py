@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 from hypothesis import given
 
-from glasslog.agreement.closing import (
+from glasslog.consensus.closing_statement import (
     ClosingStatement,
     EpochTip,
     check_closing,
@@ -16,7 +16,7 @@ from glasslog.agreement.closing import (
     find_tip,
     list_claims,
 )
-from glasslog.agreement.messages import Certificate, VoteKind
+from glasslog.consensus.messages import Certificate, VoteKind
 from glasslog.errors import ProtocolError
 from support.replica_harness import GENESIS_HASH, NETWORK, certify
 from support.wire_values import closings

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from glasslog.agreement.durable import Durable
-from glasslog.agreement.effects import (
+from glasslog.block import Ref
+from glasslog.consensus.durable_state import DurableState
+from glasslog.consensus.effects import (
     CosignIntent,
     DroppedBlocks,
     EvidenceFound,
@@ -16,8 +17,7 @@ from glasslog.agreement.effects import (
     SavedProposal,
     StateRecovered,
 )
-from glasslog.agreement.messages import Certificate, Proposal, SignedProposal, Vote, VoteKind
-from glasslog.block import Ref
+from glasslog.consensus.messages import Certificate, Proposal, SignedProposal, Vote, VoteKind
 from glasslog.ledger import Tip
 from system.simulation.suite import make_block, make_network
 
@@ -38,15 +38,15 @@ def certificate(view: int, kind: VoteKind) -> Certificate:
     return Certificate(1, view, kind, b"\1" * 32, (), ())
 
 
-def fold(*records: Record) -> Durable:
-    durable = Durable.fresh(NETWORK.genesis)
+def fold(*records: Record) -> DurableState:
+    durable = DurableState.fresh(NETWORK.genesis)
     for record in records:
         durable.apply(record)
     return durable
 
 
 def final(view: int) -> FinalHeight:
-    edge = Durable.fresh(NETWORK.genesis).edge.extend(b"\7" * 96)[0]
+    edge = DurableState.fresh(NETWORK.genesis).edge.extend(b"\7" * 96)[0]
     made = proposal(view)
     tips = (("lab", Tip(1, BLOCK.hash, 1)),)
     return FinalHeight(made, made.digest, 6, (BLOCK.ref,), (2,), b"seal", tips, (), edge)

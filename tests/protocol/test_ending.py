@@ -8,30 +8,31 @@ from hashlib import sha256
 
 import pytest
 
-from glasslog.agreement.closing import ClosingStatement
-from glasslog.agreement.effects import (
+from glasslog.consensus.checkpoint_publisher import CheckpointPublisher
+from glasslog.consensus.closing_statement import ClosingStatement
+from glasslog.consensus.effects import (
     ApplyChange,
-    Closed,
     CloseNow,
     Cosign,
-    Cosigned,
+    CosignatureMade,
     CosignIntent,
     Drain,
     Effect,
     EpochBegun,
+    EpochClosed,
     EpochEnded,
     Halt,
     HandoverNote,
-    Misbehaved,
     OwnVote,
+    PeerMisbehaved,
     PeerUp,
     Persist,
     PublishedNote,
-    Refused,
+    RequestRefused,
     Tick,
     Undrain,
 )
-from glasslog.agreement.messages import (
+from glasslog.consensus.messages import (
     BlockBody,
     Cosignature,
     EndingRun,
@@ -45,11 +46,9 @@ from glasslog.agreement.messages import (
     Status,
     VoteKind,
 )
-from glasslog.agreement.others import Clocks
-from glasslog.agreement.publication import Checkpoints
-from glasslog.change.decision import Decision
-from glasslog.change.forms import Approval, Change, Stopped, approval_bytes
+from glasslog.consensus.peer_state import Clocks
 from glasslog.membership import Membership
+from glasslog.reconfiguration.messages import Approval, Change, Decision, Stopped, approval_bytes
 from support.replica_harness import (
     NETWORK,
     ONE,
@@ -104,7 +103,7 @@ def begun(effects: list[Effect]) -> list[EpochBegun]:
 
 
 def codes(effects: list[Effect]) -> list[str]:
-    return [effect.code for effect in effects if isinstance(effect, Refused | Halt | Misbehaved)]
+    return [effect.code for effect in effects if isinstance(effect, RequestRefused | Halt | PeerMisbehaved)]
 
 
 def closing_of(bench: Bench) -> ClosingStatement | None:
@@ -160,7 +159,7 @@ def test_once_a_quorum_drains_one_more_empty_height_is_work_and_then_it_closes()
     assert closing_of(bench) is None, "it is not published"
     notes = CheapNotes(NETWORK.validators)
     size, root = bench.replica.branches.state.size, bench.replica.branches.state.root
-    bench.step(Cosigned(notes.cosign(0, size, root, WALL // 1_000)))
+    bench.step(CosignatureMade(notes.cosign(0, size, root, WALL // 1_000)))
     for voter in (1, 2):
         bench.hear(f"v{voter}", notes.cosign(voter, size, root, WALL // 1_000))
     bench.wait(TIMING.status)
@@ -205,7 +204,7 @@ def test_who_closed_signs_no_vote_and_answers_no_question_of_lost_state_and_cosi
     assert [effect.size for effect in effects if isinstance(effect, Cosign)] == [bench.replica.branches.state.size]
     restarted = bench.boot()
     assert own_kinds(restarted + bench.hear("v1", bench.proposal(3))) == []
-    assert [effect.statement for effect in restarted if isinstance(effect, Closed)] == [bench.durable.closing]
+    assert [effect.statement for effect in restarted if isinstance(effect, EpochClosed)] == [bench.durable.closing]
 
 
 def test_closing_cannot_be_taken_back_and_the_same_wish_again_is_no_fault() -> None:
@@ -335,7 +334,7 @@ def test_a_late_validator_cosigns_the_hand_over_before_any_larger_size(has_vouch
     if not has_vouched:  # else it cosigned this size with its old keys
         replica.publication.intent = None
     replica.publication.published = PublishedNote(state.size + 9, b"")
-    checkpoints = Checkpoints(replica)
+    checkpoints = CheckpointPublisher(replica)
     for more in (10, 20):
         checkpoints.cosign(replace(state, edge=state.edge.extend(bytes(32 * more))[0]), WALL)
     intents = [record.size for record in records(bench.step(Tick())) if isinstance(record, CosignIntent)]

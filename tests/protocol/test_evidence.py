@@ -9,7 +9,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from glasslog import codec
-from glasslog.agreement.evidence import (
+from glasslog.consensus.evidence import (
     Evidence,
     Fault,
     decode_evidence,
@@ -18,8 +18,8 @@ from glasslog.agreement.evidence import (
     of_votes,
     verify_evidence,
 )
-from glasslog.agreement.messages import Vote, VoteKind, vote_bytes
-from glasslog.agreement.wire import encode_message
+from glasslog.consensus.messages import Vote, VoteKind, vote_bytes
+from glasslog.consensus.wire import encode_message
 from glasslog.errors import ProtocolError
 from system.simulation.suite import make_block, make_network, public_key, sign, verify
 

@@ -11,12 +11,12 @@ from dataclasses import dataclass
 import pytest
 
 from glasslog import codec
-from glasslog.agreement.evidence import Fault, of_headers, of_votes
-from glasslog.agreement.messages import Vote, VoteKind, vote_bytes
-from glasslog.agreement.wire import encode_message
 from glasslog.audit import audit
 from glasslog.audit.walk import EVIDENCE_MAX
 from glasslog.block import build_block
+from glasslog.consensus.evidence import Fault, of_headers, of_votes
+from glasslog.consensus.messages import Vote, VoteKind, vote_bytes
+from glasslog.consensus.wire import encode_message
 from glasslog.entry import number_entry
 from glasslog.identity import verify_ed25519
 from glasslog.predicates.misbehaviour import evidence_statement

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from hashlib import sha256
 
-from glasslog.agreement.config import ReplicaConfig
-from glasslog.agreement.durable import Durable
-from glasslog.agreement.effects import Effect, EvidenceFound, Now, Persist, Received
-from glasslog.agreement.evidence import Evidence, Fault, decode_evidence, verify_evidence
-from glasslog.agreement.messages import Announcement, BlockBody, Message, Vote, VoteKind, vote_bytes
-from glasslog.agreement.replica import Replica
+from glasslog.consensus.config import ReplicaConfig
+from glasslog.consensus.durable_state import DurableState
+from glasslog.consensus.effects import Effect, EvidenceFound, Now, Persist, Received
+from glasslog.consensus.evidence import Evidence, Fault, decode_evidence, verify_evidence
+from glasslog.consensus.messages import Announcement, BlockBody, Message, Vote, VoteKind, vote_bytes
+from glasslog.consensus.replica import Replica
 from system.simulation.stage import Stage
 from system.simulation.suite import CheapNotes, make_block, make_network, public_key, sign, signer, verify
 
@@ -18,14 +18,14 @@ GENESIS_HASH = NETWORK.membership.genesis_hash
 START = 1_800_000_000_000
 
 
-def started(durable: Durable) -> Replica:
+def started(durable: DurableState) -> Replica:
     config = ReplicaConfig("v0", verify, CheapNotes(NETWORK.validators), signer("v0", "vote"), bytes(16))
     replica = Replica(config, durable)
     replica.start(Now(0, START))
     return replica
 
 
-def hear(replica: Replica, durable: Durable, message: Message) -> list[Evidence]:
+def hear(replica: Replica, durable: DurableState, message: Message) -> list[Evidence]:
     """Make durable what the replica persists, and return the evidence in it."""
     effects: list[Effect] = replica.step(Now(1, START), Received("v3", message))
     records = [record for effect in effects if isinstance(effect, Persist) for record in effect.records]
@@ -40,7 +40,7 @@ def make_vote(voter: int, view: int, kind: VoteKind, word: str) -> Vote:
     return Vote(1, view, kind, digest, voter, sign(public_key(f"v{voter}", "vote"), message))
 
 
-def misvote(replica: Replica, durable: Durable, voter: int, views: range) -> list[Evidence]:
+def misvote(replica: Replica, durable: DurableState, voter: int, views: range) -> list[Evidence]:
     """Everything that one key can do wrong with votes, view after view."""
     votes = [
         make_vote(voter, view, kind, word)
@@ -55,7 +55,7 @@ def misvote(replica: Replica, durable: Durable, voter: int, views: range) -> lis
 
 def test_persistent_equivocator_gives_one_piece_of_evidence_of_each_fault() -> None:
     """One proof is enough for governance; one for each view would let one key fill the ledger."""
-    durable = Durable.fresh(NETWORK.genesis)
+    durable = DurableState.fresh(NETWORK.genesis)
     replica = started(durable)
     found = misvote(replica, durable, 3, range(2, 40))
     assert [evidence.fault for evidence in found] == [
@@ -70,7 +70,7 @@ def test_persistent_equivocator_gives_one_piece_of_evidence_of_each_fault() -> N
 
 
 def test_persistent_forker_gives_one_piece_of_evidence() -> None:
-    durable = Durable.fresh(NETWORK.genesis)
+    durable = DurableState.fresh(NETWORK.genesis)
     replica = started(durable)
     found = list[Evidence]()
     for seq in range(1, 8):

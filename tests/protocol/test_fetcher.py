@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from glasslog.agreement.config import Timing
-from glasslog.agreement.messages import BlockRequest
-from glasslog.agreement.wants import Fetcher
+from glasslog.consensus.block_fetcher import RequestQueue
+from glasslog.consensus.config import Timing
+from glasslog.consensus.messages import BlockRequest
 
 TIMING = Timing()
 PEERS = ("a.example", "b.example", "c.example")
@@ -12,7 +12,7 @@ LAB = "lab.example"
 REQUEST = BlockRequest(LAB, 3, 5, bytes(32))
 
 
-def ask(fetcher: Fetcher, now: int) -> list[tuple[str, BlockRequest]]:
+def ask(fetcher: RequestQueue, now: int) -> list[tuple[str, BlockRequest]]:
     fetcher.begin()
     fetcher.want(REQUEST, PEERS, now, grace=0, named=True)
     return fetcher.due(now, PEERS)[0]
@@ -20,7 +20,7 @@ def ask(fetcher: Fetcher, now: int) -> list[tuple[str, BlockRequest]]:
 
 def test_unanswered_request_goes_to_the_next_source_though_newer_blocks_of_the_author_keep_coming() -> None:
     """A peer that was cut off, or lies, must not keep a lagging replica behind for as long as the author writes."""
-    fetcher = Fetcher(TIMING)
+    fetcher = RequestQueue(TIMING)
     asked = [peer for peer, _ in ask(fetcher, 0)]
     for now in range(0, 10 * TIMING.fetch_retry, 50):
         fetcher.arrived(LAB, 1_000 + now, now)
@@ -29,7 +29,7 @@ def test_unanswered_request_goes_to_the_next_source_though_newer_blocks_of_the_a
 
 
 def test_request_whose_answer_is_coming_in_is_not_repeated() -> None:
-    fetcher = Fetcher(TIMING)
+    fetcher = RequestQueue(TIMING)
     assert ask(fetcher, 0)
     for now in range(TIMING.fetch_retry // 2, 10 * TIMING.fetch_retry, TIMING.fetch_retry // 2):
         fetcher.arrived(LAB, 4, now)
@@ -40,7 +40,7 @@ def test_request_whose_answer_is_coming_in_is_not_repeated() -> None:
 def test_old_block_is_asked_for_at_once_and_one_that_follows_the_latest_a_little_later() -> None:
     """Waiting for what an author's newest blocks do not bring would keep a lagging replica behind them for good."""
     for latest, patient in ((1_000, False), (2, True)):
-        fetcher = Fetcher(TIMING)
+        fetcher = RequestQueue(TIMING)
         fetcher.arrived(LAB, latest, 0)
         assert bool(ask(fetcher, 1)) is not patient
         assert not ask(fetcher, TIMING.flow - 1)

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from glasslog.agreement.config import ReplicaConfig
-from glasslog.agreement.durable import Durable
-from glasslog.agreement.effects import Effect, Misbehaved, Now, PeerUp, Received, Send
-from glasslog.agreement.messages import BlockRequest, Certificate, Cosignature, Have, Message, VoteKind
-from glasslog.agreement.replica import Replica
 from glasslog.block import Ref
+from glasslog.consensus.config import ReplicaConfig
+from glasslog.consensus.durable_state import DurableState
+from glasslog.consensus.effects import Effect, Now, PeerMisbehaved, PeerUp, Received, Send
+from glasslog.consensus.messages import BlockRequest, Certificate, Cosignature, Have, Message, VoteKind
+from glasslog.consensus.replica import Replica
 from system.simulation.suite import CheapNotes, make_network, signer, verify
 
 NETWORK = make_network(4, ("honest", "mallory"))
@@ -16,7 +16,7 @@ START = 1_800_000_000_000
 
 def started(name: str = "v0") -> Replica:
     config = ReplicaConfig(name, verify, CheapNotes(NETWORK.validators), signer(name, "vote"), bytes(16))
-    replica = Replica(config, Durable.fresh(NETWORK.genesis))
+    replica = Replica(config, DurableState.fresh(NETWORK.genesis))
     replica.start(Now(0, START))
     for peer in NETWORK.names:
         if peer != name:
@@ -29,7 +29,7 @@ def hear(replica: Replica, message: Message, *, peer: str = "mallory", at: int =
 
 
 def codes(effects: list[Effect]) -> list[str]:
-    return [effect.code for effect in effects if isinstance(effect, Misbehaved)]
+    return [effect.code for effect in effects if isinstance(effect, PeerMisbehaved)]
 
 
 def test_forged_certificates_of_far_views_take_no_memory() -> None:

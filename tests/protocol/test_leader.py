@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from glasslog.agreement.durable import Floor
-from glasslog.agreement.leader import Penalties, parent_of, select
-from glasslog.agreement.messages import Certificate, VoteKind
-from glasslog.agreement.shelf import Shelf, Support
-from glasslog.agreement.tally import Round
 from glasslog.block import Block
+from glasslog.consensus.block_pool import BlockPool, Support
+from glasslog.consensus.durable_state import LastFinalized
+from glasslog.consensus.leader import Penalties, parent_of, select
+from glasslog.consensus.messages import Certificate, VoteKind
+from glasslog.consensus.vote_tally import Round
 from glasslog.ledger import Admitted, genesis_state
 from system.simulation.suite import QUOTA_ENTRIES, make_block, make_network
 
@@ -27,8 +27,8 @@ def rounds(**kinds: str) -> dict[int, Round]:
     return made
 
 
-def floor(view: int) -> Floor:
-    return Floor(1, view, view, b"floor", 0)
+def floor(view: int) -> LastFinalized:
+    return LastFinalized(1, view, view, b"floor", 0)
 
 
 def test_parent_is_the_highest_certified_view_below_nullified_ones() -> None:
@@ -48,8 +48,8 @@ def test_view_in_doubt_leaves_no_parent() -> None:
     assert parent_of(4, rounds(v1="N", v2="", v3="Z"), floor(0)) is None
 
 
-def shelf_with(*blocks: Block) -> Shelf:
-    shelf = Shelf(Support(3, 2, 200))
+def shelf_with(*blocks: Block) -> BlockPool:
+    shelf = BlockPool(Support(3, 2, 200))
     for block in blocks:
         shelf.hold(Admitted.of(block))
         for voter in range(3):

@@ -8,8 +8,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from glasslog.agreement.shelf import Shelf, Support
 from glasslog.block import Block, Ref, build_block
+from glasslog.consensus.block_pool import BlockPool, Support
 from glasslog.entry import HeightEnd, encode_leaf
 from glasslog.errors import AdmissionError
 from glasslog.ledger import Admitted, HeightPlan, LedgerState, Place, Tip, extend, genesis_state
@@ -33,8 +33,8 @@ def make_chain(author: str, counts: list[int], salt: int = 0) -> list[Block]:
     return chain
 
 
-def shelf_of(*chains: list[Block]) -> Shelf:
-    shelf = Shelf(Support(3, 2, 200))
+def shelf_of(*chains: list[Block]) -> BlockPool:
+    shelf = BlockPool(Support(3, 2, 200))
     for chain in chains:
         for block in chain:
             shelf.hold(Admitted.of(block))
@@ -46,7 +46,7 @@ def leaf_hashes(*chains: list[Block]) -> list[bytes]:
     return [sha256(b"\0" + leaf).digest() for leaf in leaves]
 
 
-def plan(state: LedgerState, refs: list[Ref], shelf: Shelf, place: Place = PLACE) -> HeightPlan | None:
+def plan(state: LedgerState, refs: list[Ref], shelf: BlockPool, place: Place = PLACE) -> HeightPlan | None:
     return extend(state, MEMBERSHIP, place, refs, shelf.chain_of)
 
 

@@ -6,8 +6,8 @@ from itertools import pairwise
 
 import pytest
 
-from glasslog.agreement.effects import AuthorRecovered, Cosign, Effect, Misbehaved, StateRecovered
-from glasslog.agreement.messages import (
+from glasslog.consensus.effects import AuthorRecovered, Cosign, Effect, PeerMisbehaved, StateRecovered
+from glasslog.consensus.messages import (
     BlockRequest,
     Have,
     Participation,
@@ -17,7 +17,7 @@ from glasslog.agreement.messages import (
     Status,
     VoteKind,
 )
-from glasslog.agreement.recovery import Asker
+from glasslog.consensus.recovery import RecoveryThrottle
 from glasslog.ledger import Tip
 from support.replica_harness import GENESIS_HASH, ONE, TIMING, TWO, Bench, body, certify, own_kinds, records, sent
 from system.simulation.suite import make_block
@@ -166,7 +166,7 @@ def test_leader_that_lost_its_state_is_given_up_at_once() -> None:
 
 def test_questions_count_more_and_more_seldom() -> None:
     """A12: after 8 s, 16 s, and so on up to 68 minutes; after a quiet day, after 8 s again."""
-    asker, counted = Asker(), list[int]()
+    asker, counted = RecoveryThrottle(), list[int]()
     for second in range(0, 4 * 3_600, 2):
         asker.until = 0
         asker.take(0, 7, DAY + 1_000 * second, 8_000)
@@ -181,7 +181,7 @@ def test_questions_count_more_and_more_seldom() -> None:
 
 def test_question_that_names_a_goal_counts_once_in_each_pause() -> None:
     """A12: it had waited for the last answers; the goal is near, and the pause may be an hour."""
-    asker = Asker()
+    asker = RecoveryThrottle()
     asker.take(0, 7, DAY, 8_000)
     counts = list[bool]()
     for second in (1, 2, 3, 9, 10):
@@ -240,10 +240,10 @@ def test_no_liar_can_make_an_author_wait_for_a_block_it_never_signed() -> None:
     refused = bench.hear(
         "v1", RecoveryReply(b"n" * 16, None, None, 0, forged), RecoveryReply(b"n" * 16, None, None, 0, other.leaf)
     )
-    assert [effect.code for effect in refused if isinstance(effect, Misbehaved)] == ["BLOCK-05", "RECOVER-03"]
+    assert [effect.code for effect in refused if isinstance(effect, PeerMisbehaved)] == ["BLOCK-05", "RECOVER-03"]
     nullify = certify(1, VoteKind.NULLIFY)
     refused = bench.hear("v1", RecoveryReply(b"n" * 16, None, nullify, 0, None))
-    assert [effect.code for effect in refused if isinstance(effect, Misbehaved)] == ["RECOVER-02"]
+    assert [effect.code for effect in refused if isinstance(effect, PeerMisbehaved)] == ["RECOVER-02"]
     effects: list[Effect] = []
     for voter in (1, 2, 3):
         effects += bench.hear(f"v{voter}", RecoveryReply(b"n" * 16, None, None, 0, None))

@@ -5,9 +5,9 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from glasslog import codec
-from glasslog.agreement import messages as m
-from glasslog.agreement import wire
 from glasslog.block import Ref
+from glasslog.consensus import messages as m
+from glasslog.consensus import wire
 from glasslog.errors import DecodeError
 from glasslog.limits import (
     ANNOUNCED_MAX,
@@ -168,7 +168,7 @@ def test_messages_at_their_limits_are_accepted(message: m.Message) -> None:
         (m.FinalizedRun((_proposal(),) * (RUN_HEIGHTS_MAX + 1), _certificate(4)), "WIRE-01"),
         (m.Chain((_proposal(),) * (RUN_HEIGHTS_MAX + 1)), "WIRE-01"),
         (m.Announcement((b"",) * (ANNOUNCED_MAX + 1)), "WIRE-01"),
-        (m.Published(bytes(MESSAGE_BYTES_MAX)), "CBOR-01"),
+        (m.CheckpointMessage(bytes(MESSAGE_BYTES_MAX)), "CBOR-01"),
         (m.Have((Ref("b", 1, H), Ref("a", 1, H))), "WIRE-06"),
         (m.Have((Ref("a", 1, H), Ref("a", 2, H))), "WIRE-06"),
         (m.Certificate(1, 1, m.VoteKind.NOTARIZE, H, (1, 1), (S, S)), "WIRE-03"),

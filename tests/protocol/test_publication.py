@@ -6,10 +6,10 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from glasslog.agreement.cosigning import AHEAD_MAX, Publication
-from glasslog.agreement.effects import CosignIntent, PublishedNote
-from glasslog.agreement.messages import RecoveryReply
-from glasslog.agreement.others import Recovery
+from glasslog.consensus.cosigning import AHEAD_MAX, CosignaturePool
+from glasslog.consensus.effects import CosignIntent, PublishedNote
+from glasslog.consensus.messages import RecoveryReply
+from glasslog.consensus.peer_state import RecoveryReplies
 from glasslog.errors import SignatureError
 from system.simulation.suite import CheapNotes, make_network
 
@@ -22,13 +22,13 @@ def root_of(size: int) -> bytes:
     return size.to_bytes(32, "big")
 
 
-def make_publication(index: int | None = 0, intent: CosignIntent | None = None) -> Publication:
-    publication = Publication(NETWORK.membership, index, NOTES, intent, None)
+def make_publication(index: int | None = 0, intent: CosignIntent | None = None) -> CosignaturePool:
+    publication = CosignaturePool(NETWORK.membership, index, NOTES, intent, None)
     publication.executed(6, root_of(6))
     return publication
 
 
-def publish(publication: Publication, now: int = 0) -> PublishedNote | None:
+def publish(publication: CosignaturePool, now: int = 0) -> PublishedNote | None:
     return publication.publish(now, GATHER)
 
 
@@ -107,7 +107,7 @@ def test_lines_that_come_after_a_quorum_join_the_note_together_after_a_moment() 
     """L15."""
     network = make_network(7)
     notes = CheapNotes(network.validators)
-    publication = Publication(network.membership, None, notes, None, None)
+    publication = CosignaturePool(network.membership, None, notes, None, None)
     publication.executed(8, root_of(8))
     for voter in (6, 5, 4, 3, 2):
         publication.add(notes.cosign(voter, 8, root_of(8), 5))
@@ -157,7 +157,7 @@ def test_note_after_a_restart_has_no_fewer_lines_than_before() -> None:
         publication.add(NOTES.cosign(voter, 6, root_of(6), 5))
     before = publish(publication)
     assert voters_of(before) == [0, 1, 2, 3]
-    booted = Publication(NETWORK.membership, 0, NOTES, None, before)
+    booted = CosignaturePool(NETWORK.membership, 0, NOTES, None, before)
     booted.executed(6, root_of(6))
     for voter in range(3):
         assert not booted.add(NOTES.cosign(voter, 6, root_of(6), 5))
@@ -170,7 +170,7 @@ def test_restart_of_a_large_network_waits_for_a_quorum_anew() -> None:
     network = make_network(64)
     notes = CheapNotes(network.validators)
     before = PublishedNote(99, notes.make_note(99, root_of(99), [notes.cosign(5, 99, root_of(99), 5)]))
-    booted = Publication(network.membership, 5, notes, None, before)
+    booted = CosignaturePool(network.membership, 5, notes, None, before)
     booted.executed(99, root_of(99))
     for voter in range(10, 52):
         booted.add(notes.cosign(voter, 99, root_of(99), 5))
@@ -185,7 +185,7 @@ def test_note_of_many_validators_has_room_for_the_own_line(validators: int, whol
     network = make_network(validators)
     notes = CheapNotes(network.validators)
     own = validators - 1
-    publication = Publication(network.membership, own, notes, None, None)
+    publication = CosignaturePool(network.membership, own, notes, None, None)
     publication.executed(99, root_of(99))
     for voter in range(validators):
         publication.add(notes.cosign(voter, 99, root_of(99), 5))
@@ -230,7 +230,7 @@ NOTES_OF_NOBODY = type(NOTES.cosign(0, 6, root_of(6), 5))(6, root_of(6), 5, b"\0
 @given(st.lists(st.integers(0, 50), min_size=3, max_size=3), st.integers(51, 1 << 60))
 def test_one_liar_cannot_silence_a_recovering_validator(honest: list[int], lie: int) -> None:
     """A10: the size never to cosign below is one that an honest validator vouches for."""
-    recovery = Recovery(b"n", 3, 1)
+    recovery = RecoveryReplies(b"n", 3, 1)
     for voter, size in enumerate([*honest[:2], lie]):
         recovery.add(voter, RecoveryReply(b"n", None, None, size, None), None)
     assert recovery.published <= max(honest)

@@ -6,9 +6,9 @@ from dataclasses import replace
 
 import pytest
 
-from glasslog.agreement.effects import Effect, Forgot, Misbehaved, PeerDown, PeerUp, Persist, StateLost
-from glasslog.agreement.messages import RecoveryRequest, Status, Vote, VoteKind
-from glasslog.agreement.replica import Replica
+from glasslog.consensus.effects import Effect, PeerDown, PeerMisbehaved, PeerUp, Persist, RollbackDetected, StateLost
+from glasslog.consensus.messages import RecoveryRequest, Status, Vote, VoteKind
+from glasslog.consensus.replica import Replica
 from support.replica_harness import ONE, TIMING, Bench, body, certify, own_kinds, sent, vote
 from system.simulation.node import copy_durable
 
@@ -19,7 +19,7 @@ DIGEST = b"d" * 32
 
 def start(bench: Bench) -> Bench:
     """Start it from its disk as a node does; nobody is heard yet."""
-    bench.replica = Replica(replace(bench.replica.config, is_wary=True), copy_durable(bench.durable))
+    bench.replica = Replica(replace(bench.replica.config, detects_rollback=True), copy_durable(bench.durable))
     bench.apply(bench.replica.start(bench.now))
     return bench
 
@@ -32,7 +32,7 @@ def voting() -> Bench:
 
 
 def is_lost(effects: list[Effect], view: int) -> bool:
-    return effects[-2:] == [Persist((StateLost(1, view),)), Forgot(1, view)]
+    return effects[-2:] == [Persist((StateLost(1, view),)), RollbackDetected(1, view)]
 
 
 @pytest.mark.parametrize("view", [1, 5, 100_000])
@@ -83,7 +83,7 @@ def test_what_it_signed_before_it_recovered_says_nothing() -> None:
 def test_a_forged_vote_silences_nobody() -> None:
     bench = voting()
     effects = bench.hear("v3", replace(vote(3, 4, Z), voter=0))
-    assert [effect.code for effect in effects if isinstance(effect, Misbehaved)] == ["VOTE-02"]
+    assert [effect.code for effect in effects if isinstance(effect, PeerMisbehaved)] == ["VOTE-02"]
     assert own_kinds(bench.hear("v1", body(ONE), bench.proposal(1, ONE))) == [N]
 
 

@@ -2,8 +2,17 @@
 
 from __future__ import annotations
 
-from glasslog.agreement.effects import Cosign, CosignIntent, FinalHeight, Halt, Misbehaved, Persist, SavedProposal, Send
-from glasslog.agreement.messages import (
+from glasslog.consensus.effects import (
+    Cosign,
+    CosignIntent,
+    FinalHeight,
+    Halt,
+    PeerMisbehaved,
+    Persist,
+    SavedProposal,
+    Send,
+)
+from glasslog.consensus.messages import (
     BlockRequest,
     Certificate,
     CertificateRequest,
@@ -12,7 +21,7 @@ from glasslog.agreement.messages import (
     SignedProposal,
     VoteKind,
 )
-from glasslog.agreement.replica import HAVES_KEPT
+from glasslog.consensus.replica import HAVES_KEPT
 from support.replica_harness import (
     GENESIS_HASH,
     ONE,
@@ -75,7 +84,7 @@ def test_clock_ahead_costs_the_view_and_nobody_is_called_faulty() -> None:
     ahead = bench.proposal(1, ONE, time=WALL + 10_001)
     effects = bench.hear("v1", body(ONE), ahead)
     assert own_kinds(effects) == []
-    assert not [effect for effect in effects if isinstance(effect, Misbehaved)]
+    assert not [effect for effect in effects if isinstance(effect, PeerMisbehaved)]
     assert own_kinds(Bench().hear("v1", body(ONE), bench.proposal(1, ONE, time=WALL + 10_000))) == [VoteKind.NOTARIZE]
 
 
@@ -96,7 +105,7 @@ def test_wrong_root_is_called_by_name_and_the_view_given_up() -> None:
     wrong = Proposal(1, 1, 1, 0, GENESIS_HASH, right.time, right.advance, right.size, b"\7" * 32)
     signed = SignedProposal(wrong, vote(1, 1, VoteKind.NOTARIZE, wrong.digest).signature)
     effects = bench.hear("v1", body(ONE), signed) + bench.hear("v2", Have((ONE.ref,)))
-    assert [(effect.peer, effect.code) for effect in effects if isinstance(effect, Misbehaved)] == [
+    assert [(effect.peer, effect.code) for effect in effects if isinstance(effect, PeerMisbehaved)] == [
         ("v1", "PROPOSAL-05")
     ]
     assert own_kinds(effects) == [VoteKind.NULLIFY]

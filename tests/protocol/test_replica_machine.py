@@ -11,12 +11,13 @@ from hypothesis import Phase, settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, rule, run_state_machine_as_test
 
-from glasslog.agreement.config import ReplicaConfig
-from glasslog.agreement.durable import Durable
-from glasslog.agreement.effects import (
+from glasslog.block import Block
+from glasslog.consensus.config import ReplicaConfig
+from glasslog.consensus.durable_state import DurableState
+from glasslog.consensus.effects import (
     Broadcast,
     Cosign,
-    Cosigned,
+    CosignatureMade,
     CosignIntent,
     Effect,
     Event,
@@ -29,16 +30,16 @@ from glasslog.agreement.effects import (
     Send,
     Tick,
 )
-from glasslog.agreement.messages import (
+from glasslog.consensus.messages import (
     BlockBody,
     BlockRequest,
     Certificate,
     CertificateRequest,
+    CheckpointMessage,
     FinalizedRun,
     Have,
     Message,
     Proposal,
-    Published,
     RecoveryReply,
     RecoveryRequest,
     RunRequest,
@@ -48,9 +49,8 @@ from glasslog.agreement.messages import (
     VoteKind,
     vote_bytes,
 )
-from glasslog.agreement.replica import Replica
-from glasslog.agreement.wire import decode_message, encode_message
-from glasslog.block import Block
+from glasslog.consensus.replica import Replica
+from glasslog.consensus.wire import decode_message, encode_message
 from glasslog.errors import AdmissionError
 from glasslog.ledger import Place, extend
 from support.example_counts import few
@@ -75,7 +75,7 @@ class ReplicaMachine(RuleBasedStateMachine):
 
     def __init__(self) -> None:
         super().__init__()
-        self.disk = Disk(Durable.fresh(NETWORK.genesis))
+        self.disk = Disk(DurableState.fresh(NETWORK.genesis))
         self.life = 0
         self.clock = 0
         self.digests = [b"\7" * 32]
@@ -333,7 +333,7 @@ class ReplicaMachine(RuleBasedStateMachine):
         sizes = list(self.replica.publication.roots.items())
         size, root = sizes[pick % len(sizes)]
         note = NOTES.make_note(size, root, [NOTES.cosign(voter, size, root, time) for voter in lines])
-        self.step(Received("lab", Published(note)))
+        self.step(Received("lab", CheckpointMessage(note)))
 
     @rule(peer=peers, view=views, height=st.integers(0, 5), pick=picks)
     def question_arrives(self, peer: str, view: int, height: int, pick: int) -> None:
@@ -362,7 +362,7 @@ class ReplicaMachine(RuleBasedStateMachine):
     def shell_cosigns(self) -> None:
         if self.to_cosign:
             order = self.to_cosign.pop(0)
-            self.step(Cosigned(NOTES.cosign(0, order.size, order.root, order.time)))
+            self.step(CosignatureMade(NOTES.cosign(0, order.size, order.root, order.time)))
 
     @rule()
     def restarts(self) -> None:

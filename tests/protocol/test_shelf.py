@@ -5,9 +5,9 @@ from __future__ import annotations
 from hypothesis import given
 from hypothesis import strategies as st
 
-from glasslog.agreement.messages import BlockRequest
-from glasslog.agreement.shelf import Shelf, Support
 from glasslog.block import Block, Ref
+from glasslog.consensus.block_pool import BlockPool, Support
+from glasslog.consensus.messages import BlockRequest
 from glasslog.ledger import Admitted, Tip
 from glasslog.limits import PENDING_BLOCKS_PER_AUTHOR_MAX
 from system.simulation.suite import make_block, make_network
@@ -29,8 +29,8 @@ CHAIN = make_chain(5)
 FORK = make_chain(3, salt=1)
 
 
-def shelf_of(*blocks: Block) -> Shelf:
-    shelf = Shelf(Support(3, 2, 200))
+def shelf_of(*blocks: Block) -> BlockPool:
+    shelf = BlockPool(Support(3, 2, 200))
     for block in blocks:
         shelf.hold(Admitted.of(block))
     return shelf

@@ -5,35 +5,35 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import replace
 
-from glasslog.agreement.effects import (
-    Closed,
+from glasslog.block import Block
+from glasslog.consensus.effects import (
     CloseNow,
-    Cosigned,
+    CosignatureMade,
     Effect,
+    EpochClosed,
     Gossip,
-    Misbehaved,
     OwnBlock,
     PeerDown,
+    PeerMisbehaved,
     PeerUp,
     PublishedNote,
     Received,
     Send,
     Serve,
 )
-from glasslog.agreement.messages import (
+from glasslog.consensus.messages import (
     BlockRequest,
     Certificate,
+    CheckpointMessage,
     Cosignature,
     Have,
     NoteRequest,
     Participation,
-    Published,
     RecoveryReply,
     RecoveryRequest,
     Status,
     VoteKind,
 )
-from glasslog.block import Block
 from support.replica_harness import (
     GENESIS_HASH,
     NETWORK,
@@ -68,7 +68,7 @@ def line(bench: Bench, voter: int) -> Cosignature:
 def published(bench: Bench) -> Bench:
     """Height 1 is final, and published with the lines of v0, v1 and v2."""
     bench.finalize(1, ONE)
-    bench.step(Cosigned(line(bench, 0)))
+    bench.step(CosignatureMade(line(bench, 0)))
     bench.hear("v1", line(bench, 1))
     bench.hear("v2", line(bench, 2))
     assert bench.replica.publication.published_size == bench.replica.branches.state.size
@@ -175,9 +175,9 @@ def test_blocks_of_one_step_get_one_have() -> None:
 def test_note_goes_to_who_asks_and_to_software_that_cannot_ask() -> None:
     bench = published(Bench())
     size, behind = bench.replica.publication.published_size, Status(1, 2, 1, 1, 0, 0, clock=WALL)
-    assert receivers(bench.hear("lab", behind, NoteRequest(size)), Published) == []
-    assert receivers(bench.hear("lab", NoteRequest(size - 1)), Published) == ["lab"]
-    assert receivers(bench.hear("lab", replace(behind, clock=None)), Published) == ["lab"]
+    assert receivers(bench.hear("lab", behind, NoteRequest(size)), CheckpointMessage) == []
+    assert receivers(bench.hear("lab", NoteRequest(size - 1)), CheckpointMessage) == ["lab"]
+    assert receivers(bench.hear("lab", replace(behind, clock=None)), CheckpointMessage) == ["lab"]
 
 
 def test_missed_note_is_asked_of_one_peer_and_then_of_another() -> None:
@@ -202,7 +202,7 @@ def test_line_behind_a_quorum_is_verified_before_it_joins_the_note() -> None:
         effects = bench.hear("v3", late) + bench.wait(TIMING.gather)
         notes = [record.note for record in records(effects) if isinstance(record, PublishedNote)]
         assert [len(bench.notes.read_note(note)) for note in notes] == [4] * is_true
-        assert [(one.peer, one.code) for one in effects if isinstance(one, Misbehaved)] == (
+        assert [(one.peer, one.code) for one in effects if isinstance(one, PeerMisbehaved)] == (
             [] if is_true else [("v3", "COSIGN-02")]
         )
 
@@ -210,7 +210,7 @@ def test_line_behind_a_quorum_is_verified_before_it_joins_the_note() -> None:
 def test_line_under_anothers_name_does_not_take_its_place() -> None:
     bench = published(Bench())
     refused = bench.hear("v1", replace(line(bench, 3), log=bytes(64)))
-    assert [one.peer for one in refused if isinstance(one, Misbehaved)] == ["v1"]
+    assert [one.peer for one in refused if isinstance(one, PeerMisbehaved)] == ["v1"]
     effects = bench.hear("v3", line(bench, 3)) + bench.wait(TIMING.gather)
     notes = [record.note for record in records(effects) if isinstance(record, PublishedNote)]
     assert [len(bench.notes.read_note(note)) for note in notes] == [4]
@@ -239,7 +239,7 @@ class Rush:
             for voter, name in enumerate(NETWORK.validators):
                 made = line(bench, voter)
                 is_own = name == bench.name
-                self.effects += bench.step(Cosigned(made)) if is_own else bench.hear(name, change(made))
+                self.effects += bench.step(CosignatureMade(made)) if is_own else bench.hear(name, change(made))
 
     def fall_behind(self, change: Callable[[Cosignature], Cosignature] = lambda one: one) -> None:
         """Wait until a note was just made, and go two heights further."""
@@ -303,7 +303,7 @@ def test_a_closing_statement_tells_the_size_that_was_deferred() -> None:
     for peer in ("v1", "v2"):
         rush.bench.hear(peer, replace(rush.bench.replica.status(), standing=Participation.CLOSED))
     assert rush.behind
-    closed = [one.statement for one in rush.bench.step(CloseNow(bytes(32))) if isinstance(one, Closed)]
+    closed = [one.statement for one in rush.bench.step(CloseNow(bytes(32))) if isinstance(one, EpochClosed)]
     assert [statement.published for statement in closed] == [rush.bench.replica.branches.state.size]
 
 
@@ -312,5 +312,5 @@ def test_deferred_lines_are_verified_and_a_contradiction_is_named_whatever_its_s
     rush.fall_behind(lambda one: rush.bench.notes.cosign(2, one.size, bytes(32), one.time) if one.voter == 2 else one)
     rush.go(1, lambda one: replace(one, log=bytes(64)) if one.voter == 1 else one)
     rush.effects += rush.bench.wait(2 * TIMING.gather)
-    named = [(one.peer, one.code) for one in rush.effects if isinstance(one, Misbehaved)]
+    named = [(one.peer, one.code) for one in rush.effects if isinstance(one, PeerMisbehaved)]
     assert (sorted(named), rush.behind) == ([("v1", "COSIGN-02"), *[("v2", "COSIGN-03")] * 2], 0)

@@ -6,8 +6,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from glasslog.agreement.messages import Certificate, Vote, VoteKind, vote_bytes
-from glasslog.agreement.tally import VIEWS_AHEAD_MAX, Tally
+from glasslog.consensus.messages import Certificate, Vote, VoteKind, vote_bytes
+from glasslog.consensus.vote_tally import VIEWS_AHEAD_MAX, Tally
 from glasslog.errors import ProtocolError
 from system.simulation.suite import make_network, public_key, sign, verify
 

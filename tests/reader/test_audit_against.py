@@ -15,9 +15,9 @@ from typing import Any
 
 import pytest
 
-from glasslog.agreement.evidence import decode_evidence, verify_evidence
 from glasslog.audit import Fork, convict
 from glasslog.bundle.making import make_bundle
+from glasslog.consensus.evidence import decode_evidence, verify_evidence
 from glasslog.identity import verify_ed25519
 from glasslog.merkle import hash_leaf
 from glasslog.proof import TlogProof

@@ -14,7 +14,7 @@ from support.paths import ROOT
 
 MODULE_LINES_MAX = 600
 # One state machine is one file, whatever its length: cut in two for a limit, its halves only reached into each other.
-ONE_IDEA = "protocol/glasslog/agreement/replica.py:module of "
+ONE_IDEA = "protocol/glasslog/consensus/replica.py:module of "
 FUNCTION_LINES_MAX = 70
 
 NAMES_BANNED = {"utils", "util", "helpers", "helper", "common", "manager", "misc"}

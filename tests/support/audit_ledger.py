@@ -13,10 +13,13 @@ from functools import cache, cached_property
 from hashlib import sha256
 from pathlib import Path
 
-from glasslog.agreement.cosigning import Cosigners
-from glasslog.agreement.crossing import cross
-from glasslog.agreement.durable import Floor
-from glasslog.agreement.effects import (
+from glasslog.audit import Archive, LeafRun
+from glasslog.block import Block, Ref, build_block, decode_header_leaf
+from glasslog.bundle.form import PlacedLeaf
+from glasslog.checkpoint import Checkpoint, CosignerKeys
+from glasslog.consensus.cosigning import Cosigners
+from glasslog.consensus.durable_state import LastFinalized
+from glasslog.consensus.effects import (
     EpochBegun,
     FinalHeight,
     HandoverNote,
@@ -25,15 +28,9 @@ from glasslog.agreement.effects import (
     Record,
     SavedCertificate,
 )
-from glasslog.agreement.messages import NO_DIGEST, Certificate, Cosignature, Proposal, VoteKind, vote_bytes
-from glasslog.agreement.wire import encode_certificate
-from glasslog.audit import Archive, LeafRun
-from glasslog.block import Block, Ref, build_block, decode_header_leaf
-from glasslog.bundle.form import PlacedLeaf
-from glasslog.change.deciding import decide_members, list_new_keys
-from glasslog.change.decision import Decision
-from glasslog.change.forms import Approval, Candidate, Change, Stopped, approval_bytes, candidate_bytes
-from glasslog.checkpoint import Checkpoint, CosignerKeys
+from glasslog.consensus.epoch_transition import build_transition_height
+from glasslog.consensus.messages import NO_DIGEST, Certificate, Cosignature, Proposal, VoteKind, vote_bytes
+from glasslog.consensus.wire import encode_certificate
 from glasslog.entry import Genesis, HeightEnd, Member, MembershipLeaf, Role, SealedEntry, encode_leaf, number_entry
 from glasslog.identity import Ed25519Key, MlDsa44Key
 from glasslog.ledger import Admitted, LedgerState, Place, Tip, extend, genesis_state
@@ -42,6 +39,16 @@ from glasslog.membership import read_genesis
 from glasslog.merkle import hash_leaf, root, split_path
 from glasslog.policy import Policy, PolicyMember
 from glasslog.predicates.members import state_rules
+from glasslog.reconfiguration.messages import (
+    Approval,
+    Candidate,
+    Change,
+    Decision,
+    Stopped,
+    approval_bytes,
+    candidate_bytes,
+)
+from glasslog.reconfiguration.validation import decide_members, list_new_keys
 from glasslog.statement import Statement, encode_statement, from_json
 from glasslog.tiles import Edge, HashReader, entries_path, join_entries, split_entries, tile_path
 
@@ -274,14 +281,14 @@ class World:
         Both epochs' validators cosign the size at which it ends, which is the hand-over.
         """
         policies = self.policies
-        before, floor = self.membership, Floor(self.membership.epoch, self.view, self.state.height, *self._tip)
+        before, floor = self.membership, LastFinalized(self.membership.epoch, self.view, self.state.height, *self._tip)
         ring = self.ring | {name: make_keys(name, before.epoch, self.founded.network) for name in renew}
         asking = {member.name: member for member in [*[self._renew(name, ring[name]) for name in renew], *come]}
         candidates = [self._ask(member, ring.get(name, make_keys(name))) for name, member in sorted(asking.items())]
         following = decide_members(before, candidates, sorted(drop))
         hashes = before.membership_hash, following.membership_hash
         change = alter(Change(before.genesis_hash, before.epoch, *hashes, 2, floor.digest))
-        crossing = cross(floor, self.state, change, before, following)
+        crossing = build_transition_height(floor, self.state, change, before, following)
         decision = Decision(change, self.approve(change))
         self.approved[before.epoch] = decision.encode()
         place = crossing.proposal, crossing.floor.digest, self.state.size, crossing.leaves, crossing.tiles

@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Sequence
 from hashlib import sha256
 
-from glasslog.agreement.change_file import ChangeFile
-from glasslog.agreement.closing import ClosingStatement
-from glasslog.agreement.messages import Certificate, Proposal, VoteKind, vote_bytes
-from glasslog.change.forms import Candidate
+from glasslog.consensus.closing_statement import ClosingStatement
+from glasslog.consensus.messages import Certificate, Proposal, VoteKind, vote_bytes
+from glasslog.consensus.reconfiguration_file import ChangeFile
 from glasslog.entry import Genesis, encode_leaf
 from glasslog.membership import Membership
+from glasslog.reconfiguration.messages import Candidate
 from support.reconfigurations import key_of, make_governed
 
 FOUNDED = encode_leaf(Genesis("net", "origin.example/1", 5, make_governed(4).membership_hash))

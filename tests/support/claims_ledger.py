@@ -11,11 +11,11 @@ from dataclasses import dataclass, replace
 from hashlib import sha256
 from typing import Any, TypeAlias
 
-from glasslog.agreement.evidence import Fault, of_headers
 from glasslog.audit import audit
 from glasslog.block import build_block
 from glasslog.claims import Claims, Judgement, check_claims
 from glasslog.claims.claim_store import MemoryClaimStore
+from glasslog.consensus.evidence import Fault, of_headers
 from glasslog.entry import SealedEntry, encode_leaf, number_entry
 from glasslog.predicates.base import Predicate, Subject, statement_id
 from glasslog.predicates.dataset import Dataset, Reservation, SizeBand

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from glasslog.agreement.messages import Certificate, VoteKind
+from glasslog.consensus.messages import Certificate, VoteKind
 from support.audit_ledger import LAB, OTHER_LAB, World
 
 

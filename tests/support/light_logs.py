@@ -7,10 +7,10 @@ from dataclasses import dataclass
 from hashlib import sha256
 from typing import TypeVar
 
-from glasslog.agreement.cosigning import Cosigners
-from glasslog.agreement.effects import PublishedNote
-from glasslog.agreement.messages import Cosignature
 from glasslog.checkpoint import Checkpoint
+from glasslog.consensus.cosigning import Cosigners
+from glasslog.consensus.effects import PublishedNote
+from glasslog.consensus.messages import Cosignature
 from glasslog.entry import Member
 from glasslog.light.refusals import LightError
 from glasslog.membership import Membership

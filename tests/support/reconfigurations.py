@@ -6,11 +6,11 @@ from collections.abc import Sequence
 from functools import cache
 from hashlib import sha256
 
-from glasslog.change.deciding import decide_members, list_new_keys
-from glasslog.change.forms import Candidate, Change, candidate_bytes
 from glasslog.entry import Genesis, Member, Role, encode_leaf
 from glasslog.identity import Ed25519Key, MlDsa44Key
 from glasslog.membership import Membership
+from glasslog.reconfiguration.messages import Candidate, Change, candidate_bytes
+from glasslog.reconfiguration.validation import decide_members, list_new_keys
 
 USES = ("network", "vote", "log", "cosign", "pq", "author", "governance")  # in the order of a member's leaf
 JURISDICTIONS = ("DE", "FR", "JP", "BR", "IN", "KE", "CA")

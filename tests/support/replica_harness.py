@@ -4,13 +4,15 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from glasslog.agreement.config import ReplicaConfig, Timing
-from glasslog.agreement.durable import Durable
-from glasslog.agreement.effects import (
+from glasslog.block import Block, Ref
+from glasslog.consensus.config import ReplicaConfig, Timing
+from glasslog.consensus.durable_state import DurableState
+from glasslog.consensus.effects import (
     Broadcast,
     Effect,
     Event,
     Now,
+    OperatorRequest,
     OwnVote,
     PeerUp,
     Persist,
@@ -18,9 +20,8 @@ from glasslog.agreement.effects import (
     Record,
     Send,
     Tick,
-    Wish,
 )
-from glasslog.agreement.messages import (
+from glasslog.consensus.messages import (
     BlockBody,
     Certificate,
     Message,
@@ -31,8 +32,7 @@ from glasslog.agreement.messages import (
     VoteKind,
     vote_bytes,
 )
-from glasslog.agreement.replica import Replica
-from glasslog.block import Block, Ref
+from glasslog.consensus.replica import Replica
 from glasslog.ledger import Admitted, ChainOf, Place, Tip, extend
 from system.simulation.node import copy_durable
 from system.simulation.suite import CheapNotes, make_block, make_network, public_key, sign, signer, verify
@@ -49,11 +49,11 @@ class Bench:
     def __init__(self, name: str = "v0", *, lost: bool = False) -> None:
         self.name = name
         self.clock = 0
-        self.durable = Durable.fresh(NETWORK.genesis)
+        self.durable = DurableState.fresh(NETWORK.genesis)
         self.durable.lost = lost
         self.notes = CheapNotes(NETWORK.validators)
         self.notes_before: CheapNotes | None = None  # of the epoch before
-        self.wishes: tuple[Wish, ...] = ()  # what a person asks for at the next start
+        self.wishes: tuple[OperatorRequest, ...] = ()  # what a person asks for at the next start
         self.boot()
 
     def boot(self) -> list[Effect]:

@@ -9,10 +9,9 @@ from typing import Any
 from hypothesis import strategies as st
 
 from glasslog import codec, cose, statement
-from glasslog.agreement import messages as m
-from glasslog.agreement.closing import ClosingStatement
 from glasslog.block import Header, Ref, encode_header_leaf
-from glasslog.change.forms import Approval, Change, Stopped
+from glasslog.consensus import messages as m
+from glasslog.consensus.closing_statement import ClosingStatement
 from glasslog.entry import (
     ChangeLeaf,
     Genesis,
@@ -27,6 +26,7 @@ from glasslog.entry import (
     decode_leaf,
 )
 from glasslog.errors import DecodeError
+from glasslog.reconfiguration.messages import Approval, Change, Stopped
 from glasslog.rules import FIRST, NEWEST, Rules
 
 uints = st.one_of(
@@ -216,7 +216,7 @@ messages: st.SearchStrategy[m.Message] = st.one_of(
     st.builds(m.Chain, st.lists(proposals, max_size=2).map(tuple)),
     st.builds(m.EndingRun, st.lists(proposals, max_size=2).map(tuple), decisions),
     st.builds(m.NextMembers, uints, st.lists(st.binary(max_size=40), max_size=2).map(tuple)),
-    st.builds(m.Published, st.binary(max_size=40)),
+    st.builds(m.CheckpointMessage, st.binary(max_size=40)),
     st.builds(m.Announcement, st.lists(header_leaves, max_size=2).map(tuple)),
 )  # fmt: skip
 

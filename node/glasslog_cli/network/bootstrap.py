@@ -10,9 +10,9 @@ from typing import Annotated, Literal
 
 import typer
 
-from glasslog.change.founding import list_founders
 from glasslog.entry import Role
 from glasslog.limits import BLOCK_BYTES_MAX, BLOCK_ENTRIES_MAX
+from glasslog.reconfiguration.bootstrap import list_founders
 from glasslog_cli.options import ConfigOption, JsonFlag
 from glasslog_cli.output import print_json, print_line, print_lines, print_result
 from glasslog_host.cards import Exchanged, print_card, print_signature, read_exchanged

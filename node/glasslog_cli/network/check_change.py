@@ -10,11 +10,11 @@ from typing import Annotated, Any
 
 import typer
 
-from glasslog.agreement.change_file import ChangeFile
-from glasslog.agreement.closing import decode_closing
-from glasslog.agreement.durable import Epoch
-from glasslog.change.deciding import list_new_keys
+from glasslog.consensus.closing_statement import decode_closing
+from glasslog.consensus.durable_state import Epoch
+from glasslog.consensus.reconfiguration_file import ChangeFile
 from glasslog.entry import Member
+from glasslog.reconfiguration.validation import list_new_keys
 from glasslog.rules import Rules
 from glasslog_cli.network.review_change import change_value, describe_file, format_fingerprint
 from glasslog_cli.node.client import connect

@@ -11,9 +11,9 @@ from typing import Annotated
 
 import typer
 
-from glasslog.agreement.change_file import ChangeFile
-from glasslog.agreement.closing import decode_closing
-from glasslog.change.deciding import check_approvals
+from glasslog.consensus.closing_statement import decode_closing
+from glasslog.consensus.reconfiguration_file import ChangeFile
+from glasslog.reconfiguration.validation import check_approvals
 from glasslog.rules import Rules
 from glasslog_cli.network.propose_change import join_file
 from glasslog_cli.node.client import NodeClient, connect

@@ -8,12 +8,12 @@ from typing import Annotated
 
 import typer
 
-from glasslog.agreement.change_file import ChangeFile
-from glasslog.change.deciding import decide_members
-from glasslog.change.forms import Candidate
+from glasslog.consensus.reconfiguration_file import ChangeFile
 from glasslog.entry import Role
 from glasslog.errors import ProtocolError
 from glasslog.membership import Membership
+from glasslog.reconfiguration.messages import Candidate
+from glasslog.reconfiguration.validation import decide_members
 from glasslog.rules import Rules
 from glasslog_cli.network.review_change import change_value, describe_file
 from glasslog_cli.options import ConfigOption, JsonFlag

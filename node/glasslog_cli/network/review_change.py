@@ -15,14 +15,14 @@ from typing import Annotated, Any, Literal
 
 import typer
 
-from glasslog.agreement.change_file import ChangeFile
-from glasslog.agreement.closing import list_claims
-from glasslog.change.deciding import list_new_keys, list_next_members
-from glasslog.change.forms import Stopped
+from glasslog.consensus.closing_statement import list_claims
+from glasslog.consensus.reconfiguration_file import ChangeFile
 from glasslog.entry import Member, Role
 from glasslog.errors import AdmissionError
 from glasslog.membership import Membership
 from glasslog.policy import make_policy
+from glasslog.reconfiguration.messages import Stopped
+from glasslog.reconfiguration.validation import list_new_keys, list_next_members
 from glasslog_cli.options import JsonFlag
 from glasslog_cli.output import print_error, print_json, print_line, print_lines, print_result
 from glasslog_host.approving import approve_change, find_governance_key

@@ -10,7 +10,7 @@ from starlette.requests import Request
 from starlette.responses import Response
 from starlette.routing import Route
 
-from glasslog.agreement.change_file import ChangeFile
+from glasslog.consensus.reconfiguration_file import ChangeFile
 from glasslog.errors import ProtocolError
 from glasslog_host.errors import OperatingError, RequestError
 from glasslog_node.api.requests import BodyLimits, check_token, read_body

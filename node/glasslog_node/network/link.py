@@ -22,7 +22,7 @@ from math import inf
 
 import trio
 
-from glasslog.agreement.messages import LINK_VERSION, LINK_VERSIONS
+from glasslog.consensus.messages import LINK_VERSION, LINK_VERSIONS
 from glasslog.errors import AdmissionError, DecodeError, ProtocolError
 from glasslog.limits import MESSAGE_BYTES_MAX, NAME_BYTES_MAX
 from glasslog.rules import KNOWN

@@ -17,7 +17,7 @@ from typing import Protocol, TypeAlias
 
 import trio
 
-from glasslog.agreement.messages import LINK_VERSION
+from glasslog.consensus.messages import LINK_VERSION
 
 PUBLIC_KEY_BYTES = 32
 

@@ -15,9 +15,6 @@ from pathlib import Path
 
 from glasslog.audit.trusted import TrustedTiles
 from glasslog.bundle.making import read_tenures
-from glasslog.change.deciding import check_approvals
-from glasslog.change.decision import decode_decision
-from glasslog.change.tenure import Tenure, Tenures, list_signing
 from glasslog.checkpoint import Checkpoint
 from glasslog.dating import DATE_LIST_BYTES_MAX, DATES, DateList, find_spoken, note_path
 from glasslog.entry import Genesis, decode_leaf
@@ -26,6 +23,9 @@ from glasslog.light.epochs import HANDOVER_BYTES_MAX, Epoch, HandOver, change_pa
 from glasslog.limits import MESSAGE_BYTES_MAX
 from glasslog.note import NOTE_BYTES_MAX, Note
 from glasslog.policy import Policy, make_policy
+from glasslog.reconfiguration.epoch_history import EpochHistory, EpochMembership, list_signing
+from glasslog.reconfiguration.messages import decode_decision
+from glasslog.reconfiguration.validation import check_approvals
 from glasslog.tiles import TILE_WIDTH, entries_path, join_entries, split_entries, tile_path, tile_width
 from glasslog_host.log_folder import LogFolder
 from glasslog_reader.files import read_checkpoint
@@ -38,19 +38,19 @@ WITNESSED = "witnessed/checkpoint"
 
 @dataclass(frozen=True)
 class Epochs:
-    """The epochs of a mirrored log, from its verified leaves; ``tenures`` is empty during the first epoch."""
+    """The epochs of a mirrored log, from its verified leaves; ``epoch_history`` is empty during the first epoch."""
 
     genesis: Genesis
-    tenures: Tenures
+    epoch_history: EpochHistory
 
-    def policy_of(self, tenure: Tenure) -> Policy:
+    def policy_of(self, epoch_info: EpochMembership) -> Policy:
         """Return the trust policy of an epoch's members."""
-        return make_policy(self.genesis.origin, self.genesis.network, tenure.members)
+        return make_policy(self.genesis.origin, self.genesis.network, epoch_info.members)
 
     def choose_policy(self, size: int, present: Policy) -> Policy:
         """Return the trust policy for a checkpoint of this size: ``present``, or that of an earlier epoch."""
-        signing = list_signing(self.tenures, size) if self.tenures else ()
-        return present if not signing or signing[-1] is self.tenures[-1] else self.policy_of(signing[-1])
+        signing = list_signing(self.epoch_history, size) if self.epoch_history else ()
+        return present if not signing or signing[-1] is self.epoch_history[-1] else self.policy_of(signing[-1])
 
 
 def copy_epochs(upstream: Upstream, folder: LogFolder, trusted: TrustedTiles) -> Epochs | None:
@@ -69,13 +69,13 @@ def copy_epochs(upstream: Upstream, folder: LogFolder, trusted: TrustedTiles) ->
         epochs = Epochs(genesis, read_tenures(reader, trusted.size))
     except MissingError:
         return None
-    for before, after in pairwise(epochs.tenures):
+    for before, after in pairwise(epochs.epoch_history):
         _copy_change(upstream, folder, before, after)
         _copy_hand_over(upstream, folder, trusted, epochs, (before, after))
     return epochs
 
 
-def _copy_change(upstream: Upstream, folder: LogFolder, before: Tenure, after: Tenure) -> None:
+def _copy_change(upstream: Upstream, folder: LogFolder, before: EpochMembership, after: EpochMembership) -> None:
     name = change_path(before.epoch)
     data = None if folder.read(name, MESSAGE_BYTES_MAX) is not None else upstream.approved(before.epoch)
     if data is not None:
@@ -83,7 +83,7 @@ def _copy_change(upstream: Upstream, folder: LogFolder, before: Tenure, after: T
         folder.put(name, data)
 
 
-def check_change(before: Tenure, after: Tenure, data: bytes) -> None:
+def check_change(before: EpochMembership, after: EpochMembership, data: bytes) -> None:
     """Verify the approved reconfiguration that ended an epoch. Raises ``ProofError`` MIRROR-01."""
     name = change_path(before.epoch)
     try:
@@ -96,7 +96,11 @@ def check_change(before: Tenure, after: Tenure, data: bytes) -> None:
 
 
 def _copy_hand_over(
-    upstream: Upstream, folder: LogFolder, trusted: TrustedTiles, epochs: Epochs, around: tuple[Tenure, Tenure]
+    upstream: Upstream,
+    folder: LogFolder,
+    trusted: TrustedTiles,
+    epochs: Epochs,
+    around: tuple[EpochMembership, EpochMembership],
 ) -> None:
     """Copy an epoch transition proof. A proof without its closing checkpoint is fetched again, as that may follow."""
     before, after = around
@@ -108,7 +112,9 @@ def _copy_hand_over(
         folder.put(name, data)
 
 
-def check_hand_over(trusted: TrustedTiles, epochs: Epochs, before: Tenure, after: Tenure, data: bytes) -> None:
+def check_hand_over(
+    trusted: TrustedTiles, epochs: Epochs, before: EpochMembership, after: EpochMembership, data: bytes
+) -> None:
     """Require the proof of the transition between two epochs. Raises ``ProofError`` MIRROR-01."""
     name = hand_over_path(before.epoch)
     try:

@@ -89,14 +89,17 @@ def update_site(folder: LogFolder, copies: tuple[Copy, ...], trusted: Path | Non
         StoreError: MIRROR-06.
     """
     copy = VerifiedCopy(TilesFolder(folder.path))
-    genesis, tenures = copy.read_epochs()
-    front = make_site_files(genesis, choose_epoch(genesis, tenures, copy.size, copy.note), copies)
+    genesis, epoch_history = copy.read_epochs()
+    front = make_site_files(genesis, choose_epoch(genesis, epoch_history, copy.size, copy.note), copies)
     if folder.read(PAGE, len(front.page)) != front.page:
         folder.put(PAGE, front.page)
     policy, is_own = folder.read(POLICY, POLICY_BYTES_MAX), False
     if policy != front.policy:
         is_trusted = policy is not None and trusted is not None and trusted.samefile(folder.path / POLICY)
-        is_own = is_trusted or policy not in (None, *(format_policy(genesis, tenure) for tenure in tenures))
+        is_own = is_trusted or policy not in (
+            None,
+            *(format_policy(genesis, epoch_info) for epoch_info in epoch_history),
+        )
         if not is_own:
             folder.put(POLICY, front.policy)
     page = sha256(front.page).digest()

@@ -12,7 +12,6 @@ from hashlib import sha256
 from itertools import pairwise
 from typing import Literal, NamedTuple
 
-from glasslog.change.tenure import Tenure, Tenures
 from glasslog.dating import DATE_LIST_BYTES_MAX, DATES, DateList, note_path, read_said
 from glasslog.entry import Genesis, StatementEntry, decode_leaf
 from glasslog.errors import ProtocolError
@@ -20,6 +19,7 @@ from glasslog.light.epochs import HANDOVER_BYTES_MAX, change_path, hand_over_pat
 from glasslog.limits import MESSAGE_BYTES_MAX
 from glasslog.note import NOTE_BYTES_MAX
 from glasslog.policy import POLICY_BYTES_MAX, Policy, make_policy, select_validators
+from glasslog.reconfiguration.epoch_history import EpochHistory, EpochMembership
 from glasslog.searching.lists import HEAD_BYTES_MAX, HEAD_PATH, Head, Stated
 from glasslog.searching.shards import SMALL
 from glasslog.tiles import TILE_WIDTH
@@ -85,12 +85,12 @@ def check_dates(copy: VerifiedCopy, epochs: Epochs, data: bytes | None, votes: d
     if listed.size > copy.size or (listed.size < copy.size and "://" not in copy.label):  # a node publishes meanwhile
         yield Fault("SITE-04", f"{DATES} is for size {listed.size}, and the checkpoint has size {copy.size}")
         return
-    validators = {member.name for tenure in epochs.tenures for member in tenure.members.validators}
+    validators = {member.name for epoch_info in epochs.epoch_history for member in epoch_info.members.validators}
     possible = {index for index in votes if index < listed.size}
     required = {index for index in possible if votes[index] in validators}  # a node lists only these
     if not required <= set(listed.votes) <= possible or len(set(listed.votes)) < len(listed.votes):
         yield Fault("SITE-03", f"{DATES} does not list the log's entries about voting rules")
-    present = epochs.policy_of(epochs.tenures[-1])
+    present = epochs.policy_of(epochs.epoch_history[-1])
     for day, size in listed.notes.items():
         if size <= copy.size:
             policy, path = epochs.choose_policy(size, present), note_path(day)
@@ -102,7 +102,7 @@ def check_dates(copy: VerifiedCopy, epochs: Epochs, data: bytes | None, votes: d
 
 def check_epochs(copy: VerifiedCopy, epochs: Epochs) -> Iterator[Fault]:
     """Verify the approved reconfiguration and transition proof of each past epoch, if they are served (P10)."""
-    for before, after in pairwise(epochs.tenures):
+    for before, after in pairwise(epochs.epoch_history):
         check = partial(check_change, before, after)
         yield from _check_file(copy, change_path(before.epoch), MESSAGE_BYTES_MAX, check)
         check = partial(check_hand_over, copy.trusted, epochs, before, after)
@@ -201,9 +201,9 @@ def _check(
     *,
     is_confirmed: bool,
 ) -> CheckedSite:
-    genesis, tenures = copy.read_epochs()
-    tenure = choose_epoch(genesis, tenures, copy.size, copy.note)
-    make_policy(genesis.origin, genesis.network, tenure.members).check(copy.parsed)
+    genesis, epoch_history = copy.read_epochs()
+    epoch_info = choose_epoch(genesis, epoch_history, copy.size, copy.note)
+    make_policy(genesis.origin, genesis.network, epoch_info.members).check(copy.parsed)
     page, policy = copy.read(PAGE, size_max=PAGE_BYTES_MAX), copy.read(POLICY, size_max=POLICY_BYTES_MAX)
     network = None if page is None else find_network(page)
     if copies is None:
@@ -212,22 +212,24 @@ def _check(
     def read(path: str, most: int) -> bytes | None:
         return head if path == HEAD_PATH else copy.read(path, size_max=most)
 
-    votes, epochs = VoteFinder(copy), Epochs(genesis, tenures)
+    votes, epochs = VoteFinder(copy), Epochs(genesis, epoch_history)
     index = check_index(read, copy.size, votes.leaves, progress)
     digest = None if page is None or network is None else sha256(page).digest()
-    stated_by = () if digest is None else _list_vouching(copy, index.true_statements, digest, tenure)
-    is_this_release = page == make_site_files(genesis, tenure, copies).page
-    faults = [*_check_index(index, head, copy.size), *_check_policy(POLICY, policy, genesis, tenures, tenure)]
+    stated_by = () if digest is None else _list_vouching(copy, index.true_statements, digest, epoch_info)
+    is_this_release = page == make_site_files(genesis, epoch_info, copies).page
+    faults = [*_check_index(index, head, copy.size), *_check_policy(POLICY, policy, genesis, epoch_history, epoch_info)]
     faults += [*check_dates(copy, epochs, dates, votes.finish()), *check_epochs(copy, epochs), *check_witnessed(copy)]
     if network is None:
         faults.append(Fault("SITE-04", f"{PAGE} is {'missing' if page is None else 'damaged, or not the explorer'}"))
-    elif (network.origin, network.genesis) != (genesis.origin, tenure.members.genesis_hash):
+    elif (network.origin, network.genesis) != (genesis.origin, epoch_info.members.genesis_hash):
         faults.append(Fault("SITE-03", f"{PAGE} is the explorer of another log"))
-    elif wrong := [*_check_policy(f"the policy in {PAGE}", network.policy.encode(), genesis, tenures, tenure)]:
+    elif wrong := [
+        *_check_policy(f"the policy in {PAGE}", network.policy.encode(), genesis, epoch_history, epoch_info)
+    ]:
         faults += wrong
     elif network.copies != copies:
         faults.append(Fault("SITE-06", f"{PAGE} lists different copies of the log than your list does"))
-    elif not is_this_release and len(stated_by) < tenure.members.quorum:
+    elif not is_this_release and len(stated_by) < epoch_info.members.quorum:
         faults.append(
             Fault("SITE-06", f"{PAGE} differs from this release's page: it is altered or from another release")
         )
@@ -238,11 +240,13 @@ def _check(
     )
 
 
-def _list_vouching(copy: VerifiedCopy, statements: Sequence[Stated], page: bytes, tenure: Tenure) -> tuple[str, ...]:
+def _list_vouching(
+    copy: VerifiedCopy, statements: Sequence[Stated], page: bytes, epoch_info: EpochMembership
+) -> tuple[str, ...]:
     """Return the validators whose latest search index attestation names this page."""
     last = {attested.author: attested.index for attested in statements}
     names: list[str] = []
-    for name in (member.name for member in tenure.members.validators if member.name in last):
+    for name in (member.name for member in epoch_info.members.validators if member.name in last):
         bundle, at = divmod(last[name], TILE_WIDTH)
         entry = decode_leaf(copy.leaves(bundle)[at])
         assert isinstance(entry, StatementEntry), "the entry is a search index attestation"
@@ -270,7 +274,9 @@ def _check_index(index: IndexCheck, head: bytes | None, size: int) -> Iterator[F
         )
 
 
-def _check_policy(what: str, text: bytes | None, genesis: Genesis, tenures: Tenures, now: Tenure) -> Iterator[Fault]:
+def _check_policy(
+    what: str, text: bytes | None, genesis: Genesis, epoch_history: EpochHistory, now: EpochMembership
+) -> Iterator[Fault]:
     """Check only the validators in a served trust policy, since its host may add addresses and witnesses."""
     if text is None:
         yield Fault("SITE-04", f"{what} is missing")
@@ -281,9 +287,9 @@ def _check_policy(what: str, text: bytes | None, genesis: Genesis, tenures: Tenu
         yield Fault("SITE-04", f"{what} is not a network's trust policy: {error.fact}")
         return
     epochs = [
-        tenure.epoch
-        for tenure in tenures
-        if make_policy(genesis.origin, genesis.network, tenure.members).bft() == named
+        epoch_info.epoch
+        for epoch_info in epoch_history
+        if make_policy(genesis.origin, genesis.network, epoch_info.members).bft() == named
     ]
     if not epochs:
         yield Fault("SITE-03", f"{what} names validators or keys that the log never had together")

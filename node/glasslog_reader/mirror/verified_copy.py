@@ -7,10 +7,10 @@ from functools import lru_cache
 from glasslog import merkle
 from glasslog.audit.trusted import TrustedTiles
 from glasslog.bundle.making import read_tenures
-from glasslog.change.tenure import Tenure, Tenures
 from glasslog.entry import MEMBERSHIP_START, Genesis
 from glasslog.errors import MissingError, ProofError, ProtocolError
 from glasslog.membership import read_genesis
+from glasslog.reconfiguration.epoch_history import EpochHistory, EpochMembership
 from glasslog.tiles import entries_path, split_entries, split_whole, tile_width
 from glasslog_reader.sources.entry_reader import SourceReader, read_published
 from glasslog_reader.sources.tlog import TlogSource
@@ -70,7 +70,7 @@ class VerifiedCopy(TlogSource):
     def _split(self, bundle: int) -> list[bytes]:
         return split_entries(self.entries(bundle, tile_width(self.size, 0, bundle)))
 
-    def read_epochs(self) -> tuple[Genesis, Tenures]:
+    def read_epochs(self) -> tuple[Genesis, EpochHistory]:
         """Return the log's genesis and all its epochs.
 
         Raises:
@@ -81,4 +81,4 @@ class VerifiedCopy(TlogSource):
         while (leaf := reader.entry(len(founding))) is not None and leaf.startswith(MEMBERSHIP_START):
             founding.append(leaf)
         genesis, members = read_genesis(founding)
-        return genesis, read_tenures(reader, self.size) or (Tenure(members),)
+        return genesis, read_tenures(reader, self.size) or (EpochMembership(members),)

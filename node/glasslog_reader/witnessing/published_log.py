@@ -7,10 +7,10 @@ from contextlib import AbstractContextManager, nullcontext
 from dataclasses import dataclass
 from itertools import takewhile
 
-from glasslog.agreement.cosigning import Cosigners
 from glasslog.audit.trusted import TrustedTiles
 from glasslog.bundle.making import read_tenures
 from glasslog.checkpoint import Checkpoint
+from glasslog.consensus.cosigning import Cosigners
 from glasslog.entry import MembershipLeaf, decode_leaf
 from glasslog.errors import ProtocolError
 from glasslog.membership import read_genesis
@@ -65,7 +65,7 @@ def list_missing_signers(log: Log, note: Note) -> list[str]:
     with log.open() as published:
         bundle = published.entries(0, tile_width(size, 0, 0))
         try:
-            tenures = read_tenures(SourceReader(published), size)
+            epoch_history = read_tenures(SourceReader(published), size)
         except ProtocolError:
             return []
     try:
@@ -75,7 +75,7 @@ def list_missing_signers(log: Log, note: Note) -> list[str]:
     except (ProtocolError, IndexError):
         return []  # reporting a malformed genesis is an audit's job
     signed = {line.key_id for line in note.lines if line.name == genesis.origin}
-    validators = (tenures[-1].members if tenures else membership).validators
+    validators = (epoch_history[-1].members if epoch_history else membership).validators
     keys = Cosigners(genesis.origin, genesis.network, validators).keys
     return [member.name for member, key in zip(validators, keys, strict=True) if key.log.key_id not in signed]
 

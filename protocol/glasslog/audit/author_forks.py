@@ -11,16 +11,16 @@ from contextlib import suppress
 from dataclasses import dataclass
 from itertools import islice
 
-from glasslog.agreement.evidence import of_headers
 from glasslog.audit.conflict import Culprit, SignedCheckpoint
 from glasslog.audit.double_votes import read_vouched_tenures
 from glasslog.audit.source import Source, runs_from, suppose_tenures
 from glasslog.block import Header
-from glasslog.change.tenure import Tenure, Tenures, tenure_at, tenure_of
+from glasslog.consensus.evidence import of_headers
 from glasslog.entry import HEADER_START
 from glasslog.errors import ProtocolError
 from glasslog.identity import verify_ed25519
 from glasslog.membership import Membership
+from glasslog.reconfiguration.epoch_history import EpochHistory, EpochMembership, epoch_at, epoch_by_number
 from glasslog.tiles import split_entries
 
 AUTHOR_FORK = "author-fork"
@@ -34,7 +34,7 @@ class _SignedHeader:
     index: int
     leaf: bytes
     header: Header
-    tenure: Tenure
+    epoch_info: EpochMembership
 
 
 def find_author_forks(
@@ -46,43 +46,45 @@ def find_author_forks(
     tampered copy could frame an author or hide an offence. The blocks must be of the same epoch, because an author
     signs its unfinalized blocks again in the next epoch (specs/epochs.md, Y14).
     """
-    tenures = _read_vouched(*ours)
-    if not tenures or len(suppose_tenures(theirs[0]) or ()) > len(
-        tenures
+    epoch_history = _read_vouched(*ours)
+    if not epoch_history or len(suppose_tenures(theirs[0]) or ()) > len(
+        epoch_history
     ):  # otherwise little of the other log would be read
-        tenures = max(tenures, _read_vouched(*theirs), key=len)
-    if not tenures:
+        epoch_history = max(epoch_history, _read_vouched(*theirs), key=len)
+    if not epoch_history:
         return []
     blocks: dict[tuple[int, str, int], _SignedHeader] = {}
-    for signed in islice(_headers(ours[0], start, tenures), _BLOCKS_MAX):
-        blocks.setdefault((signed.tenure.epoch, signed.header.author, signed.header.seq), signed)
+    for signed in islice(_headers(ours[0], start, epoch_history), _BLOCKS_MAX):
+        blocks.setdefault((signed.epoch_info.epoch, signed.header.author, signed.header.seq), signed)
     found: dict[str, Culprit] = {}
-    for signed in islice(_headers(theirs[0], start, tenures), _BLOCKS_MAX):
+    for signed in islice(_headers(theirs[0], start, epoch_history), _BLOCKS_MAX):
         author = signed.header.author
-        first = blocks.get((signed.tenure.epoch, author, signed.header.seq))
+        first = blocks.get((signed.epoch_info.epoch, author, signed.header.seq))
         if first is not None and first.header != signed.header and author not in found:
-            found[author] = _accuse(signed.tenure.members, (ours[0].label, first), (theirs[0].label, signed))
+            found[author] = _accuse(signed.epoch_info.members, (ours[0].label, first), (theirs[0].label, signed))
     return [found[name] for name in sorted(found)]
 
 
-def _read_vouched(source: Source, signed: SignedCheckpoint | None) -> Tenures:
+def _read_vouched(source: Source, signed: SignedCheckpoint | None) -> EpochHistory:
     """Return a log's epochs if a quorum of the trust policy signed a root over their membership leaves."""
     return () if signed is None or not signed.has_quorum else read_vouched_tenures(source, signed)
 
 
-def _headers(source: Source, start: int, tenures: Tenures) -> Iterator[_SignedHeader]:
+def _headers(source: Source, start: int, epoch_history: EpochHistory) -> Iterator[_SignedHeader]:
     """Yield the block headers from leaf ``start`` on whose author signatures verify in their epoch."""
-    places = suppose_tenures(source) or tenures[:1]
+    places = suppose_tenures(source) or epoch_history[:1]
     for run in runs_from(source, start):
         try:
             leaves = split_entries(run.bundle)
         except ProtocolError:
             return  # the rest is unreadable, which that copy's own audit reports
         for index, leaf in enumerate(leaves, run.first_index):
-            tenure = tenure_of(tenures, tenure_at(places, index).epoch) if leaf[:2] == HEADER_START else None
-            if tenure is not None:
+            epoch_info = (
+                epoch_by_number(epoch_history, epoch_at(places, index).epoch) if leaf[:2] == HEADER_START else None
+            )
+            if epoch_info is not None:
                 with suppress(ProtocolError):
-                    yield _SignedHeader(index, leaf, tenure.members.read_header(leaf, verify_ed25519), tenure)
+                    yield _SignedHeader(index, leaf, epoch_info.members.read_header(leaf, verify_ed25519), epoch_info)
 
 
 def _accuse(membership: Membership, ours: tuple[str, _SignedHeader], theirs: tuple[str, _SignedHeader]) -> Culprit:

@@ -12,10 +12,10 @@ from typing import NamedTuple
 from glasslog.audit.listening import AuditedBlock, ClosedHeight, Listener
 from glasslog.audit.report import ClockFinding, Report
 from glasslog.bundle.verifying import Finalizer
-from glasslog.change.tenure import Tenure
 from glasslog.dating import DATE_WITHIN_SECONDS, Followers, Said, Voting, read_said
 from glasslog.entry import Genesis
 from glasslog.membership import Membership
+from glasslog.reconfiguration.epoch_history import EpochMembership
 
 AHEAD_SECONDS = 40  # more than a bounded date and an honest author's clock can differ
 APART_SECONDS = 20  # between cosignatures: 10 s, plus 10 s for one that is not yet renewed on an idle log (L9)
@@ -46,10 +46,10 @@ class ClockReader(Listener):
         del genesis
         self._validators = frozenset(validator.name for validator in membership.validators)
 
-    def enter_epoch(self, tenure: Tenure) -> None:
+    def enter_epoch(self, epoch_info: EpochMembership) -> None:
         """Record the new epoch's validators and quorum size."""
-        self._validators = frozenset(tenure.voting.validators)
-        self.declarations.append((tenure.begins - 1, tenure.voting))
+        self._validators = frozenset(epoch_info.voting.validators)
+        self.declarations.append((epoch_info.begins - 1, epoch_info.voting))
 
     def take_block(self, block: AuditedBlock) -> None:
         """Record a block's time and any clock-rule declarations in it."""
@@ -89,9 +89,9 @@ class LogClocks(ClockReader):
         super().close_height(closed)
         self._settle()
 
-    def enter_epoch(self, tenure: Tenure) -> None:
+    def enter_epoch(self, epoch_info: EpochMembership) -> None:
         """Process an epoch that was read directly."""
-        super().enter_epoch(tenure)
+        super().enter_epoch(epoch_info)
         self._settle()
 
     def join(self, reader: ClockReader) -> None:

@@ -13,9 +13,9 @@ from glasslog.audit.author_forks import find_author_forks
 from glasslog.audit.conflict import Culprit, Fork, SignedCheckpoint, convict, find_difference, prove_prefix, read_signed
 from glasslog.audit.double_votes import VoteConflict, Voters, compare_votes, read_voters, read_vouched_tenures
 from glasslog.audit.source import Source, suppose_tenures
-from glasslog.change.tenure import Tenures, list_signing
 from glasslog.errors import ProtocolError
 from glasslog.policy import Bft, make_policy
+from glasslog.reconfiguration.epoch_history import EpochHistory, list_signing
 
 Earlier: TypeAlias = Callable[[int], Sequence[Bft]]
 
@@ -144,15 +144,15 @@ def find_earlier(sides: Sequence[Side], bft: Bft) -> Earlier:
             continue
         with suppress(ProtocolError):
             signed = read_signed(side.note, bft)
-            tenures = read_vouched_tenures(side.source, signed) if signed.has_quorum else ()
-            if len(tenures) > 1:
-                return partial(_list_earlier, bft, tenures)
+            epoch_history = read_vouched_tenures(side.source, signed) if signed.has_quorum else ()
+            if len(epoch_history) > 1:
+                return partial(_list_earlier, bft, epoch_history)
     return lambda _: ()
 
 
-def _list_earlier(bft: Bft, tenures: Tenures, size: int) -> list[Bft]:
-    epochs = [tenure for tenure in list_signing(tenures, size) if tenure is not tenures[-1]]
-    return [make_policy(bft.origin, bft.network, tenure.members).bft() for tenure in epochs]
+def _list_earlier(bft: Bft, epoch_history: EpochHistory, size: int) -> list[Bft]:
+    epochs = [epoch_info for epoch_info in list_signing(epoch_history, size) if epoch_info is not epoch_history[-1]]
+    return [make_policy(bft.origin, bft.network, epoch_info.members).bft() for epoch_info in epochs]
 
 
 def _find_in_any_epoch(fork: Fork, known: Sequence[Bft]) -> list[Culprit]:

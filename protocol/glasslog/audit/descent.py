@@ -3,29 +3,29 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import TypeAlias
 
-from glasslog.agreement.messages import Proposal
 from glasslog.audit.listening import ClosedHeight, Listener
 from glasslog.audit.report import Findings
-from glasslog.change.tenure import Tenure
+from glasslog.consensus.messages import Proposal
 from glasslog.entry import Genesis
 from glasslog.membership import Membership
+from glasslog.reconfiguration.epoch_history import EpochMembership
 
-Heard: TypeAlias = Sequence[ClosedHeight | Tenure]
+Heard: TypeAlias = Sequence[ClosedHeight | EpochMembership]
 
 
 class Heights(Listener):
     """An audit listener that records a range's heights and epochs, for ``ProposalChain`` to replay later."""
 
     def __init__(self) -> None:
-        self.events: list[ClosedHeight | Tenure] = []
+        self.events: list[ClosedHeight | EpochMembership] = []
 
     def close_height(self, closed: ClosedHeight) -> None:
         """Keep a height."""
         self.events.append(closed)
 
-    def enter_epoch(self, tenure: Tenure) -> None:
+    def enter_epoch(self, epoch_info: EpochMembership) -> None:
         """Keep an epoch."""
-        self.events.append(tenure)
+        self.events.append(epoch_info)
 
 
 class Descent(Listener):
@@ -56,19 +56,19 @@ class Descent(Listener):
         proposal = Proposal(*place, *self.final, ending.time, advance, closed.size, closed.root)
         self.final = ending.view, proposal.digest
 
-    def enter_epoch(self, tenure: Tenure) -> None:
+    def enter_epoch(self, epoch_info: EpochMembership) -> None:
         """Check that the reconfiguration that was just read extends the height before it."""
-        assert tenure.change is not None, "only the first epoch begins without one"
-        if self._before is not None and self._before[1] != tenure.change.tip:
+        assert epoch_info.change is not None, "only the first epoch begins without one"
+        if self._before is not None and self._before[1] != epoch_info.change.tip:
             fact = "the reconfiguration was approved for another height than the one before it"
-            self._findings.at_leaf("AUDIT-25", tenure.begins - 1 - len(tenure.leaves), fact)
+            self._findings.at_leaf("AUDIT-25", epoch_info.begins - 1 - len(epoch_info.leaves), fact)
             self.final = None  # avoids reporting every later reconfiguration too
         self.final = None if self.final is None else (0, self.final[1])
 
     def join(self, events: Heard) -> None:
         """Replay the events of the next range."""
         for event in events:
-            if isinstance(event, Tenure):
+            if isinstance(event, EpochMembership):
                 self.enter_epoch(event)
             else:
                 self.close_height(event)

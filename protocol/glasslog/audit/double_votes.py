@@ -13,17 +13,17 @@ from itertools import combinations, takewhile
 from typing import TypeAlias
 
 from glasslog import merkle
-from glasslog.agreement.evidence import Evidence, fault_of, of_votes, verify_evidence
-from glasslog.agreement.messages import Certificate, Proposal, VoteKind
-from glasslog.agreement.tally import Tally, votes_of
-from glasslog.agreement.wire import decode_certificate, decode_proposal
 from glasslog.audit.conflict import Culprit, SignedCheckpoint, prove_prefix, read_tiles
 from glasslog.audit.source import Archive, Source, read_founding, suppose_tenures
-from glasslog.change.tenure import Tenure, Tenures
+from glasslog.consensus.evidence import Evidence, fault_of, of_votes, verify_evidence
+from glasslog.consensus.messages import Certificate, Proposal, VoteKind
+from glasslog.consensus.vote_tally import Tally, votes_of
+from glasslog.consensus.wire import decode_certificate, decode_proposal
 from glasslog.errors import DecodeError, ProtocolError
 from glasslog.identity import verify_ed25519
 from glasslog.membership import Membership, read_genesis
 from glasslog.merkle import hash_leaves
+from glasslog.reconfiguration.epoch_history import EpochHistory, EpochMembership
 
 
 @dataclass(frozen=True, slots=True)
@@ -32,7 +32,7 @@ class Voters:
 
     label: str
     archive: Archive
-    tenures: Tenures
+    epoch_history: EpochHistory
     vouched: frozenset[str]
 
 
@@ -53,33 +53,33 @@ def read_voters(source: Source, signed: SignedCheckpoint | None) -> Voters | Non
     archive = source.archive()
     if archive is None:
         return None
-    tenures = () if signed is None else read_vouched_tenures(source, signed)
-    if signed is not None and tenures:
-        return Voters(source.label, archive, tenures, frozenset(signed.signers))
+    epoch_history = () if signed is None else read_vouched_tenures(source, signed)
+    if signed is not None and epoch_history:
+        return Voters(source.label, archive, epoch_history, frozenset(signed.signers))
     try:
-        founded = Tenure(read_genesis(read_founding(source))[1])
+        founded = EpochMembership(read_genesis(read_founding(source))[1])
     except (ProtocolError, IndexError):
         return None  # that copy's own audit reports the reason
     return Voters(source.label, archive, suppose_tenures(source) or (founded,), frozenset())
 
 
-def read_vouched_tenures(source: Source, signed: SignedCheckpoint) -> Tenures:
+def read_vouched_tenures(source: Source, signed: SignedCheckpoint) -> EpochHistory:
     """Return a log's epochs, stopping at the first whose members are not proven against the signed checkpoint."""
     leaves = read_founding(source)
     if not leaves or not begins_with(source, signed, leaves):
         return ()
     try:
-        tenures = suppose_tenures(source) or (Tenure(read_genesis(leaves)[1]),)
+        epoch_history = suppose_tenures(source) or (EpochMembership(read_genesis(leaves)[1]),)
     except ProtocolError:
         return ()
-    return tuple(takewhile(lambda tenure: _is_under(source, signed, tenure), tenures))
+    return tuple(takewhile(lambda epoch_info: _is_under(source, signed, epoch_info), epoch_history))
 
 
-def _is_under(source: Source, signed: SignedCheckpoint, tenure: Tenure) -> bool:
+def _is_under(source: Source, signed: SignedCheckpoint, epoch_info: EpochMembership) -> bool:
     """Return whether an epoch's membership leaves are included in the checkpoint; True for the first epoch."""
-    checkpoint, reader, leaves = signed.checkpoint, read_tiles(source), tenure.leaves
+    checkpoint, reader, leaves = signed.checkpoint, read_tiles(source), epoch_info.leaves
     try:
-        for index, leaf in enumerate(leaves, tenure.begins - 1 - len(leaves)):
+        for index, leaf in enumerate(leaves, epoch_info.begins - 1 - len(leaves)):
             checkpoint.verify_leaf(index, leaf, merkle.inclusion_proof(index, checkpoint.size, reader.subtree_hash))
     except (ProtocolError, ValueError):  # it is above the checkpoint, or a tile is missing
         return False
@@ -105,19 +105,21 @@ def compare_votes(first: Voters, second: Voters) -> VoteConflict:
     archives have the same members in it.
     """
     found = VoteConflict()
-    shared = [ours for ours, theirs in zip(first.tenures, second.tenures, strict=False) if _is_same(ours, theirs)]
+    shared = [
+        ours for ours, theirs in zip(first.epoch_history, second.epoch_history, strict=False) if _is_same(ours, theirs)
+    ]
     if not shared:
         return found
     height = _last_common(first.archive, second.archive)
     last = None if height == 0 else _read_proposal(first.archive, height)
-    tallies = {tenure.epoch: Tally(tenure.members, verify_ed25519, -1) for tenure in shared}
+    tallies = {epoch_info.epoch: Tally(epoch_info.members, verify_ed25519, -1) for epoch_info in shared}
     vouched = first.vouched | second.vouched
     convicted: dict[tuple[str, str], Culprit] = {}
-    for tenure in shared:
-        if last is None or tenure.epoch >= last.epoch:
-            start = last.view if last is not None and last.epoch == tenure.epoch else 0
-            views = _gather(first, second, tenure.epoch, start)
-            _compare_views(found, convicted, views, tenure.members, tallies[tenure.epoch], vouched)
+    for epoch_info in shared:
+        if last is None or epoch_info.epoch >= last.epoch:
+            start = last.view if last is not None and last.epoch == epoch_info.epoch else 0
+            views = _gather(first, second, epoch_info.epoch, start)
+            _compare_views(found, convicted, views, epoch_info.members, tallies[epoch_info.epoch], vouched)
     found.culprits += convicted.values()
     if all(_is_final_above(side, height, tallies) for side in (first, second)):
         found.contradictions.append(f"two heights {height + 1} are final by certificate")
@@ -127,7 +129,7 @@ def compare_votes(first: Voters, second: Voters) -> VoteConflict:
     return found
 
 
-def _is_same(first: Tenure, second: Tenure) -> bool:
+def _is_same(first: EpochMembership, second: EpochMembership) -> bool:
     ours, theirs = first.members, second.members
     return (ours.genesis_hash, ours.leaves()) == (theirs.genesis_hash, theirs.leaves())
 
@@ -221,7 +223,7 @@ def _is_common(first: Archive, second: Archive, height: int) -> bool:
 def _is_final_above(side: Voters, height: int, tallies: Mapping[int, Tally]) -> bool:
     """Return whether the height after a common one is finalized by its own or a descendant's certificate (A18)."""
     parent = b"" if height == 0 else _read_proposal(side.archive, height).digest
-    parent = parent or side.tenures[0].members.genesis_hash
+    parent = parent or side.epoch_history[0].members.genesis_hash
     while True:
         height += 1
         try:

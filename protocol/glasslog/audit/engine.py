@@ -7,7 +7,6 @@ from dataclasses import replace
 from itertools import combinations
 from typing import TYPE_CHECKING, cast
 
-from glasslog.agreement.evidence import decode_evidence
 from glasslog.audit.clocks import LogClocks, note_clocks
 from glasslog.audit.comparison import Comparison, Side, compare, find_earlier
 from glasslog.audit.descent import Descent
@@ -21,12 +20,13 @@ from glasslog.audit.source import Archive, LeafRun, Source, read_founding, runs_
 from glasslog.audit.stretch import Ahead, Errand, Stretch, list_marks, runs_until, sum_up
 from glasslog.audit.tree import Tree
 from glasslog.audit.walk import EVIDENCE_MAX, Reached, TrackLostError, Walk
-from glasslog.change.tenure import Tenure
+from glasslog.consensus.evidence import decode_evidence
 from glasslog.entry import StatementEntry, decode_leaf
 from glasslog.errors import ProtocolError
 from glasslog.ledger import Tip
 from glasslog.membership import read_genesis
 from glasslog.predicates.misbehaviour import EVIDENCE_TYPE, read_evidence
+from glasslog.reconfiguration.epoch_history import EpochMembership
 from glasslog.statement import decode_statement
 from glasslog.tiles import join_entries
 
@@ -76,10 +76,10 @@ class _AuditRun:
         self.tree = Tree(source, self.report.findings)
         self.walk = Walk(self.tree, self.report.findings)
         supposed = suppose_tenures(source)
-        self.tenures = supposed or ()
+        self.epoch_history = supposed or ()
         self.published = PublishedCheckpoint(source.checkpoint(), policy, self.tree, self.report, supposed)
         self.clocks = LogClocks()
-        self.descent = Descent(self.report.findings) if self.tenures else None
+        self.descent = Descent(self.report.findings) if self.epoch_history else None
         self.archive = source.archive()
         self.finality = None if self.archive is None else Finality(self.archive, self.report)
         self.walk.subscribe(self.published, self.clocks)
@@ -102,8 +102,8 @@ class _AuditRun:
         listener = None if self._listener is None else cast("Divisible", self._listener).part()
         checkpoint = self.published.checkpoint
         marked = 0 if checkpoint is None else checkpoint.size
-        membership_hashes = list_marks(self.tenures or (Tenure(founders),))
-        errand = Errand(founding, marked, listener, self.tenures)
+        membership_hashes = list_marks(self.epoch_history or (EpochMembership(founders),))
+        errand = Errand(founding, marked, listener, self.epoch_history)
         stretches = ahead.stretches(errand)  # audited while signatures are verified here
         self.feed([LeafRun(0, join_entries(founding))])
         self.walk.conclude_founding()
@@ -135,15 +135,15 @@ class _AuditRun:
 
     def _adopt(self, stretch: Stretch) -> None:
         """Advance to the end of a pre-audited range, and pass its results to the listeners."""
-        self.walk.skip(stretch.end, stretch.tenures, stretch.tips, stretch.blocks, stretch.entries)
+        self.walk.skip(stretch.end, stretch.epoch_history, stretch.tips, stretch.blocks, stretch.entries)
         self.walk.keep_evidence(stretch.evidence)
         self.walk.evidence_left += stretch.evidence_left
         self.report.certificates += stretch.certificates
         if stretch.certified[0]:
             self.report.certified, self.report.certified_height = stretch.certified
-        for tenure in stretch.tenures:
+        for epoch_info in stretch.epoch_history:
             for listener in filter(None, (self.finality, self._listener)):
-                listener.enter_epoch(tenure)
+                listener.enter_epoch(epoch_info)
         if self.finality is not None and stretch.end.final is not None:
             self.finality.final = stretch.end.final
         if self.descent is not None:
@@ -168,7 +168,7 @@ class _AuditRun:
         """Complete and return the report."""
         if self.archive is not None and self.walk.membership is not None and not self.walk.is_unread:
             _compare_tips(self.archive, self.walk, self.report)
-        judge_epochs(self.report, self.source, self.walk.tenures)
+        judge_epochs(self.report, self.source, self.walk.epoch_history)
         excuse_holes(self.report, self.source, self.published.checkpoint, self.walk.ended)
         _fill(self.report, self.walk, self.tree)
         self.report.followers = self.clocks.followers
@@ -227,7 +227,7 @@ def _check_entered_evidence(report: Report, walk: Walk) -> None:
             if statement["predicateType"] != EVIDENCE_TYPE:
                 continue
             evidence = decode_evidence(read_evidence(statement))
-            judge_evidence(evidence, walk.tenures)
+            judge_evidence(evidence, walk.epoch_history)
         except ProtocolError as error:
             report.notices.append(f"leaf {index}: logged as evidence, but proves no misbehaviour: {error}")
         else:

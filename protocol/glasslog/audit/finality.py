@@ -2,18 +2,18 @@
 
 from __future__ import annotations
 
-from glasslog.agreement.evidence import Evidence, decode_evidence, verify_evidence
-from glasslog.agreement.messages import Certificate, Proposal, VoteKind
-from glasslog.agreement.tally import Tally
-from glasslog.agreement.wire import decode_certificate, decode_proposal
 from glasslog.audit.listening import ClosedHeight, Listener
 from glasslog.audit.report import Report, Shows
 from glasslog.audit.source import Archive
-from glasslog.change.tenure import Tenure, Tenures, tenure_of
+from glasslog.consensus.evidence import Evidence, decode_evidence, verify_evidence
+from glasslog.consensus.messages import Certificate, Proposal, VoteKind
+from glasslog.consensus.vote_tally import Tally
+from glasslog.consensus.wire import decode_certificate, decode_proposal
 from glasslog.entry import Genesis
 from glasslog.errors import ProtocolError
 from glasslog.identity import verify_ed25519
 from glasslog.membership import Membership
+from glasslog.reconfiguration.epoch_history import EpochHistory, EpochMembership, epoch_by_number
 
 
 class Finality(Listener):
@@ -24,7 +24,7 @@ class Finality(Listener):
         self._report = report
         self._findings = report.findings
         self._membership: Membership | None = None
-        self._tenures: Tenures = ()
+        self._tenures: EpochHistory = ()
         self._tally: Tally | None = None
         # View and digest of the last height's proposal, which is the next one's parent. The digest is empty if unknown.
         self.final = (0, b"")
@@ -33,17 +33,17 @@ class Finality(Listener):
     def founded(self, genesis: Genesis, membership: Membership) -> None:
         """Start with the first epoch's validators. The genesis hash is the digest of height 0 (A17)."""
         del genesis
-        self.resume((Tenure(membership),), (0, membership.genesis_hash))
+        self.resume((EpochMembership(membership),), (0, membership.genesis_hash))
 
-    def resume(self, tenures: Tenures, final: tuple[int, bytes]) -> None:
+    def resume(self, epoch_history: EpochHistory, final: tuple[int, bytes]) -> None:
         """Continue after the height with this view and digest, in the last of these epochs."""
-        self._tenures, self._membership = tenures, tenures[-1].members
+        self._tenures, self._membership = epoch_history, epoch_history[-1].members
         self._tally = Tally(self._membership, verify_ed25519, -1)
         self.final = final
 
-    def enter_epoch(self, tenure: Tenure) -> None:
+    def enter_epoch(self, epoch_info: EpochMembership) -> None:
         """Switch to the new epoch's validators. Views restart at the reconfiguration's height (Y8)."""
-        self.resume((*self._tenures, tenure), (0, self.final[1]))
+        self.resume((*self._tenures, epoch_info), (0, self.final[1]))
 
     def close_height(self, closed: ClosedHeight) -> None:
         """Check the proposal of a height, and the certificates of the views that led to it."""
@@ -159,11 +159,11 @@ class Finality(Listener):
             self._findings.add("AUDIT-19", where, fact, closed.index)
 
 
-def judge_evidence(evidence: Evidence, tenures: Tenures) -> None:
+def judge_evidence(evidence: Evidence, epoch_history: EpochHistory) -> None:
     """Verify evidence against the members of the epoch that it names, wherever it was logged (Y15).
 
     Raises:
         ProtocolError: EVIDENCE-nn if it proves no misbehaviour.
     """
-    tenure = tenure_of(tenures, evidence.epoch) or tenures[-1]
-    verify_evidence(evidence, tenure.members, verify_ed25519)
+    epoch_info = epoch_by_number(epoch_history, evidence.epoch) or epoch_history[-1]
+    verify_evidence(evidence, epoch_info.members, verify_ed25519)

@@ -8,9 +8,9 @@ from dataclasses import dataclass
 from typing import Any, Protocol, cast
 
 from glasslog.block import Header, Ref
-from glasslog.change.tenure import Tenure
 from glasslog.entry import Genesis, HeightEnd
 from glasslog.membership import Membership
+from glasslog.reconfiguration.epoch_history import EpochMembership
 
 
 @dataclass(frozen=True, slots=True)
@@ -54,9 +54,9 @@ class Listener(Protocol):
         """Receive the end of a height."""
         del closed
 
-    def enter_epoch(self, tenure: Tenure) -> None:
+    def enter_epoch(self, epoch_info: EpochMembership) -> None:
         """Receive the new epoch's members, after a reconfiguration's height (specs/epochs.md, Y8)."""
-        del tenure
+        del epoch_info
 
 
 class Divisible(Listener, Protocol):
@@ -92,10 +92,10 @@ class Together(Listener):
         for listener in self._listeners:
             listener.close_height(closed)
 
-    def enter_epoch(self, tenure: Tenure) -> None:
+    def enter_epoch(self, epoch_info: EpochMembership) -> None:
         """Forward an epoch to each listener."""
         for listener in self._listeners:
-            listener.enter_epoch(tenure)
+            listener.enter_epoch(epoch_info)
 
     def part(self) -> Together:
         """Return a group of new listeners for another range."""

@@ -6,25 +6,30 @@ from glasslog.audit.listening import ClosedHeight, Listener
 from glasslog.audit.report import Report, Shows
 from glasslog.audit.tree import Tree
 from glasslog.bundle.verifying import read_finalizers
-from glasslog.change.tenure import Tenure, Tenures, list_signing
 from glasslog.checkpoint import Checkpoint
 from glasslog.entry import Genesis
 from glasslog.errors import ProtocolError
 from glasslog.membership import Membership
 from glasslog.note import Note
 from glasslog.policy import Policy, make_policy
+from glasslog.reconfiguration.epoch_history import EpochHistory, EpochMembership, list_signing
 
 
 class PublishedCheckpoint(Listener):
     """An audit listener that checks a copy's published checkpoint. ``policy`` is the auditor's, or None.
 
-    ``tenures`` are the log's epochs as estimated before the scan, or None if they cannot be determined.
+    ``epoch_history`` are the log's epochs as estimated before the scan, or None if they cannot be determined.
     """
 
     def __init__(
-        self, data: bytes | None, policy: Policy | None, tree: Tree, report: Report, tenures: Tenures | None = ()
+        self,
+        data: bytes | None,
+        policy: Policy | None,
+        tree: Tree,
+        report: Report,
+        epoch_history: EpochHistory | None = (),
     ) -> None:
-        self._tenures = tenures
+        self._tenures = epoch_history
         self._policy = policy
         self._tree = tree
         self._report = report
@@ -82,8 +87,13 @@ class PublishedCheckpoint(Listener):
         assert self.checkpoint is not None
         if self._tenures is None:
             return None, 0
-        signing = list_signing(self._tenures or (Tenure(founded),), self.checkpoint.size) or (Tenure(founded),)
-        policies = [(make_policy(genesis.origin, genesis.network, tenure.members), tenure.epoch) for tenure in signing]
+        signing = list_signing(self._tenures or (EpochMembership(founded),), self.checkpoint.size) or (
+            EpochMembership(founded),
+        )
+        policies = [
+            (make_policy(genesis.origin, genesis.network, epoch_info.members), epoch_info.epoch)
+            for epoch_info in signing
+        ]
         ids = {(line.name, line.key_id) for line in self._note.lines}
         return max(
             policies, key=lambda candidate: len(ids & {(key.name, key.key_id) for key in candidate[0].bft().keys})
@@ -92,11 +102,11 @@ class PublishedCheckpoint(Listener):
     def _describe_unknown_signers(self, genesis: Genesis, own: Policy, epoch: int) -> str | None:
         """Explain why the trust policy does not know some signers, or return None if it knows all."""
         assert self._policy is not None
-        for tenure in self._tenures or ():
-            other = make_policy(genesis.origin, genesis.network, tenure.members)
+        for epoch_info in self._tenures or ():
+            other = make_policy(genesis.origin, genesis.network, epoch_info.members)
             if own.bft().keys != self._policy.bft().keys == other.bft().keys:
-                self._report.outdated = tenure.epoch < epoch
-                return f"validators of epoch {epoch} signed it, and the policy is that of epoch {tenure.epoch}"
+                self._report.outdated = epoch_info.epoch < epoch
+                return f"validators of epoch {epoch} signed it, and the policy is that of epoch {epoch_info.epoch}"
         keys = "that this log was founded with" if epoch == 1 else f"of epoch {epoch}"
         return _describe_unknown_signers(own, self._policy, keys)
 

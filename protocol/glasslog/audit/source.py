@@ -9,11 +9,11 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Protocol
 
-from glasslog.change.tenure import Tenures, find_tenures, is_changed
 from glasslog.entry import ENDING_START, FOUNDING_STARTS, HeightEnd, decode_leaf
 from glasslog.errors import ProtocolError
 from glasslog.ledger import Tip
 from glasslog.membership import read_genesis
+from glasslog.reconfiguration.epoch_history import EpochHistory, find_epochs, is_reconfigured
 from glasslog.tiles import split_entries
 
 
@@ -97,7 +97,7 @@ def read_founding(source: Source) -> tuple[bytes, ...]:
     return tuple(found)
 
 
-def suppose_tenures(source: Source) -> Tenures | None:
+def suppose_tenures(source: Source) -> EpochHistory | None:
     """Return a log's epochs from a few unverified leaves, for use before the scan that verifies them.
 
     The result is empty for a log in its first epoch, and None if a reconfigured log's members cannot be determined.
@@ -119,12 +119,12 @@ def suppose_tenures(source: Source) -> Tenures | None:
 
     try:
         tail = [leaf for run in runs_from(source, max(0, source.size - 2)) for leaf in split_entries(run.bundle)]
-        if len(tail) < 2 or not is_changed(tail[-2], tail[-1]):
+        if len(tail) < 2 or not is_reconfigured(tail[-2], tail[-1]):
             return ()
     except ProtocolError:
         return ()  # the scan reports the error
     try:
-        return find_tenures(lambda: read_genesis(read_founding(source))[1], source.size, next_ending, leaf)
+        return find_epochs(lambda: read_genesis(read_founding(source))[1], source.size, next_ending, leaf)
     except (ProtocolError, IndexError):
         return None
 

@@ -22,8 +22,6 @@ from glasslog.audit.report import Report
 from glasslog.audit.source import LeafRun, Source, read_founding, runs_from, suppose_tenures
 from glasslog.audit.tree import Tree
 from glasslog.audit.walk import Reached, TrackLostError, Walk
-from glasslog.change.forms import Change
-from glasslog.change.tenure import Tenure, Tenures, seat_members, tenure_at
 from glasslog.codec import ArrayReader, Value
 from glasslog.dating import Said
 from glasslog.entry import ENDING_START, ChangeLeaf, HeightEnd, decode_leaf, encode_leaf
@@ -31,6 +29,8 @@ from glasslog.errors import DecodeError, ProtocolError
 from glasslog.ledger import Tip
 from glasslog.membership import Membership, read_genesis
 from glasslog.merkle import HASH_BYTES, hash_leaves
+from glasslog.reconfiguration.epoch_history import EpochHistory, EpochMembership, epoch_at, read_next_members
+from glasslog.reconfiguration.messages import Change
 from glasslog.tiles import TILE_WIDTH, Edge, join_entries, split_entries, tile_width
 
 _read_genesis = lru_cache(1)(read_genesis)  # the same for every range of a log
@@ -41,13 +41,13 @@ class Errand:
     """The inputs that a worker needs, besides the log, to audit a range.
 
     ``founding`` are the genesis and membership leaves. ``marked`` is the checkpoint's size, at which the root is
-    needed. ``listener`` is split for each range. ``tenures`` are the log's estimated epochs, empty in the first epoch.
+    needed. ``listener`` is split for each range. ``epoch_history`` are the log's estimated epochs, empty in the first epoch.
     """
 
     founding: tuple[bytes, ...]
     marked: int
     listener: Divisible | None
-    tenures: Tenures = ()
+    epoch_history: EpochHistory = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -55,7 +55,7 @@ class Stretch:
     """The result of auditing complete heights from an assumed start state, without any finding.
 
     ``supposed`` are the authors' tips assumed at the start, and ``tips`` those at the end. ``marked`` is the height
-    that ends at the checkpoint's size, if it is in the range. ``tenures`` are the epochs that began in the range.
+    that ends at the checkpoint's size, if it is in the range. ``epoch_history`` are the epochs that began in the range.
     ``heights`` are for a ``ProposalChain``; ``tip`` is its position after a range that starts at the genesis.
     """
 
@@ -72,7 +72,7 @@ class Stretch:
     marked: ClosedHeight | None = None
     clocks: ClockReader = field(default_factory=ClockReader)
     part: Listener | None = None
-    tenures: Tenures = ()
+    epoch_history: EpochHistory = ()
     heights: Heard = ()
     tip: tuple[int, bytes] | None = None
 
@@ -84,7 +84,7 @@ def sum_up(
     return Stretch(
         start, end, dict(walk.supposed), dict(walk.frontier), walk.blocks, walk.entries, tuple(walk.evidence),
         walk.evidence_left, report.certificates, (report.certified, report.certified_height), marked, clocks,
-        tenures=walk.tenures[start.epoch :],
+        epoch_history=walk.epoch_history[start.epoch :],
     )  # fmt: skip
 
 
@@ -112,9 +112,9 @@ class _HeightAtSize(Listener):
             self.closed = closed
 
 
-def list_marks(tenures: Tenures) -> tuple[bytes, ...]:
+def list_marks(epoch_history: EpochHistory) -> tuple[bytes, ...]:
     """Return the epochs' membership hashes, by which height-end leaves are found without splitting every run."""
-    return tuple([tenure.members.membership_hash for tenure in tenures])
+    return tuple([epoch_info.members.membership_hash for epoch_info in epoch_history])
 
 
 def runs_until(source: Source, start: int, last: int, marks: Sequence[bytes]) -> Iterator[LeafRun]:
@@ -155,14 +155,14 @@ def walk_stretch(source: Source, errand: Errand, first: int, last: int) -> Stret
     """
     try:
         genesis, founded = _read_genesis(errand.founding)
-        tenures = errand.tenures or (Tenure(founded),)
-        start = _assume_state(source, errand, range(first, last), tenures)
+        epoch_history = errand.epoch_history or (EpochMembership(founded),)
+        start = _assume_state(source, errand, range(first, last), epoch_history)
         if start is None:
             return None
         report, mark = Report(""), _HeightAtSize(errand.marked)
         tree = Tree(source, report.findings, start.edge)
         walk = Walk(tree, report.findings)
-        known = tenures[: start.epoch]
+        known = epoch_history[: start.epoch]
         walk.resume(start, genesis, known)
         archive = source.archive()
         finality = None if archive is None else Finality(archive, report)
@@ -170,10 +170,10 @@ def walk_stretch(source: Source, errand: Errand, first: int, last: int) -> Stret
             finality.resume(known, start.final)
             walk.subscribe(finality)
         clocks = ClockReader([validator.name for validator in known[-1].members.validators])
-        heights = Heights() if start.edge.size < tenures[-1].begins else None
+        heights = Heights() if start.edge.size < epoch_history[-1].begins else None
         part = None if errand.listener is None else errand.listener.part()
         walk.subscribe(mark, clocks, *[listener for listener in (part, heights) if listener is not None])
-        for run in runs_until(source, start.edge.size, last, list_marks(tenures)):
+        for run in runs_until(source, start.edge.size, last, list_marks(epoch_history)):
             walk.feed(run)
     except (ProtocolError, TrackLostError):
         return None
@@ -195,18 +195,18 @@ def is_of(source: Source, result: Stretch) -> bool:
         _, membership = _read_genesis(founding)
     except (ProtocolError, IndexError):
         return False
-    end, tenures = result.end.edge, suppose_tenures(source)
-    if result.tip is None and tenures and end.size < tenures[-1].begins:
+    end, epoch_history = result.end.edge, suppose_tenures(source)
+    if result.tip is None and epoch_history and end.size < epoch_history[-1].begins:
         return False
     is_founded_alike = result.start == _state_at_genesis(source, founding, membership)
     return is_founded_alike and end.size <= source.size and _read_edge(source, end.size) == end
 
 
-def _assume_state(source: Source, errand: Errand, sizes: range, tenures: Tenures) -> Reached | None:
+def _assume_state(source: Source, errand: Errand, sizes: range, epoch_history: EpochHistory) -> Reached | None:
     """Return the assumed audit state at the first height end in ``sizes``, from leaves, tiles and archive."""
     if sizes.start <= len(errand.founding):
-        return _state_at_genesis(source, errand.founding, tenures[0].members)
-    marks = list_marks(tenures)
+        return _state_at_genesis(source, errand.founding, epoch_history[0].members)
+    marks = list_marks(epoch_history)
     for run in source.runs(sizes.start - 1):
         if run.first_index >= sizes.stop:
             return None
@@ -214,7 +214,7 @@ def _assume_state(source: Source, errand: Errand, sizes: range, tenures: Tenures
             continue
         for size, leaf in enumerate(split_entries(run.bundle), run.first_index + 1):
             if leaf[:2] == ENDING_START and size in sizes:
-                return _state_at(source, leaf, size, tenure_at(tenures, size).epoch)
+                return _state_at(source, leaf, size, epoch_at(epoch_history, size).epoch)
     return None
 
 
@@ -262,9 +262,9 @@ def save_stretch(result: Stretch) -> bytes:
     ]
     leads: list[Value] = [[author, *lead] for author, lead in sorted(result.clocks.leads.items())]
     states = _state_value(result.start), _state_value(result.end)
-    tenures: list[Value] = [[tenure.begins, *tenure.leaves] for tenure in result.tenures]
+    epoch_history: list[Value] = [[epoch_info.begins, *epoch_info.leaves] for epoch_info in result.epoch_history]
     tip: list[Value] = [*(result.tip or ())]
-    return codec.encode([*states, tips, evidence, numbers, declarations, leads, tenures, tip])
+    return codec.encode([*states, tips, evidence, numbers, declarations, leads, epoch_history, tip])
 
 
 def load_stretch(data: bytes) -> Stretch:
@@ -292,26 +292,26 @@ def load_stretch(data: bytes) -> Stretch:
     for item in _arrays(reader, "leads"):
         author = item.name("author")
         clocks.leads[author] = Lead(item.uint("blocks"), item.uint("most"), item.uint("leaf"))
-    tenures = tuple([_read_saved_tenure(item) for item in _arrays(reader, "epochs")])
+    epoch_history = tuple([_read_saved_tenure(item) for item in _arrays(reader, "epochs")])
     stated = reader.array("tip")
     tip = (stated.uint("view"), stated.bytes("digest")) if stated.left else None
     stated.end()
     reader.end()
-    for tenure in tenures:
-        clocks.enter_epoch(tenure)
+    for epoch_info in epoch_history:
+        clocks.enter_epoch(epoch_info)
     clocks.declarations.sort(key=lambda declaration: declaration[0])
-    end = replace(end, epoch=1 + len(tenures))
+    end = replace(end, epoch=1 + len(epoch_history))
     found = (blocks, entries, evidence, left, certificates, (size, height))
-    return Stretch(start, end, {}, tips, *found, end.closed, clocks, tenures=tenures, tip=tip)
+    return Stretch(start, end, {}, tips, *found, end.closed, clocks, epoch_history=epoch_history, tip=tip)
 
 
-def _read_saved_tenure(reader: ArrayReader) -> Tenure:
+def _read_saved_tenure(reader: ArrayReader) -> EpochMembership:
     begins, leaf = reader.uint("begins"), decode_leaf(reader.bytes("change"))
     if not isinstance(leaf, ChangeLeaf):
         raise DecodeError("WIRE-01", "an epoch in the saved audit state does not begin with a reconfiguration")
     change = Change.decode(leaf.change)
-    members = seat_members(change, [reader.bytes("member") for _ in range(reader.left)])
-    return Tenure(members, begins, change)
+    members = read_next_members(change, [reader.bytes("member") for _ in range(reader.left)])
+    return EpochMembership(members, begins, change)
 
 
 def _arrays(reader: ArrayReader, name: str) -> Iterator[ArrayReader]:

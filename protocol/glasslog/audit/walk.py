@@ -17,7 +17,6 @@ from glasslog.audit.report import Findings, Shows
 from glasslog.audit.source import LeafRun
 from glasslog.audit.tree import Tree, differing
 from glasslog.block import Header, Ref, decode_header_leaf
-from glasslog.change.tenure import Tenure, Tenures, read_change, read_tenure
 from glasslog.entry import (
     CHANGE_START,
     ENDING_START,
@@ -40,6 +39,7 @@ from glasslog.limits import BLOCK_BYTES_MAX, HEIGHT_BYTES_MAX, HEIGHT_ENTRIES_MA
 from glasslog.membership import Membership, read_genesis
 from glasslog.merkle import HASH_BYTES
 from glasslog.predicates.misbehaviour import EVIDENCE_TYPE
+from glasslog.reconfiguration.epoch_history import EpochHistory, EpochMembership, read_change, read_epoch
 from glasslog.shapes import Shapes
 from glasslog.tiles import Edge, split_entries, split_whole
 
@@ -89,7 +89,7 @@ class Walk:
         self.is_unread = False  # stopped at a reconfiguration that needs newer software
         self.genesis: Genesis | None = None
         self.membership: Membership | None = None  # of the present epoch
-        self.tenures: Tenures = ()
+        self.epoch_history: EpochHistory = ()
         self.frontier: dict[str, Tip] = {}
         self.height = 0
         self.last_ending: HeightEnd | None = None
@@ -113,12 +113,12 @@ class Walk:
 
     # --- resuming ---------------------------------------------------------------------------------
 
-    def resume(self, standing: Reached, genesis: Genesis, tenures: Tenures) -> None:
+    def resume(self, standing: Reached, genesis: Genesis, epoch_history: EpochHistory) -> None:
         """Resume at the end of a height, in the last of these epochs. The tree must already be at that size.
 
         The authors' tips are unknown, so ``supposed`` records the tip that each author's first block implies.
         """
-        self.genesis, self.membership, self.tenures = genesis, tenures[-1].members, tenures
+        self.genesis, self.membership, self.epoch_history = genesis, epoch_history[-1].members, epoch_history
         self.index, self.height, self.last_ending = standing.edge.size, standing.height, standing.ending
         self._is_resumed = True
 
@@ -128,10 +128,12 @@ class Walk:
             return None
         return Reached(self.height, self.last_ending, self._tree.edge, final, self.membership.epoch)
 
-    def skip(self, end: Reached, tenures: Tenures, tips: Mapping[str, Tip], blocks: int, entries: int) -> None:
-        """Jump to the end of a range that was audited elsewhere, in which the epochs ``tenures`` began."""
-        if tenures:
-            self.tenures, self.membership = self.tenures + tenures, tenures[-1].members
+    def skip(
+        self, end: Reached, epoch_history: EpochHistory, tips: Mapping[str, Tip], blocks: int, entries: int
+    ) -> None:
+        """Jump to the end of a range that was audited elsewhere, in which the epochs ``epoch_history`` began."""
+        if epoch_history:
+            self.epoch_history, self.membership = self.epoch_history + epoch_history, epoch_history[-1].members
         self.index, self.height, self.last_ending = end.edge.size, end.height, end.ending
         self._tree.edge = end.edge
         self.frontier.update(tips)
@@ -252,7 +254,7 @@ class Walk:
         except ProtocolError as error:
             self._blame_founding([*self._founding, *([following] if following else [])], error)
             raise TrackLostError from error
-        self.tenures = (Tenure(self.membership),)
+        self.epoch_history = (EpochMembership(self.membership),)
         self._tree.extend(b"".join(self._hashes))
         self._hashes = []
         for listener in self._listeners:
@@ -428,7 +430,7 @@ class Walk:
         except ProtocolError:
             return  # reported later, at the height-end leaf
 
-    def _read_tenure(self) -> Tenure | None:
+    def _read_tenure(self) -> EpochMembership | None:
         """Return the epoch that begins after the open height, or None if that height is not a reconfiguration.
 
         Raises:
@@ -440,7 +442,7 @@ class Walk:
         if self._height_blocks:
             self._findings.at_leaf("AUDIT-03", first, "a reconfiguration's height has blocks")
         try:
-            return read_tenure(self._change, self.tenures[-1], self.index + 1)
+            return read_epoch(self._change, self.epoch_history[-1], self.index + 1)
         except ProtocolError as error:
             culprits = self._find_altered(first, self._change)
             for index in culprits:
@@ -449,10 +451,10 @@ class Walk:
                 self._findings.at_leaf("AUDIT-25", first, str(error))
             raise TrackLostError(_UNKNOWN_MEMBERS) from error
 
-    def _enter(self, tenure: Tenure) -> None:
-        self.tenures, self.membership, self._change = (*self.tenures, tenure), tenure.members, []
+    def _enter(self, epoch_info: EpochMembership) -> None:
+        self.epoch_history, self.membership, self._change = (*self.epoch_history, epoch_info), epoch_info.members, []
         for listener in self._listeners:
-            listener.enter_epoch(tenure)
+            listener.enter_epoch(epoch_info)
 
     # --- heights ----------------------------------------------------------------------------------
 
@@ -462,7 +464,7 @@ class Walk:
         self._height_blocks = 0
 
     def _take_ending(self, leaf: bytes, leaf_hash: bytes) -> None:
-        index, tenure = self.index, self._read_tenure()
+        index, epoch_info = self.index, self._read_tenure()
         if self._pending:
             first = index - len(self._pending)
             self._findings.at_leaf("AUDIT-03", first, f"leaves {first} to {index - 1} are in no block")
@@ -471,22 +473,22 @@ class Walk:
         self._hashes.append(leaf_hash)
         self.index += 1
         self.height += 1
-        ending = self._check_ending(leaf, index, tenure)
+        ending = self._check_ending(leaf, index, epoch_info)
         self._check_size(index)
         self._tree.extend(b"".join(self._hashes))
         self._hashes = []
         advance, root = tuple(self._advance.values()), self._tree.edge.root()
-        closed = ClosedHeight(self.height, ending, index, advance, self.index, root, is_change=tenure is not None)
+        closed = ClosedHeight(self.height, ending, index, advance, self.index, root, is_change=epoch_info is not None)
         self._start_height()
         for listener in self._listeners:
             listener.close_height(closed)
-        if tenure is not None:
-            self._enter(tenure)
+        if epoch_info is not None:
+            self._enter(epoch_info)
 
-    def _check_ending(self, leaf: bytes, index: int, tenure: Tenure | None) -> HeightEnd | None:
+    def _check_ending(self, leaf: bytes, index: int, epoch_info: EpochMembership | None) -> HeightEnd | None:
         """Check a height-end leaf.
 
-        If the epoch ``tenure`` begins after it, it must have that epoch's membership hash.
+        If the epoch ``epoch_info`` begins after it, it must have that epoch's membership hash.
         """
         assert self.genesis is not None
         assert self.membership is not None
@@ -499,8 +501,8 @@ class Walk:
         last = self.last_ending
         view = 0 if last is None or last.epoch != self.membership.epoch else last.view
         time = self.genesis.time if last is None else last.time
-        members = self.membership if tenure is None else tenure.members
-        is_next = tenure is None or (ending.view, ending.time) == (view + 1, time + 1)
+        members = self.membership if epoch_info is None else epoch_info.members
+        is_next = epoch_info is None or (ending.view, ending.time) == (view + 1, time + 1)
         facts = (
             ("AUDIT-10", ending.height == self.height, f"states height {ending.height}, not {self.height}"),
             ("AUDIT-10", ending.view > view, f"view {ending.view} does not follow view {view}"),

@@ -10,7 +10,6 @@ from typing import Protocol
 from glasslog import merkle
 from glasslog.block import decode_header_leaf
 from glasslog.bundle.form import Bundle, DateProof, PlacedLeaf
-from glasslog.change.tenure import Tenure, Tenures, find_tenures, is_changed, tenure_at
 from glasslog.checkpoint import Checkpoint
 from glasslog.dating import Followers
 from glasslog.entry import ENDING_START, HeightEnd, LeafKind, MembershipLeaf, decode_leaf, leaf_kind
@@ -19,6 +18,7 @@ from glasslog.limits import MEMBERS_MAX
 from glasslog.membership import Membership, quorum_size, read_genesis
 from glasslog.note import Note
 from glasslog.proof import TlogProof
+from glasslog.reconfiguration.epoch_history import EpochHistory, EpochMembership, epoch_at, find_epochs, is_reconfigured
 from glasslog.sealing.sealed import Opening
 from glasslog.tiles import HashReader
 
@@ -124,29 +124,29 @@ class DatedBundles:
         size, height = _size_of(note), reader.height_of(index)
         if height is None or height.stop > size:
             raise ProofError("BUNDLE-09", f"this copy lacks part of the height of leaf {index}")
-        tenures = self._tenures(size)
-        tenure = tenure_at(tenures, index) if tenures else None
-        is_past = tenure is not None and tenure is not tenures[-1]
+        epoch_history = self._tenures(size)
+        epoch_info = epoch_at(epoch_history, index) if epoch_history else None
+        is_past = epoch_info is not None and epoch_info is not epoch_history[-1]
         if (rules := self._rules.get(height.start)) is None:
-            rules = self._rules[height.start] = _find_rules(reader, height.start, tenure)
+            rules = self._rules[height.start] = _find_rules(reader, height.start, epoch_info)
         if not rules:
-            note = reader.kept_note(tenures[-1].begins + 1 if is_past else height.stop) or note
+            note = reader.kept_note(epoch_history[-1].begins + 1 if is_past else height.stop) or note
         if (builder := self._builders.get(note)) is None:
-            builder = self._builders[note] = _BundleBuilder(reader, note, tenures)
+            builder = self._builders[note] = _BundleBuilder(reader, note, epoch_history)
         ending = builder.placed(height.stop - 1)
         first = leaf_kind(_leaf(reader, height.start - 1)) is not LeafKind.ENDING  # it follows the genesis leaves
         before = None if first else builder.placed(height.start - 1)
         date = DateProof(ending, before, tuple([builder.placed(at) for at in rules]))
-        members = tenure.members.leaves() if tenure is not None and is_past and rules else ()
+        members = epoch_info.members.leaves() if epoch_info is not None and is_past and rules else ()
         return replace(builder.bundle(index, opening), date=date, members=members).encode()
 
 
 class _BundleBuilder:
-    """A builder of bundle parts against one checkpoint. ``tenures`` are the log's epochs, empty in the first."""
+    """A builder of bundle parts against one checkpoint. ``epoch_history`` are the log's epochs, empty in the first."""
 
-    def __init__(self, reader: LedgerReader, note: bytes, tenures: Tenures) -> None:
+    def __init__(self, reader: LedgerReader, note: bytes, epoch_history: EpochHistory) -> None:
         self._reader = reader
-        self._tenures = tenures
+        self._tenures = epoch_history
         self._note = note
         self._hashes = HashReader(_size_of(note), lambda level, at, width: reader.tile(level, at, width) or b"")
         self._subtree_hash = cache(self._hashes.subtree_hash)
@@ -163,9 +163,11 @@ class _BundleBuilder:
         count, position = place.leaves - 1, index - place.first_index
         header = self.placed(place.first_index + count)
         in_block = merkle.inclusion_proof(position, count, self._block_tree(place.first_index, count))
-        author, tenures = decode_header_leaf(header.leaf)[0].author, self._tenures
+        author, epoch_history = decode_header_leaf(header.leaf)[0].author, self._tenures
         member = self.placed(
-            _place_member(tenure_at(tenures, index), author) if tenures else _find_founder(reader, author, hashes.size)
+            _place_member(epoch_at(epoch_history, index), author)
+            if epoch_history
+            else _find_founder(reader, author, hashes.size)
         )
         return Bundle(
             _leaf(reader, 0), self._path(0), member.index, member.leaf, member.path, index, position, entry,
@@ -202,14 +204,14 @@ def _size_of(note: bytes) -> int:
     return Checkpoint.parse(Note.parse(note).text).size
 
 
-def read_tenures(reader: LedgerReader, size: int, known: Tenures = ()) -> Tenures:
+def read_tenures(reader: LedgerReader, size: int, known: EpochHistory = ()) -> EpochHistory:
     """Return the epochs of a log's first ``size`` leaves; empty if the log is in its first epoch.
 
     Raises:
         ProtocolError: Membership leaves are missing or invalid.
     """
     last = (reader.entry(size - 1) if size > 1 else None) or b""
-    if last.startswith(ENDING_START) and not is_changed(reader.entry(size - 2) or b"", last):
+    if last.startswith(ENDING_START) and not is_reconfigured(reader.entry(size - 2) or b"", last):
         return ()  # avoids searching for the start of the height, which may be long
 
     def next_ending(index: int) -> tuple[int, HeightEnd] | None:
@@ -223,12 +225,14 @@ def read_tenures(reader: LedgerReader, size: int, known: Tenures = ()) -> Tenure
             leaves.append(leaf)
         return read_genesis(leaves)[1]
 
-    return find_tenures(founded, size, next_ending, reader.entry, known)
+    return find_epochs(founded, size, next_ending, reader.entry, known)
 
 
-def _find_rules(reader: DatedReader, begins: int, tenure: Tenure | None) -> list[int]:
+def _find_rules(reader: DatedReader, begins: int, epoch_info: EpochMembership | None) -> list[int]:
     """Return the indexes of a quorum's clock-rule declarations before leaf ``begins``; empty without a quorum."""
-    validators = reader.validators() if tenure is None else [validator.name for validator in tenure.members.validators]
+    validators = (
+        reader.validators() if epoch_info is None else [validator.name for validator in epoch_info.members.validators]
+    )
     quorum = quorum_size(len(validators))
     followers = Followers(validators, quorum)
     for index, leaf in reader.votes_said(begins):
@@ -243,13 +247,13 @@ def _leaf(reader: LedgerReader, index: int) -> bytes:
     return leaf
 
 
-def _place_member(tenure: Tenure, author: str) -> int:
+def _place_member(epoch_info: EpochMembership, author: str) -> int:
     """Return the index of the author's membership leaf in an epoch."""
-    members = tenure.members.members
-    for index, member in enumerate(members, tenure.begins - 1 - len(members) if tenure.begins else 1):
+    members = epoch_info.members.members
+    for index, member in enumerate(members, epoch_info.begins - 1 - len(members) if epoch_info.begins else 1):
         if member.name == author:
             return index
-    raise ProofError("BUNDLE-09", f"{author} was no member in epoch {tenure.epoch}")
+    raise ProofError("BUNDLE-09", f"{author} was no member in epoch {epoch_info.epoch}")
 
 
 def _find_founder(reader: LedgerReader, author: str, size: int) -> int:

@@ -10,7 +10,6 @@ from itertools import islice
 from typing import cast
 
 from glasslog.audit.listening import AuditedBlock, ClosedHeight, Listener
-from glasslog.change.tenure import Tenure, Tenures
 from glasslog.claims.claim import Claim, P, digest_of, list_mentions, read_claim, read_entry
 from glasslog.claims.claim_store import Batch, ClaimStore, Digest, Height, SealedCommitment, StoredClaim
 from glasslog.claims.digest_search import StatementSearch
@@ -27,6 +26,7 @@ from glasslog.predicates.schema import load_record
 from glasslog.predicates.training import TrainingRun
 from glasslog.predicates.values import HEAD, ORDER, RECORDS, SEALED, STATEMENT, STEPS, TENSORS, Resource
 from glasslog.predicates.withdrawal import Key, Withdrawal, list_keys, list_targets, reaches
+from glasslog.reconfiguration.epoch_history import EpochHistory, EpochMembership
 from glasslog.statement import Statement
 
 _SOUGHT_MAX = 10_000  # ids of foreign attestations to search for: any author can cite arbitrarily many
@@ -113,7 +113,7 @@ class Claims(Listener):
     """
 
     def __init__(self, shelf: ClaimStore, up_to: int | None = None, reader: type[ClaimsReader] = ClaimsReader) -> None:
-        self.tenures: Tenures = ()  # the membership of each epoch
+        self.epoch_history: EpochHistory = ()  # the membership of each epoch
         self._up_to = up_to
         self._shelf = shelf
         self._reader = ClaimsReader(up_to)
@@ -133,16 +133,16 @@ class Claims(Listener):
     def founded(self, genesis: Genesis, membership: Membership) -> None:
         """Record the first epoch's members."""
         del genesis
-        self.tenures = (Tenure(membership),)
+        self.epoch_history = (EpochMembership(membership),)
 
-    def enter_epoch(self, tenure: Tenure) -> None:
+    def enter_epoch(self, epoch_info: EpochMembership) -> None:
         """Record the next epoch's members."""
-        self.tenures += (tenure,)
+        self.epoch_history += (epoch_info,)
 
     @property
     def membership(self) -> Membership | None:
         """The current membership; None before the genesis was read."""
-        return self.tenures[-1].members if self.tenures else None
+        return self.epoch_history[-1].members if self.epoch_history else None
 
     def take_block(self, block: AuditedBlock) -> None:
         """Collect the attestations of the next block."""

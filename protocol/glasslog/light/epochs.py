@@ -13,7 +13,6 @@ from typing import NamedTuple, Protocol
 
 from glasslog import codec, merkle
 from glasslog.bundle.verifying import Finalizer, read_finalizers
-from glasslog.change.decision import decode_decision
 from glasslog.checkpoint import Checkpoint
 from glasslog.codec import ArrayReader
 from glasslog.entry import HeightEnd, decode_leaf
@@ -23,6 +22,7 @@ from glasslog.limits import LEAF_BYTES_MAX, MEMBERS_MAX
 from glasslog.membership import Membership, read_members
 from glasslog.note import NOTE_BYTES_MAX, Note
 from glasslog.policy import Policy, make_policy
+from glasslog.reconfiguration.messages import decode_decision
 
 _RECENT_SECONDS = 366 * 86_400
 HANDOVER_DOMAIN = "glasslog/handover/v1"

@@ -20,7 +20,6 @@ from glasslog.audit.comparison import Comparison
 from glasslog.audit.conflict import Culprit
 from glasslog.audit.report import Report, Shows, Verdict
 from glasslog.audit.rules import RULES
-from glasslog.change.tenure import Tenures
 from glasslog.claims import RULE_SET, Claims, Judgement, Outcome, Result, assess, check_claims
 from glasslog.claims.attestations import count_unrevealed
 from glasslog.claims.attribution import Basis
@@ -31,6 +30,7 @@ from glasslog.claims.verdicts import WORLD
 from glasslog.dating import DATE_WITHIN_SECONDS, DateOf, show_time
 from glasslog.policy import Bft, Policy
 from glasslog.predicates.members import CompromiseNotice
+from glasslog.reconfiguration.epoch_history import EpochHistory
 from glasslog.report.document import (
     FORMAT,
     Clock,
@@ -330,7 +330,9 @@ def _ledger_rules(report: Report) -> tuple[LedgerRule, ...]:
 
 def _seals(judgement: Judgement) -> tuple[Seals, ...]:
     claims = judgement.claims
-    places = {member.name: member.jurisdiction for tenure in claims.tenures for member in tenure.members.members}
+    places = {
+        member.name: member.jurisdiction for epoch_info in claims.epoch_history for member in epoch_info.members.members
+    }
     return tuple(
         Seals(author, places.get(author, ""), count, first) for author, count, first in count_unrevealed(claims)
     )
@@ -383,7 +385,7 @@ def _list_keys(claims: Claims, bft: Bft) -> tuple[ReliedKey, ...]:
             ("finalizes (ML-DSA-44)", member.mldsa44),
         ):
             rows.append((member.name, member.jurisdiction, use, key, "the trust policy"))
-    rows += _author_keys(claims.tenures)
+    rows += _author_keys(claims.epoch_history)
     return tuple(
         [
             ReliedKey(owner, where, use, sha256(key).hexdigest(), known, tuple(notices.get(sha256(key).digest(), ())))
@@ -392,16 +394,16 @@ def _list_keys(claims: Claims, bft: Bft) -> tuple[ReliedKey, ...]:
     )
 
 
-def _author_keys(tenures: Tenures) -> list[tuple[str, str, str, bytes, str]]:
+def _author_keys(epoch_history: EpochHistory) -> list[tuple[str, str, str, bytes, str]]:
     """Return each distinct author key of any epoch; an author that rotated its key has several."""
     rows: dict[bytes, tuple[str, str, str, bytes, str]] = {}
-    for tenure in tenures:
+    for epoch_info in epoch_history:
         known = (
             "the log's first entries"
-            if tenure.change is None
-            else f"the reconfiguration that began epoch {tenure.epoch}"
+            if epoch_info.change is None
+            else f"the reconfiguration that began epoch {epoch_info.epoch}"
         )
-        for member in tenure.members.members:
+        for member in epoch_info.members.members:
             if member.author_key is not None:
                 row = (member.name, member.jurisdiction, "signs attestations (Ed25519)", member.author_key, known)
                 rows.setdefault(member.author_key, row)

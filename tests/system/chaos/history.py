@@ -17,7 +17,7 @@ import httpx
 import psutil  # type: ignore[import-untyped]  # publishes no types
 import trio
 
-from glasslog.agreement.evidence import Evidence, decode_evidence, verify_evidence
+from glasslog.consensus.evidence import Evidence, decode_evidence, verify_evidence
 from glasslog.entry import StatementEntry, decode_leaf
 from glasslog.identity import verify_ed25519
 from glasslog.membership import read_genesis

@@ -8,22 +8,22 @@ from contextlib import asynccontextmanager
 
 import trio
 
-from glasslog.agreement.messages import (
+from glasslog.block import Block, Ref, build_block
+from glasslog.consensus.messages import (
     Announcement,
     BlockBody,
     Certificate,
+    CheckpointMessage,
     Cosignature,
     FinalizedRun,
     Have,
     Message,
     Proposal,
-    Published,
     SignedProposal,
     Vote,
     VoteKind,
 )
-from glasslog.agreement.wire import encode_message
-from glasslog.block import Block, Ref, build_block
+from glasslog.consensus.wire import encode_message
 from glasslog.entry import number_entry
 from glasslog.identity import Ed25519Key
 from glasslog_host.keys import Purpose, read_key
@@ -137,7 +137,7 @@ class Mallory:
             "a forged cosignature": (line, "COSIGN-02"),
             "a forged run": (FinalizedRun((proposal,), quorum), "VOTE-02"),
             "a run without its certificate": (FinalizedRun((), quorum), "RUN-02"),
-            "a published note that is none": (Published(b"not a note\n"), "NOTE-02"),
+            "a published note that is none": (CheckpointMessage(b"not a note\n"), "NOTE-02"),
             "an announcement that is none": (Announcement((b"no header",)), "BLOCK-02"),
             "a Have of a stranger": (Have((Ref("stranger.example", 1, b"\6" * 32),)), "HAVE-01"),
             "a block of another network": (BlockBody(foreign.leaf, foreign.entries), "BLOCK-03"),

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import trio
 
-from glasslog.agreement.messages import (
+from glasslog.consensus.messages import (
     NO_DIGEST,
     BlockRequest,
     CertificateRequest,

@@ -10,8 +10,8 @@ from pathlib import Path
 
 import trio
 
-from glasslog.agreement.messages import BlockRequest, CertificateRequest, RunRequest, Status
-from glasslog.agreement.wire import encode_message
+from glasslog.consensus.messages import BlockRequest, CertificateRequest, RunRequest, Status
+from glasslog.consensus.wire import encode_message
 from glasslog_node.network.transport import Lane
 from glasslog_store.store import Store
 from glasslog_trials.bench.gauges import anonymous_rss

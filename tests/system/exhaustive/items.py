@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field
 from typing import NamedTuple, TypeAlias
 
-from glasslog.agreement.messages import Certificate, Proposal, SignedProposal, Vote, VoteKind
+from glasslog.consensus.messages import Certificate, Proposal, SignedProposal, Vote, VoteKind
 from system.simulation.invariants import digest_of
 
 VIEWS_MAX = 12

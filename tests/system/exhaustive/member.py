@@ -19,27 +19,27 @@ from dataclasses import dataclass
 from hashlib import sha256
 from typing import TypeAlias
 
-from glasslog.agreement.config import ReplicaConfig, Timing
-from glasslog.agreement.durable import Durable
-from glasslog.agreement.effects import (
+from glasslog.block import Block
+from glasslog.consensus.config import ReplicaConfig, Timing
+from glasslog.consensus.durable_state import DurableState
+from glasslog.consensus.effects import (
     Broadcast,
     Effect,
     Event,
     FinalHeight,
     Halt,
     HeldBlock,
-    Misbehaved,
     Now,
     OwnVote,
+    PeerMisbehaved,
     Persist,
     Received,
     SavedCertificate,
     Send,
     Tick,
 )
-from glasslog.agreement.messages import Certificate, Have, SignedProposal, Vote, VoteKind
-from glasslog.agreement.replica import Replica
-from glasslog.block import Block
+from glasslog.consensus.messages import Certificate, Have, SignedProposal, Vote, VoteKind
+from glasslog.consensus.replica import Replica
 from system.exhaustive.clone import clone
 from system.exhaustive.items import Item, Items, bits, item_of
 from system.exhaustive.script import VALIDATORS
@@ -115,7 +115,7 @@ class Member:
 
     def _boot(self, make_replica: MakeReplica) -> None:
         network = make_network(VALIDATORS)
-        durable = copy_durable(Durable.fresh(network.genesis))
+        durable = copy_durable(DurableState.fresh(network.genesis))
         chain = make_chain(network.membership.genesis_hash, self.views + 1)
         for block in chain:
             durable.apply(HeldBlock(block.ref, block.leaf, block.entries))
@@ -231,7 +231,7 @@ class Member:
                     self._sent(local, message)
             case Halt(code, fact):
                 raise Fault(f"{code} it halts: {fact}")
-            case Misbehaved(peer, code, fact):
+            case PeerMisbehaved(peer, code, fact):
                 raise Fault(f"{code} it takes {peer} for faulty: {fact}")
             case _:
                 pass

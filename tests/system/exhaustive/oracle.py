@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from itertools import combinations
 
-from glasslog.agreement.messages import VoteKind
+from glasslog.consensus.messages import VoteKind
 from system.exhaustive.items import Items, bits
 
 Final = tuple[int, bytes]

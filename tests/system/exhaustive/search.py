@@ -26,7 +26,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 from typing import TypeAlias
 
-from glasslog.agreement.replica import Replica
+from glasslog.consensus.replica import Replica
 from system.exhaustive.items import Items, bits
 from system.exhaustive.member import Member, Move
 from system.exhaustive.oracle import Oracle

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from glasslog.agreement.effects import Broadcast, Finalized, Halt, Persist, Tick
-from glasslog.agreement.messages import Certificate, SignedProposal, Vote
+from glasslog.consensus.effects import Broadcast, Halt, HeightFinalized, Persist, Tick
+from glasslog.consensus.messages import Certificate, SignedProposal, Vote
 from system.exhaustive.clone import clone
 from system.exhaustive.script import Script
 from system.exhaustive.search import START, Path, Round, Universe, World
@@ -53,6 +53,6 @@ def tell(universe: Universe, path: Path) -> list[str]:
                     effect.message, SignedProposal | Vote | Certificate
                 ):
                     continue
-                if isinstance(effect, Broadcast | Finalized | Halt | Persist):
+                if isinstance(effect, Broadcast | HeightFinalized | Halt | Persist):
                     transcript.effect(at, name, effect)
     return transcript.lines

@@ -16,8 +16,8 @@ from unittest.mock import patch
 
 import pytest
 
-from glasslog.agreement.effects import Effect
-from glasslog.agreement.messages import VoteKind
+from glasslog.consensus.effects import Effect
+from glasslog.consensus.messages import VoteKind
 from glasslog.membership import Membership
 from system.exhaustive import campaign
 from system.exhaustive.clone import clone

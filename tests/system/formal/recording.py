@@ -10,14 +10,15 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from glasslog.agreement.config import ReplicaConfig
-from glasslog.agreement.durable import Durable
-from glasslog.agreement.effects import (
+from glasslog.consensus.config import ReplicaConfig
+from glasslog.consensus.durable_state import DurableState
+from glasslog.consensus.effects import (
     Broadcast,
     Effect,
     Event,
     FinalHeight,
     Now,
+    OperatorRequest,
     OwnVote,
     Persist,
     Received,
@@ -26,9 +27,8 @@ from glasslog.agreement.effects import (
     SavedProposal,
     Send,
     StateRecovered,
-    Wish,
 )
-from glasslog.agreement.messages import (
+from glasslog.consensus.messages import (
     FinalizedRun,
     Message,
     Proposal,
@@ -37,7 +37,7 @@ from glasslog.agreement.messages import (
     Vote,
     VoteKind,
 )
-from glasslog.agreement.replica import Replica
+from glasslog.consensus.replica import Replica
 from system.formal.tool import SPECS, relative
 from system.simulation.cluster import Cluster, MakeReplica
 from system.simulation.invariants import Violation
@@ -118,7 +118,7 @@ class Recorder(Transcript):
 
     # --- a replica's life -------------------------------------------------------------------------
 
-    def make(self, config: ReplicaConfig, durable: Durable) -> Replica:
+    def make(self, config: ReplicaConfig, durable: DurableState) -> Replica:
         """Make a replica whose answers are seen."""
         replica = self._base(config, durable)
         index = self._index(config.name)
@@ -127,7 +127,7 @@ class Recorder(Transcript):
         self._booted(index, config.boot_nonce, durable)
         start, step = replica.start, replica.step_all
 
-        def seen_start(now: Now, wishes: Sequence[Wish] = ()) -> list[Effect]:
+        def seen_start(now: Now, wishes: Sequence[OperatorRequest] = ()) -> list[Effect]:
             effects = start(now, wishes)
             self._answered(index, replica, effects)
             return effects
@@ -145,7 +145,7 @@ class Recorder(Transcript):
         replica.start, replica.step_all = seen_start, seen_step  # type: ignore[method-assign] # only this one is watched
         return replica
 
-    def _booted(self, index: int, nonce: bytes, durable: Durable) -> None:
+    def _booted(self, index: int, nonce: bytes, durable: DurableState) -> None:
         mirror = self._mirrors.setdefault(index, Mirror())
         mirror.boots += 1
         self._boots[nonce] = mirror.boots

@@ -7,11 +7,11 @@ from functools import cache
 from hashlib import sha256
 
 from glasslog import codec
-from glasslog.agreement import messages as m
-from glasslog.agreement import wire
-from glasslog.agreement.evidence import Evidence, Fault, of_headers, of_votes
 from glasslog.block import Block, Ref
 from glasslog.bundle.making import make_bundle, make_dated_bundle
+from glasslog.consensus import messages as m
+from glasslog.consensus import wire
+from glasslog.consensus.evidence import Evidence, Fault, of_headers, of_votes
 from glasslog.entry import number_entry
 from glasslog.ledger import Tip
 from glasslog.merkle import hash_leaf
@@ -213,7 +213,7 @@ def messages() -> tuple[m.Message, ...]:
         m.RecoveryReply(
             b"n" * 16, null, final, 7, block.leaf, 1, make_vote(m.VoteKind.NULLIFY, m.NO_DIGEST, view=1, voter=0)
         ),
-        m.Published(b"note"),
+        m.CheckpointMessage(b"note"),
         m.Announcement((block.leaf,)),
     )
 

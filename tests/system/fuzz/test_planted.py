@@ -10,9 +10,9 @@ from typing import Any
 import pytest
 
 from glasslog import codec, merkle, shapes, statement, tiles
-from glasslog.agreement import replica
 from glasslog.block import Header
 from glasslog.bundle import verifying
+from glasslog.consensus import replica
 from glasslog.errors import ProtocolError
 from glasslog_node import config
 from glasslog_node.api import reads

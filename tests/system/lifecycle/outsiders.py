@@ -10,9 +10,9 @@ from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 
 from glasslog import codec
-from glasslog.agreement.messages import BlockBody
-from glasslog.agreement.wire import encode_message
 from glasslog.block import build_block
+from glasslog.consensus.messages import BlockBody
+from glasslog.consensus.wire import encode_message
 from glasslog.cose import signature_structure
 from glasslog.entry import number_entry
 from glasslog.identity import Ed25519Key

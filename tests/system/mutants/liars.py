@@ -11,8 +11,9 @@ from dataclasses import replace
 from typing import ClassVar
 
 from glasslog import codec
-from glasslog.agreement.effects import Audience
-from glasslog.agreement.messages import (
+from glasslog.block import Ref
+from glasslog.consensus.effects import Audience
+from glasslog.consensus.messages import (
     Certificate,
     Cosignature,
     FinalizedRun,
@@ -23,8 +24,7 @@ from glasslog.agreement.messages import (
     VoteKind,
     vote_bytes,
 )
-from glasslog.agreement.replica import Replica
-from glasslog.block import Ref
+from glasslog.consensus.replica import Replica
 from glasslog.errors import AdmissionError
 from glasslog.ledger import LedgerState, Place, extend
 from system.simulation.suite import public_key, sign

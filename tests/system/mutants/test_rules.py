@@ -2,18 +2,18 @@
 
 from __future__ import annotations
 
-from glasslog.agreement.config import ReplicaConfig, Timing
-from glasslog.agreement.durable import Durable
-from glasslog.agreement.effects import Effect, Now, Received, Send
-from glasslog.agreement.messages import Message, RecoveryReply, RecoveryRequest
-from glasslog.agreement.replica import Replica
+from glasslog.consensus.config import ReplicaConfig, Timing
+from glasslog.consensus.durable_state import DurableState
+from glasslog.consensus.effects import Effect, Now, Received, Send
+from glasslog.consensus.messages import Message, RecoveryReply, RecoveryRequest
+from glasslog.consensus.replica import Replica
 from system.simulation.suite import CheapNotes, make_network, signer, verify
 
 NETWORK = make_network(4)
 
 
 def boot(*, lost: bool = False) -> Replica:
-    durable = Durable.fresh(NETWORK.genesis)
+    durable = DurableState.fresh(NETWORK.genesis)
     durable.lost = lost
     config = ReplicaConfig("v0", verify, CheapNotes(NETWORK.validators), signer("v0", "vote"), b"n" * 16)
     replica = Replica(config, durable)

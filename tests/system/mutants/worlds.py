@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import dataclass, replace
 
-from glasslog.agreement.config import ReplicaConfig
-from glasslog.agreement.durable import Durable
-from glasslog.agreement.replica import Replica
+from glasslog.consensus.config import ReplicaConfig
+from glasslog.consensus.durable_state import DurableState
+from glasslog.consensus.replica import Replica
 from system.mutants.liars import Liar
 from system.simulation.changes import make_cluster
 from system.simulation.invariants import Violation
@@ -42,7 +42,7 @@ class World:
         names = {f"v{number}" for number in range(swarm.validators - len(swarm.behaviours), swarm.validators)}
         liar = self.liar
 
-        def make(config: ReplicaConfig, durable: Durable) -> Replica:
+        def make(config: ReplicaConfig, durable: DurableState) -> Replica:
             return Replica(config, durable) if liar is None or config.name not in names else liar(config, durable)
 
         try:

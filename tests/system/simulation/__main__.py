@@ -6,7 +6,7 @@ import argparse
 import sys
 from contextlib import nullcontext
 
-from glasslog.agreement.replica import Replica
+from glasslog.consensus.replica import Replica
 from system.simulation.changes import make_cluster
 from system.simulation.cluster import MakeReplica
 from system.simulation.planted_faults import FAULTS

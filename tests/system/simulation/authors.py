@@ -6,10 +6,10 @@ from collections.abc import Iterable
 from functools import partial
 from typing import TYPE_CHECKING
 
-from glasslog.agreement.effects import OwnBlock
-from glasslog.agreement.evidence import decode_evidence
-from glasslog.agreement.messages import BlockBody, Have
 from glasslog.block import Block
+from glasslog.consensus.effects import OwnBlock
+from glasslog.consensus.evidence import decode_evidence
+from glasslog.consensus.messages import BlockBody, Have
 from glasslog.rules import Term
 from glasslog.tiles import split_entries
 from system.simulation.suite import make_block, make_statement_entry, seal_block

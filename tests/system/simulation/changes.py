@@ -12,29 +12,29 @@ from functools import partial
 from hashlib import sha256
 from random import Random
 
-from glasslog.agreement.closing import ClosingStatement, find_tip
-from glasslog.agreement.effects import (
+from glasslog.consensus.closing_statement import ClosingStatement, find_tip
+from glasslog.consensus.effects import (
     ApplyChange,
     CloseNow,
     Cosign,
-    Cosigned,
+    CosignatureMade,
     Drain,
     Effect,
     EpochBegun,
     EpochEnded,
-    Misbehaved,
+    OperatorRequest,
     OwnClosing,
     OwnVote,
+    PeerMisbehaved,
     PeerUp,
     Persist,
     Received,
     Record,
-    Refused,
+    RequestRefused,
     Undrain,
-    Wish,
-    find_last_line,
+    find_transition_cosign,
 )
-from glasslog.agreement.messages import (
+from glasslog.consensus.messages import (
     Certificate,
     Chain,
     Cosignature,
@@ -45,11 +45,10 @@ from glasslog.agreement.messages import (
     SignedProposal,
     Vote,
 )
-from glasslog.agreement.replica import Replica
-from glasslog.change.decision import Decision
-from glasslog.change.forms import Approval, Change, Stopped, approval_bytes
+from glasslog.consensus.replica import Replica
 from glasslog.entry import Member, Role
 from glasslog.membership import Membership
+from glasslog.reconfiguration.messages import Approval, Change, Decision, Stopped, approval_bytes
 from system.simulation.cluster import JUDGE_EVERY, WALL_AT_START, Cluster, MakeReplica
 from system.simulation.invariants import Oracle, Violation
 from system.simulation.links import SPLITS
@@ -122,10 +121,10 @@ class Changing(Cluster):
     def _tell_line(self, node: Node) -> None:
         line = self._lines.get(node.name)
         if node.alive and line is not None and line.epoch == node.replica.membership.epoch - 1:
-            self.step(node.name, Cosigned(line))
+            self.step(node.name, CosignatureMade(line))
 
     def _take(self, node: Node, effects: Sequence[Effect]) -> None:
-        intent = find_last_line(effects)
+        intent = find_transition_cosign(effects)
         if intent is not None:
             self._lines[node.name] = self.cosign(node, intent)
             witness = self.epochs.oracles[intent.epoch].witnesses[node.member]
@@ -197,10 +196,10 @@ class Changing(Cluster):
 
     def judge_effect(self, node: Node, effect: Effect) -> None:
         """Who is behind cannot know the next epoch's authors."""
-        if isinstance(effect, Refused):
+        if isinstance(effect, RequestRefused):
             self.faults[f"refused: {effect.code}"] += 1
         behind = node.replica.membership.epoch < self.epochs.last.start.epoch  # its disk may be further by now
-        if isinstance(effect, Misbehaved) and effect.code in STRANGERS and behind:
+        if isinstance(effect, PeerMisbehaved) and effect.code in STRANGERS and behind:
             self.faults["taken for a stranger"] += 1  # a status that says more is overtaken
             return
         self.epochs.oracles[self.epoch_of(node)].on_effect(node.name, effect)
@@ -358,12 +357,12 @@ class Institutes:
             if node.alive:
                 self._cluster.step(node.name, wish)
 
-    def wishes_of(self, node: Node) -> list[Wish]:
+    def wishes_of(self, node: Node) -> list[OperatorRequest]:
         """What the person beside this node wants of the epoch that it is in."""
         round_ = self._rounds.get(self._cluster.epoch_of(node))
         if round_ is None:
             return []
-        wishes, token = list[Wish](), round_.tokens.get(node.name)
+        wishes, token = list[OperatorRequest](), round_.tokens.get(node.name)
         if token is not None:
             hashed = sha256(token).digest()
             wishes.append(CloseNow(hashed) if round_.is_repair else Drain(hashed))

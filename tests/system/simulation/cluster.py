@@ -13,32 +13,32 @@ from functools import partial
 from hashlib import sha256
 from random import Random
 
-from glasslog.agreement.config import ReplicaConfig
-from glasslog.agreement.durable import Durable
-from glasslog.agreement.effects import (
+from glasslog.block import Block
+from glasslog.consensus.config import ReplicaConfig
+from glasslog.consensus.durable_state import DurableState
+from glasslog.consensus.effects import (
     Audience,
     Broadcast,
     Cosign,
-    Cosigned,
+    CosignatureMade,
     Effect,
     Event,
     EvidenceFound,
-    Forgot,
     Now,
     PeerDown,
     PeerUp,
     Persist,
     Received,
     Record,
+    RollbackDetected,
     SavedCertificate,
     Send,
     Serve,
     Tick,
 )
-from glasslog.agreement.evidence import Fault, decode_evidence
-from glasslog.agreement.messages import BlockRequest, ChainRequest, Cosignature, Message, RunRequest
-from glasslog.agreement.replica import Replica
-from glasslog.block import Block
+from glasslog.consensus.evidence import Fault, decode_evidence
+from glasslog.consensus.messages import BlockRequest, ChainRequest, Cosignature, Message, RunRequest
+from glasslog.consensus.replica import Replica
 from system.simulation.authors import Desk, Forker, Lab
 from system.simulation.byzantine.behaviour import Byzantine
 from system.simulation.byzantine.registry import make_byzantine
@@ -57,7 +57,7 @@ VIEWS_TO_FINALITY = 20
 PUBLICATION_GAP_MAX = 4_000
 LINES_GAP_MAX = 2_000
 
-MakeReplica = Callable[[ReplicaConfig, Durable], Replica]
+MakeReplica = Callable[[ReplicaConfig, DurableState], Replica]
 
 
 class Cluster:
@@ -92,7 +92,9 @@ class Cluster:
             if node.member in faulty
         }
         for seat, node in self.nodes.items():
-            node.is_wary = swarm.wary and seat not in self.byzantine  # a twin would give way to the other (A20)
+            node.detects_rollback = (
+                swarm.wary and seat not in self.byzantine
+            )  # a twin would give way to the other (A20)
         self.labs = [Lab(self, "lab")]
         if swarm.authoring_validator and not swarm.lost:
             self.labs.append(Lab(self, self.network.validators[0]))
@@ -260,8 +262,8 @@ class Cluster:
                 self._serve(node, effect, is_honest)
             case Cosign():
                 line = self.cosign(node, effect)
-                self.later(self.random.randint(1, 5), partial(self._deliver, node, node.life, Cosigned(line)))
-            case Forgot():
+                self.later(self.random.randint(1, 5), partial(self._deliver, node, node.life, CosignatureMade(line)))
+            case RollbackDetected():
                 self.faults["own vote shown that the disk lacks"] += 1
                 self.take_down(node, 0)
             case _:

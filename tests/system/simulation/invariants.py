@@ -11,17 +11,18 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from hashlib import sha256
 
-from glasslog.agreement.effects import (
+from glasslog.block import Block
+from glasslog.consensus.effects import (
     CheckpointPublished,
     Cosign,
     CosignIntent,
     Effect,
     EvidenceFound,
     FinalHeight,
-    Finalized,
+    HeightFinalized,
     HeldBlock,
-    Misbehaved,
     OwnVote,
+    PeerMisbehaved,
     PublishedNote,
     Record,
     SavedCertificate,
@@ -29,8 +30,8 @@ from glasslog.agreement.effects import (
     StateLost,
     StateRecovered,
 )
-from glasslog.agreement.effects import Halt as HaltEffect
-from glasslog.agreement.messages import (
+from glasslog.consensus.effects import Halt as HaltEffect
+from glasslog.consensus.messages import (
     Certificate,
     Chain,
     Cosignature,
@@ -42,7 +43,6 @@ from glasslog.agreement.messages import (
     Vote,
     VoteKind,
 )
-from glasslog.block import Block
 from system.simulation.oracles.certificates import Certificates
 from system.simulation.oracles.dates import Dates
 from system.simulation.oracles.evidence import convicts, read_accusations, read_members
@@ -414,10 +414,10 @@ class Oracle:
         match effect:
             case HaltEffect(code, fact):
                 raise Violation(f"{code} {name} halts: {fact}")
-            case Misbehaved(peer, code, fact):
+            case PeerMisbehaved(peer, code, fact):
                 if peer in self._honest and peer in self.network.names:
                     raise Violation(f"{code} {name} takes the honest {peer} for faulty: {fact}")
-            case Finalized(height):
+            case HeightFinalized(height):
                 if height > self.witnesses[name].height:
                     raise Violation(f"A8 {name} shows height {height} before it is durable")
             case CheckpointPublished(size):

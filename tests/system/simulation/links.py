@@ -13,16 +13,16 @@ from functools import partial
 from random import Random
 from typing import TYPE_CHECKING, Any
 
-from glasslog.agreement.messages import (
+from glasslog.consensus.messages import (
     Announcement,
     BlockBody,
     BlockRequest,
     Certificate,
+    CheckpointMessage,
     Cosignature,
     FinalizedRun,
     Have,
     Message,
-    Published,
     SignedProposal,
     Vote,
 )
@@ -45,7 +45,7 @@ SIZES: dict[type, Callable[[Any], int]] = {
     BlockBody: lambda body: 8 + len(body.header) + len(body.entries),
     FinalizedRun: lambda run: 110 * len(run.proposals) + 68 * len(run.certificate.signers) + 40,
     Cosignature: lambda _: 2_610,
-    Published: lambda published: 5 + len(published.note),
+    CheckpointMessage: lambda published: 5 + len(published.note),
     Have: lambda have: 4 + 40 * len(have.refs),
     Announcement: lambda announcement: 5 + sum(map(len, announcement.headers)),
     BlockRequest: lambda _: 45,

@@ -1,4 +1,4 @@
-"""One simulated member: a real ``Replica``, a disk that is a ``Durable``, and the outbox between them."""
+"""One simulated member: a real ``Replica``, a disk that is a ``DurableState``, and the outbox between them."""
 
 from __future__ import annotations
 
@@ -9,19 +9,20 @@ from dataclasses import dataclass, field, replace
 from functools import cache
 from hashlib import sha256
 
-from glasslog.agreement.config import ReplicaConfig, Timing
-from glasslog.agreement.durable import Durable
-from glasslog.agreement.effects import (
+from glasslog.block import Block
+from glasslog.consensus.config import ReplicaConfig, Timing
+from glasslog.consensus.durable_state import DurableState
+from glasslog.consensus.effects import (
     Effect,
     EpochBegun,
     FinalHeight,
     HeldBlock,
+    OperatorRequest,
     Received,
     Record,
     SavedCertificate,
-    Wish,
 )
-from glasslog.agreement.messages import (
+from glasslog.consensus.messages import (
     BlockBody,
     Certificate,
     Chain,
@@ -32,8 +33,7 @@ from glasslog.agreement.messages import (
     Proposal,
     VoteKind,
 )
-from glasslog.agreement.replica import Replica
-from glasslog.block import Block
+from glasslog.consensus.replica import Replica
 from system.simulation.suite import CheapNotes, Network, verify
 
 RUN_MAX = 3  # few, so that whoever lags needs several runs, while the others go on
@@ -46,7 +46,7 @@ BACKLOG_MAX = 1_024
 class Disk:
     """Everything that survives a crash: what a replica boots from, and the archive it serves others from."""
 
-    durable: Durable
+    durable: DurableState
     bodies: dict[bytes, HeldBlock] = field(default_factory=dict[bytes, HeldBlock])
     heights: list[Proposal] = field(default_factory=list[Proposal])
     finals: dict[bytes, Certificate] = field(default_factory=dict[bytes, Certificate])
@@ -110,8 +110,8 @@ class Disk:
 
 
 @cache
-def _fresh(genesis: tuple[bytes, ...]) -> Durable:
-    return Durable.fresh(genesis)
+def _fresh(genesis: tuple[bytes, ...]) -> DurableState:
+    return DurableState.fresh(genesis)
 
 
 def fresh_disk(network: Network) -> Disk:
@@ -124,7 +124,7 @@ def member_of(seat: str) -> str:
     return seat.rstrip("'")
 
 
-def copy_durable(durable: Durable) -> Durable:
+def copy_durable(durable: DurableState) -> DurableState:
     return replace(
         durable,
         frontier=dict(durable.frontier),
@@ -149,7 +149,7 @@ class Node:
     notes: CheapNotes
     timing: Timing
     disk: Disk
-    make_replica: Callable[[ReplicaConfig, Durable], Replica]
+    make_replica: Callable[[ReplicaConfig, DurableState], Replica]
     sign_vote: Callable[[bytes], bytes]
     skew: int = 0  # of the wall clock
     rate: int = 1_000  # of the monotonic clock, per thousand
@@ -167,8 +167,10 @@ class Node:
     inbox: list[Received] = field(default_factory=list[Received])  # what waits while it is busy
     peers: set[str] = field(default_factory=set[str])
     notes_before: CheapNotes | None = None
-    is_wary: bool = False
-    wishes: list[Wish] = field(default_factory=list[Wish])  # what a person asked for and is not done yet
+    detects_rollback: bool = False
+    wishes: list[OperatorRequest] = field(
+        default_factory=list[OperatorRequest]
+    )  # what a person asked for and is not done yet
 
     @property
     def member(self) -> str:
@@ -202,7 +204,7 @@ class Node:
             sha256(start.encode()).digest()[:16],
             self.timing,
             self.notes_before,
-            self.is_wary,
+            self.detects_rollback,
         )
         self.replica = self.make_replica(config, copy_durable(self.disk.durable))
 

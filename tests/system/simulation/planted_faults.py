@@ -10,14 +10,14 @@ from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from unittest.mock import patch
 
-from glasslog.agreement.config import ReplicaConfig
-from glasslog.agreement.cosigning import Publication
-from glasslog.agreement.durable import Durable
-from glasslog.agreement.effects import OwnVote, Record
-from glasslog.agreement.messages import NO_DIGEST, Certificate, Proposal, Vote, VoteKind, vote_bytes
-from glasslog.agreement.publication import Checkpoints
-from glasslog.agreement.replica import Replica
-from glasslog.agreement.tally import Round, Tally
+from glasslog.consensus.checkpoint_publisher import CheckpointPublisher
+from glasslog.consensus.config import ReplicaConfig
+from glasslog.consensus.cosigning import CosignaturePool
+from glasslog.consensus.durable_state import DurableState
+from glasslog.consensus.effects import OwnVote, Record
+from glasslog.consensus.messages import NO_DIGEST, Certificate, Proposal, Vote, VoteKind, vote_bytes
+from glasslog.consensus.replica import Replica
+from glasslog.consensus.vote_tally import Round, Tally
 from glasslog.ledger import HeightPlan, LedgerState
 from glasslog.membership import Membership
 from system.simulation.swarm import DRAWS, Swarm
@@ -78,7 +78,7 @@ class NullifiesAfterFinalize(Unasserted):
 class ForgetsOwnVotes(Replica):
     """A8 weakened: own votes are read back and resent, but not counted (P2)."""
 
-    def _restore(self, durable: Durable) -> None:
+    def _restore(self, durable: DurableState) -> None:
         with patch.object(Tally, "add_vote", _count_nothing):
             super()._restore(durable)
 
@@ -114,7 +114,7 @@ class CosignsNotarized(Replica):
                 self.checkpoints.cosign(plan.state, plan.state.time)
 
 
-class Timed(Checkpoints):
+class Timed(CheckpointPublisher):
     """Cosigns at moments of its own, not at every height."""
 
     _cosign_at = 0
@@ -128,7 +128,7 @@ class Timed(Checkpoints):
 class CosignsOnTimer(Replica):
     """L9 broken: every validator has a timer of its own."""
 
-    def __init__(self, config: ReplicaConfig, durable: Durable) -> None:
+    def __init__(self, config: ReplicaConfig, durable: DurableState) -> None:
         super().__init__(config, durable)
         self.checkpoints = Timed(self)
 
@@ -160,7 +160,7 @@ class PlantedFault:
 
     name: str
     finding: str | tuple[str, ...]  # how the violation begins that it must lead to
-    make_replica: Callable[[ReplicaConfig, Durable], Replica] = Replica
+    make_replica: Callable[[ReplicaConfig, DurableState], Replica] = Replica
     validators: int = 4
     about: str = "any"  # what its seeds are about
     patches: tuple[tuple[type, str, object], ...] = ()
@@ -195,7 +195,7 @@ def _storms(swarm: Swarm) -> Swarm:
     return replace(swarm, behaviours=("silent",), crash_at_boundary=0.1, storm=1.0, loss=0.25)
 
 
-def _never_joins(_publication: Publication, _gather: int) -> None:
+def _never_joins(_publication: CosignaturePool, _gather: int) -> None:
     """L15 removed: who cosigns after a quorum did is in no note."""
 
 
@@ -224,6 +224,6 @@ FAULTS = (
     ),
     PlantedFault("cosign before finalize", "L9 ", CosignsNotarized),
     PlantedFault("cosign on a timer of its own", "LIVENESS", CosignsOnTimer, adapt=_steady_load),
-    PlantedFault("late lines stay out", "L15 ", patches=((Publication, "joins_at", _never_joins),)),
+    PlantedFault("late lines stay out", "L15 ", patches=((CosignaturePool, "joins_at", _never_joins),)),
     PlantedFault("any time of the past is notarized", "O3 ", BelievesAnyPast, about="clocks"),
 )

@@ -9,7 +9,7 @@ from dataclasses import asdict, dataclass, field, fields, replace
 from pathlib import Path
 from typing import Any
 
-from glasslog.agreement.replica import Replica
+from glasslog.consensus.replica import Replica
 from system.simulation.changes import make_cluster
 from system.simulation.cluster import Cluster, MakeReplica
 from system.simulation.invariants import Violation

@@ -11,8 +11,8 @@ from functools import partial
 from random import Random
 from typing import Any, TypeVar
 
-from glasslog.agreement.effects import Received
-from glasslog.agreement.messages import BlockBody, Message, Status
+from glasslog.consensus.effects import Received
+from glasslog.consensus.messages import BlockBody, Message, Status
 from system.simulation.cluster import Cluster
 from system.simulation.suite import make_block
 from system.simulation.swarm import Swarm

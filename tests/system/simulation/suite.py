@@ -12,8 +12,8 @@ from functools import cache
 from hashlib import blake2b, sha256
 
 from glasslog import codec
-from glasslog.agreement.messages import Cosignature
 from glasslog.block import Block, build_block
+from glasslog.consensus.messages import Cosignature
 from glasslog.entry import Genesis, LeafKind, Member, MembershipLeaf, Role, encode_leaf, entry_prefix, number_entry
 from glasslog.errors import DecodeError
 from glasslog.membership import Membership, read_genesis

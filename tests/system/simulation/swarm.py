@@ -7,7 +7,7 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 from random import Random
 
-from glasslog.agreement.config import Timing
+from glasslog.consensus.config import Timing
 from system.simulation.byzantine import registry
 from system.simulation.links import DISTRIBUTIONS, SPLITS
 

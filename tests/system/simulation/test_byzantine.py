@@ -9,12 +9,12 @@ from unittest.mock import patch
 
 import pytest
 
-from glasslog.agreement import messages, wire
-from glasslog.agreement.evidence import Fault
-from glasslog.agreement.messages import Vote, VoteKind, vote_bytes
-from glasslog.agreement.replica import Replica
-from glasslog.agreement.tally import VIEWS_AHEAD_MAX, Tally
-from glasslog.agreement.wants import Wants
+from glasslog.consensus import messages, wire
+from glasslog.consensus.block_fetcher import BlockFetcher
+from glasslog.consensus.evidence import Fault
+from glasslog.consensus.messages import Vote, VoteKind, vote_bytes
+from glasslog.consensus.replica import Replica
+from glasslog.consensus.vote_tally import VIEWS_AHEAD_MAX, Tally
 from system.simulation.byzantine.registry import BEHAVIOURS, PATIENT
 from system.simulation.byzantine.replaying import ELSEWHERE
 from system.simulation.cluster import Cluster
@@ -185,7 +185,7 @@ WEAKNESSES = {
     "skipped views need no certificate": (
         "stale-fork", "A2", (Replica, "_is_justified", SkipsUnproven._is_justified),
     ),
-    "blocks are not fetched": ("withholding-author", "LIVENESS", (Wants, "collect", lambda _wants: None)),
+    "blocks are not fetched": ("withholding-author", "LIVENESS", (BlockFetcher, "collect", lambda _wants: None)),
 }  # fmt: skip
 
 

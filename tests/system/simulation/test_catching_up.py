@@ -6,7 +6,7 @@ from unittest.mock import patch
 
 import pytest
 
-from glasslog.agreement.replica import Replica
+from glasslog.consensus.replica import Replica
 from system.simulation.node import RUN_MAX, Disk
 from system.simulation.replay import find_violation
 from system.simulation.stage import Stage

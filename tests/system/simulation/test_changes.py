@@ -8,11 +8,11 @@ from unittest.mock import patch
 
 import pytest
 
-from glasslog.agreement.durable import Durable
-from glasslog.agreement.effects import Effect, EpochBegun, FinalHeight, OwnVote, Persist, Record, StateRecovered
-from glasslog.agreement.ending import Ending
-from glasslog.agreement.messages import Certificate, Cosignature, FinalizedRun, Message, Status, Vote, VoteKind
-from glasslog.agreement.publication import Checkpoints
+from glasslog.consensus.checkpoint_publisher import CheckpointPublisher
+from glasslog.consensus.durable_state import DurableState
+from glasslog.consensus.effects import Effect, EpochBegun, FinalHeight, OwnVote, Persist, Record, StateRecovered
+from glasslog.consensus.epoch_transition import EpochTransition
+from glasslog.consensus.messages import Certificate, Cosignature, FinalizedRun, Message, Status, Vote, VoteKind
 from system.simulation.changes import Changing, Institutes
 from system.simulation.node import Node
 from system.simulation.replay import run_to_end
@@ -40,7 +40,7 @@ def test_what_only_a_lost_validator_had_final_is_in_the_next_epoch() -> None:
         assert run_to_end(cluster) is None
         assert cluster.faults["disk lost"] == 2
         assert cluster.oracle.start.worked.height > 2, "heights were final on one disk alone"
-        with patch.object(Ending, "_highest", lambda ending: ending._r.finalize_certificate):
+        with patch.object(EpochTransition, "_highest", lambda ending: ending._r.finalize_certificate):
             violation = run_to_end(OnlyOneKnows(swarm))
     assert violation is not None
     assert violation.startswith(("Y6 ", "AGREE-04 ")), violation
@@ -73,14 +73,14 @@ def test_a_disk_lost_after_the_first_vote_of_an_epoch_does_not_make_it_vote_twic
 
 
 def test_the_same_is_found_where_a_change_ends_every_loss() -> None:
-    begin = Durable._begin_epoch
+    begin = DurableState._begin_epoch
 
-    def forget(durable: Durable, record: object) -> None:
+    def forget(durable: DurableState, record: object) -> None:
         begin(durable, record)  # type: ignore[arg-type]  # the record as it came
         durable.lost = False
 
     with (
-        patch.object(Durable, "_begin_epoch", forget),
+        patch.object(DurableState, "_begin_epoch", forget),
         patch.object(Institutes, "draw_members", Institutes.keep_members),
     ):
         violation = run_to_end(LosesItsFirstVote(CALM))
@@ -189,5 +189,5 @@ def test_a_crash_of_all_before_their_lines_arrive_does_not_cost_the_opening_note
         cluster = ForgetsItsLines(replace(CALM, hesitation=20))
         assert run_to_end(cluster) is None
         assert cluster.faults["all crash"] == 1
-        with patch.object(Checkpoints, "_awaits_opening", False):
+        with patch.object(CheckpointPublisher, "_awaits_opening", False):
             assert "has no note of epoch 2" in (run_to_end(ForgetsItsLines(replace(CALM, hesitation=20))) or "")

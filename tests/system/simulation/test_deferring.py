@@ -6,7 +6,7 @@ import os
 from dataclasses import replace
 from unittest.mock import patch
 
-from glasslog.agreement.deferring import Deferred
+from glasslog.consensus.checkpoint_publisher import DeferredCosignatures
 from system.simulation.replay import Tally, check
 from system.simulation.swarm import DRAWS, Swarm
 
@@ -23,7 +23,7 @@ def test_a_late_line_joins_a_note_that_was_made_for_who_recovers() -> None:
 
 
 def test_every_invariant_holds_where_nodes_pass_over_notes() -> None:
-    with patch.object(Deferred, "keep", autospec=True, side_effect=Deferred.keep) as keep:
+    with patch.object(DeferredCosignatures, "keep", autospec=True, side_effect=DeferredCosignatures.keep) as keep:
         for (validators, about), count in MIX.items():
             for seed in range(count * SEEDS):
                 check_deferring(DRAWS[about](validators, seed))

@@ -7,9 +7,9 @@ from itertools import islice, pairwise
 
 import pytest
 
-from glasslog.agreement.effects import HeldBlock, Received
-from glasslog.agreement.messages import BlockBody, Have, Message, RunRequest, Status
-from glasslog.agreement.wire import encode_message
+from glasslog.consensus.effects import HeldBlock, Received
+from glasslog.consensus.messages import BlockBody, Have, Message, RunRequest, Status
+from glasslog.consensus.wire import encode_message
 from system.simulation.cluster import Cluster
 from system.simulation.links import FRAME, LATE_MAX, QUEUE_MAX, SPLITS, size_of
 from system.simulation.node import BACKLOG_MAX

@@ -8,8 +8,9 @@ from hashlib import sha256
 
 import pytest
 
-from glasslog.agreement.config import Timing
-from glasslog.agreement.effects import (
+from glasslog.block import Block
+from glasslog.consensus.config import Timing
+from glasslog.consensus.effects import (
     EvidenceFound,
     FinalHeight,
     HeldBlock,
@@ -19,8 +20,8 @@ from glasslog.agreement.effects import (
     SavedProposal,
     StateRecovered,
 )
-from glasslog.agreement.evidence import Fault, of_votes
-from glasslog.agreement.messages import (
+from glasslog.consensus.evidence import Fault, of_votes
+from glasslog.consensus.messages import (
     Certificate,
     Chain,
     FinalizedRun,
@@ -30,7 +31,6 @@ from glasslog.agreement.messages import (
     VoteKind,
     vote_bytes,
 )
-from glasslog.block import Block
 from glasslog.ledger import Admitted, HeightPlan, Place, extend, genesis_state
 from system.simulation.invariants import Oracle, Violation, digest_of
 from system.simulation.oracles.dates import Dates

@@ -7,8 +7,8 @@ from typing import ClassVar
 
 import pytest
 
-from glasslog.agreement.effects import Effect, Event, Now
-from glasslog.agreement.replica import Replica
+from glasslog.consensus.effects import Effect, Event, Now
+from glasslog.consensus.replica import Replica
 from system.simulation.cluster import Cluster
 from system.simulation.swarm import draw
 

@@ -6,8 +6,8 @@ from unittest.mock import patch
 
 import pytest
 
-from glasslog.agreement.config import Timing
-from glasslog.agreement.replica import Replica
+from glasslog.consensus.config import Timing
+from glasslog.consensus.replica import Replica
 from system.simulation.cluster import Cluster
 from system.simulation.replay import find_violation
 from system.simulation.rest import RECOVERY_MAX, VIEWS_GIVEN_UP

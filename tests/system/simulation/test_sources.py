@@ -31,7 +31,7 @@ def test_what_a_seed_does_not_depend_on_is_not_among_the_sources() -> None:
     found = find_sources(*ROOTS)
     assert {
         "glasslog",
-        "glasslog.agreement.replica",
+        "glasslog.consensus.replica",
         "system.simulation.cluster",
         "system.simulation.oracles.heights",
     } < found.keys()

@@ -6,7 +6,7 @@ from collections import Counter
 
 import pytest
 
-from glasslog.agreement.messages import BlockBody, Certificate, Message, NoteRequest, Published
+from glasslog.consensus.messages import BlockBody, Certificate, CheckpointMessage, Message, NoteRequest
 from system.simulation.stage import Stage
 
 HEIGHTS = 40  # over two statuses
@@ -31,7 +31,7 @@ def test_calm_network_sends_bodies_once_and_certificates_only_to_members_without
         stage.do("run", ["110"])
     stage.do("run", ["1000"])
     assert len(stage.oracle.chain) == HEIGHTS
-    costly = BlockBody, Certificate, NoteRequest, Published
+    costly = BlockBody, Certificate, NoteRequest, CheckpointMessage
     expected: dict[tuple[type, str], int] = {(BlockBody, name): HEIGHTS for name in stage.network.validators}
     expected[Certificate, "lab"] = HEIGHTS * (stage.swarm.faults + 1)
     assert {key: count for key, count in stage.sent.items() if key[0] in costly} == expected

@@ -4,10 +4,11 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 
-from glasslog.agreement.effects import (
+from glasslog.block import Ref, decode_header_leaf, ref_of
+from glasslog.consensus.effects import (
     Broadcast,
     Cosign,
-    Cosigned,
+    CosignatureMade,
     CosignIntent,
     DroppedBlocks,
     Effect,
@@ -15,22 +16,22 @@ from glasslog.agreement.effects import (
     Event,
     EvidenceFound,
     FinalHeight,
-    Finalized,
     Gossip,
     Halt,
     HandoverNote,
+    HeightFinalized,
     HeldBlock,
-    Misbehaved,
     OwnBlock,
     OwnClosing,
     OwnVote,
     PeerDown,
+    PeerMisbehaved,
     PeerUp,
     Persist,
     PublishedNote,
     Received,
     Record,
-    RefusedAsTwin,
+    RefusedAsDuplicate,
     SavedCertificate,
     SavedProposal,
     Send,
@@ -39,7 +40,7 @@ from glasslog.agreement.effects import (
     StateRecovered,
     Tick,
 )
-from glasslog.agreement.messages import (
+from glasslog.consensus.messages import (
     Announcement,
     BlockBody,
     BlockRequest,
@@ -47,6 +48,7 @@ from glasslog.agreement.messages import (
     CertificateRequest,
     Chain,
     ChainRequest,
+    CheckpointMessage,
     Cosignature,
     EndingRun,
     FinalizedRun,
@@ -55,7 +57,6 @@ from glasslog.agreement.messages import (
     NextMembers,
     NoteRequest,
     Proposal,
-    Published,
     RecoveryReply,
     RecoveryRequest,
     RunRequest,
@@ -63,7 +64,6 @@ from glasslog.agreement.messages import (
     Status,
     Vote,
 )
-from glasslog.block import Ref, decode_header_leaf, ref_of
 
 
 @dataclass
@@ -113,9 +113,9 @@ class Transcript:
                 return f"{peer} is connected"
             case PeerDown(peer):
                 return f"{peer} is gone"
-            case Cosigned(line):
+            case CosignatureMade(line):
                 return f"cosigned size {line.size}"
-            case RefusedAsTwin(peer):
+            case RefusedAsDuplicate(peer):
                 return f"{peer} is linked to another process with this key"
             case Tick():
                 return "tick"
@@ -166,7 +166,7 @@ class Transcript:
             case RecoveryReply(_, certificate, _, published, _):
                 view = 0 if certificate is None else certificate.view
                 return f"answers: view {view} is certified, size {published} published"
-            case Published():
+            case CheckpointMessage():
                 return "published checkpoint"
             case NoteRequest(size):
                 return f"wants a checkpoint above size {size}"
@@ -223,9 +223,9 @@ class Transcript:
                 return f"to {peer}: stored heights up to {self.digest(digest)}"
             case Cosign(size):
                 return f"cosign size {size}"
-            case Finalized():
+            case HeightFinalized():
                 return f"final: height {effect.height}, size {effect.size}"
-            case Misbehaved(peer, code, fact):
+            case PeerMisbehaved(peer, code, fact):
                 return f"{peer} misbehaved: {code} {fact}"
             case Halt(code, fact):
                 return f"HALT {code} {fact}"

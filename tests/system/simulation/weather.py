@@ -6,7 +6,7 @@ from functools import partial
 from random import Random
 from typing import TYPE_CHECKING
 
-from glasslog.agreement.effects import Effect, Persist
+from glasslog.consensus.effects import Effect, Persist
 from system.simulation.links import SPLITS
 from system.simulation.node import Disk, Node, fresh_disk
 from system.simulation.swarm import IMAGE

@@ -17,7 +17,7 @@ from support.paths import ROOT
 
 CORE, TESTS = ROOT / "protocol", ROOT / "tests"
 COMPILED = (
-    "glasslog/agreement/*.py",
+    "glasslog/consensus/*.py",
     *(f"glasslog/{name}.py" for name in ("block", "codec", "cose", "entry", "ledger", "merkle")),
     *(
         f"system/simulation/{name}.py"
@@ -28,7 +28,7 @@ _CACHES = shutil.ignore_patterns("__pycache__")
 SAME_SEEDS = 12
 SAME_VALIDATORS = (4, 7)
 SEEDS_COMPARED = SAME_SEEDS * len(SAME_VALIDATORS)
-_WHICH = ("glasslog.agreement.replica", "system.simulation.cluster")
+_WHICH = ("glasslog.consensus.replica", "system.simulation.cluster")
 _ENDS = """
 import sys
 from system.simulation.changes import make_cluster

@@ -8,11 +8,11 @@ from dataclasses import replace
 from functools import cache
 
 from glasslog import codec
-from glasslog.agreement.evidence import Fault, of_votes
-from glasslog.agreement.messages import NO_DIGEST, Vote, VoteKind, vote_bytes
-from glasslog.agreement.wire import encode_certificate
 from glasslog.audit import Report, Source, audit
 from glasslog.checkpoint import Checkpoint
+from glasslog.consensus.evidence import Fault, of_votes
+from glasslog.consensus.messages import NO_DIGEST, Vote, VoteKind, vote_bytes
+from glasslog.consensus.wire import encode_certificate
 from glasslog.entry import number_entry
 from glasslog.ledger import Tip
 from glasslog.policy import Policy

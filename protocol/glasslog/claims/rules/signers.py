@@ -8,13 +8,13 @@ from hashlib import sha256
 
 from glasslog.audit.author_forks import AUTHOR_FORK
 from glasslog.audit.comparison import collect_culprits
-from glasslog.change.tenure import Tenures, tenure_at
 from glasslog.claims.attestations import Claims
 from glasslog.claims.claim import Claim, digest_of
 from glasslog.claims.rule_engine import Case, Question, RuleInstance, Severity, failed, passed, rule, undetermined
 from glasslog.dating import show_time
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.members import CompromiseNotice
+from glasslog.reconfiguration.epoch_history import EpochHistory, epoch_at
 
 
 @rule(
@@ -104,7 +104,7 @@ def signed_after_compromise(case: Case) -> Iterator[RuleInstance]:
     least = len(membership.validators) - membership.quorum + 1
     for notice in case.claims.every(CompromiseNotice):
         key = digest_of(notice.predicate.key, "sha256")
-        owner = _owner(case.claims.tenures, key)
+        owner = _owner(case.claims.epoch_history, key)
         if notice.predicate.use != "blocks":
             continue
         if owner is None:
@@ -122,14 +122,14 @@ def _signed_by(claims: Claims, owner: str, fingerprint: bytes | None) -> Iterato
     """Yield an author's attestations, except compromise notices, from the epochs in which it used this key."""
     for claim in claims.all():
         if claim.author == owner and not isinstance(claim.predicate, CompromiseNotice):
-            signer = tenure_at(claims.tenures, claim.index).members.author_key(owner)
+            signer = epoch_at(claims.epoch_history, claim.index).members.author_key(owner)
             if _is_of(signer, fingerprint):
                 yield claim
 
 
-def _owner(tenures: Tenures, fingerprint: bytes | None) -> str | None:
+def _owner(epoch_history: EpochHistory, fingerprint: bytes | None) -> str | None:
     """Return the member that had this author key in any epoch."""
-    members = (member for tenure in tenures for member in tenure.members.members)
+    members = (member for epoch_info in epoch_history for member in epoch_info.members.members)
     return next((member.name for member in members if _is_of(member.author_key, fingerprint)), None)
 
 

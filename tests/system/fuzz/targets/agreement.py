@@ -6,14 +6,14 @@ from functools import cache, partial
 from random import Random
 
 from glasslog import codec
-from glasslog.agreement import messages as m
-from glasslog.agreement import wire
-from glasslog.agreement.config import ReplicaConfig
-from glasslog.agreement.cosigning import Cosigners
-from glasslog.agreement.durable import Durable
-from glasslog.agreement.effects import Broadcast, Effect, Now, PeerUp, Received, Send, Tick
-from glasslog.agreement.evidence import decode_evidence, verify_evidence
-from glasslog.agreement.replica import Replica
+from glasslog.consensus import messages as m
+from glasslog.consensus import wire
+from glasslog.consensus.config import ReplicaConfig
+from glasslog.consensus.cosigning import Cosigners
+from glasslog.consensus.durable_state import DurableState
+from glasslog.consensus.effects import Broadcast, Effect, Now, PeerUp, Received, Send, Tick
+from glasslog.consensus.evidence import decode_evidence, verify_evidence
+from glasslog.consensus.replica import Replica
 from glasslog.errors import DecodeError, ProtocolError
 from glasslog.membership import read_genesis
 from glasslog.merkle import hash_leaf, root
@@ -99,8 +99,8 @@ def _fits(cosignature: m.Cosignature) -> bool:
 
 
 @cache
-def _durable() -> Durable:
-    return Durable.fresh(specimens.CHEAP.genesis)
+def _durable() -> DurableState:
+    return DurableState.fresh(specimens.CHEAP.genesis)
 
 
 def _almost_verify(public: bytes, message: bytes, signature: bytes) -> bool:

@@ -5,8 +5,8 @@ from __future__ import annotations
 from system.mutants.mutant import Edit, Mutant, swap
 from system.mutants.worlds import LAST_WORDS, LOSSY, SILENT, STORMS
 
-REPLICA, TALLY = "agreement/replica.py", "agreement/tally.py"
-DURABLE = "agreement/durable.py"
+REPLICA, TALLY = "consensus/replica.py", "consensus/vote_tally.py"
+DURABLE = "consensus/durable_state.py"
 
 NEEDS_STORM = "only a crash of everybody loses what nobody else still says"
 NEEDS_LOSS = "only what is lost has to be said again"

@@ -5,9 +5,13 @@ from __future__ import annotations
 from system.mutants.mutant import Edit, Mutant
 from system.mutants.worlds import CHANGES
 
-ENDING, CLOSING, REPLICA = "agreement/ending.py", "agreement/closing.py", "agreement/replica.py"
-DURABLE, PUBLICATION, HEALING = "agreement/durable.py", "agreement/publication.py", "agreement/recovery.py"
-DECIDING = "change/deciding.py"
+ENDING, CLOSING, REPLICA = "consensus/epoch_transition.py", "consensus/closing_statement.py", "consensus/replica.py"
+DURABLE, PUBLICATION, HEALING = (
+    "consensus/durable_state.py",
+    "consensus/checkpoint_publisher.py",
+    "consensus/recovery.py",
+)
+DECIDING = "reconfiguration/validation.py"
 TESTS = "tests/protocol/test_ending.py::test_"
 CHANGE = "tests/protocol/test_change.py::test_"
 RULES = "tests/protocol/test_rules.py::test_"
@@ -169,7 +173,7 @@ MUTANTS = (
     Mutant(
         "counts votes of another epoch",
         "Y1",
-        (Edit("agreement/tally.py", "vote.epoch == self._membership.epoch and ", ""),),
+        (Edit("consensus/vote_tally.py", "vote.epoch == self._membership.epoch and ", ""),),
         ("VOTE-02 ",),
         CHANGES,
     ),
@@ -200,7 +204,13 @@ MUTANTS = (
     Mutant(
         "ends the change's height with the hash of the old members",
         "Y8",
-        (Edit("agreement/crossing.py", "time, following.membership_hash, 0)", "time, present.membership_hash, 0)"),),
+        (
+            Edit(
+                "consensus/epoch_transition.py",
+                "time, following.membership_hash, 0)",
+                "time, present.membership_hash, 0)",
+            ),
+        ),
         ("Y8 ",),
         CHANGES,
     ),

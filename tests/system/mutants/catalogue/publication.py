@@ -6,8 +6,8 @@ from system.mutants import liars
 from system.mutants.mutant import Edit, Mutant, swap
 from system.mutants.worlds import JUMPING, STEADY_LOAD, lying
 
-PUBLICATION, REPLICA = "agreement/publication.py", "agreement/replica.py"
-OTHERS = "agreement/others.py"
+PUBLICATION, REPLICA = "consensus/checkpoint_publisher.py", "consensus/replica.py"
+OTHERS = "consensus/peer_state.py"
 
 NEEDS_TEST = "on the way here sizes only grow; this guards against our own errors elsewhere"
 

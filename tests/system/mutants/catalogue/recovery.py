@@ -6,8 +6,8 @@ from system.mutants import liars
 from system.mutants.mutant import Edit, Mutant
 from system.mutants.worlds import ASKED, LOST, lying
 
-RECOVERY, REPLICA, HEALING = "agreement/recovery.py", "agreement/replica.py", "agreement/recovery.py"
-DURABLE, CHECKPOINTS = "agreement/durable.py", "agreement/publication.py"
+RECOVERY, REPLICA, HEALING = "consensus/recovery.py", "consensus/replica.py", "consensus/recovery.py"
+DURABLE, CHECKPOINTS = "consensus/durable_state.py", "consensus/checkpoint_publisher.py"
 
 AHEAD = lying(liars.OnlyToOne, validators=7, lost=True)
 

@@ -6,8 +6,8 @@ from system.mutants import liars
 from system.mutants.mutant import Edit, Mutant
 from system.mutants.worlds import CLOCKS, FIVE, LATE, SILENT, lying
 
-REPLICA, TALLY = "agreement/replica.py", "agreement/tally.py"
-BRANCHES, MESSAGES, OTHERS = "agreement/branches.py", "agreement/messages.py", "agreement/others.py"
+REPLICA, TALLY = "consensus/replica.py", "consensus/vote_tally.py"
+BRANCHES, MESSAGES, OTHERS = "consensus/proposal_tree.py", "consensus/messages.py", "consensus/peer_state.py"
 
 NEEDS_LIE = "only a leader that lies tries this rule"
 
@@ -227,7 +227,7 @@ MUTANTS = (
     Mutant(
         "has timers without a cap",
         "A6",
-        (Edit("agreement/config.py", "return min(self.timeout_max, int(", "return max(0, int("),),
+        (Edit("consensus/config.py", "return min(self.timeout_max, int(", "return max(0, int("),),
         ("failed",),
         test="tests/system/mutants/test_rules.py::test_timer_is_capped",
     ),
@@ -295,7 +295,7 @@ MUTANTS = (
         "A15",
         (
             Edit(
-                "agreement/wire.py",
+                "consensus/wire.py",
                 "any(a >= b for a, b in pairwise(indices))",
                 "any(a > b for a, b in pairwise(indices))",
             ),
@@ -315,7 +315,7 @@ MUTANTS = (
     Mutant(
         "does not check who signed a proposal",
         "A15",
-        (Edit("agreement/replica.py", "        self.tally.verify_vote(vote)\n        round_ =", "        round_ ="),),
+        (Edit("consensus/replica.py", "        self.tally.verify_vote(vote)\n        round_ =", "        round_ ="),),
         ("A14 ", "A8 ", "A15 "),
         lying(liars.ForgedProposals),
         needs="only forgeries try this rule",
@@ -325,7 +325,7 @@ MUTANTS = (
         "A15",
         (
             Edit(
-                "agreement/replica.py",
+                "consensus/replica.py",
                 "        self.tally.verify_certificate(certificate)\n        self.learn_certificate(certificate)\n",
                 "        self.learn_certificate(certificate)\n",
             ),
@@ -337,7 +337,7 @@ MUTANTS = (
     Mutant(
         "does not check the certificate of a run",
         "A18",
-        (Edit("agreement/catchup.py", "        r.tally.verify_certificate(run.certificate)\n", ""),),
+        (Edit("consensus/sync.py", "        r.tally.verify_certificate(run.certificate)\n", ""),),
         ("A8 ", "A15 "),
         lying(liars.ForgedRuns),
         needs="only forgeries try this rule",

@@ -11,8 +11,8 @@ from hashlib import sha256
 from typing import TYPE_CHECKING
 
 from glasslog import codec
-from glasslog.agreement.messages import Message, Vote, VoteKind, vote_bytes
-from glasslog.agreement.wire import encode_message
+from glasslog.consensus.messages import Message, Vote, VoteKind, vote_bytes
+from glasslog.consensus.wire import encode_message
 from system.simulation.byzantine.behaviour import Byzantine
 from system.simulation.suite import make_statement_entry, public_key, sign
 

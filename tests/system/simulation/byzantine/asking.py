@@ -5,7 +5,7 @@ Each question that counts has the others give up views. They count more and more
 
 from __future__ import annotations
 
-from glasslog.agreement.messages import RecoveryRequest
+from glasslog.consensus.messages import RecoveryRequest
 from system.simulation.byzantine.behaviour import Byzantine
 
 FAR = 1_000  # views that it claims to wait for

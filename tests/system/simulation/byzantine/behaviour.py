@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from typing import TYPE_CHECKING
 
-from glasslog.agreement.effects import Received
-from glasslog.agreement.messages import BlockBody, Message, SignedProposal, Vote, VoteKind, vote_bytes
-from glasslog.agreement.wire import decode_message, encode_message
 from glasslog.block import Block
+from glasslog.consensus.effects import Received
+from glasslog.consensus.messages import BlockBody, Message, SignedProposal, Vote, VoteKind, vote_bytes
+from glasslog.consensus.wire import decode_message, encode_message
 from glasslog.errors import DecodeError
 from system.simulation.suite import seal_block
 

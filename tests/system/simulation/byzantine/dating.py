@@ -10,7 +10,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from glasslog.agreement.messages import Message, SignedProposal, Status, Vote, VoteKind
+from glasslog.consensus.messages import Message, SignedProposal, Status, Vote, VoteKind
 from system.simulation.byzantine.equivocating import Equivocating
 
 if TYPE_CHECKING:

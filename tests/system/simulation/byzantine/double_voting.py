@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from hashlib import sha256
 
-from glasslog.agreement.messages import Certificate, Message, SignedProposal, VoteKind
+from glasslog.consensus.messages import Certificate, Message, SignedProposal, VoteKind
 from system.simulation.byzantine.behaviour import Byzantine
 
 

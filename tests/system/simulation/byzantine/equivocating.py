@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
 
-from glasslog.agreement.messages import Message, Proposal, SignedProposal, VoteKind
+from glasslog.consensus.messages import Message, Proposal, SignedProposal, VoteKind
 from glasslog.errors import AdmissionError
 from glasslog.ledger import LedgerState, Place, extend
 from system.simulation.byzantine.behaviour import Byzantine

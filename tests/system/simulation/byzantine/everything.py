@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from glasslog.agreement.messages import Message
+from glasslog.consensus.messages import Message
 from system.simulation.byzantine.double_voting import DoubleVoting
 from system.simulation.byzantine.nullify_and_finalize import NullifyingAndFinalizing
 from system.simulation.byzantine.stale_fork import StaleFork

@@ -10,7 +10,8 @@ from collections import deque
 from hashlib import sha256
 from typing import TYPE_CHECKING
 
-from glasslog.agreement.messages import (
+from glasslog.block import Ref
+from glasslog.consensus.messages import (
     BlockBody,
     BlockRequest,
     CertificateRequest,
@@ -21,7 +22,6 @@ from glasslog.agreement.messages import (
     Status,
     VoteKind,
 )
-from glasslog.block import Ref
 from system.simulation.byzantine.behaviour import Byzantine
 from system.simulation.suite import QUOTA_ENTRIES, make_entries, seal_block
 

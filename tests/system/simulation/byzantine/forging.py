@@ -12,7 +12,7 @@ from collections.abc import Callable
 from hashlib import sha256
 from typing import TYPE_CHECKING
 
-from glasslog.agreement.messages import (
+from glasslog.consensus.messages import (
     Certificate,
     Cosignature,
     FinalizedRun,

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 
-from glasslog.agreement.messages import Message
+from glasslog.consensus.messages import Message
 from system.simulation.byzantine.behaviour import Byzantine
 
 SILENT_AFTER = 5_000  # ms after healing

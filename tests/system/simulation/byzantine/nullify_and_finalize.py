@@ -6,7 +6,7 @@ A3 and A4: no honest one does, so F(v) and Z(v) never both reach a quorum (I3); 
 
 from __future__ import annotations
 
-from glasslog.agreement.messages import NO_DIGEST, Certificate, Message, SignedProposal, VoteKind
+from glasslog.consensus.messages import NO_DIGEST, Certificate, Message, SignedProposal, VoteKind
 from system.simulation.byzantine.behaviour import Byzantine
 
 

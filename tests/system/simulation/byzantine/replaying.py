@@ -11,7 +11,7 @@ from hashlib import sha256
 from typing import TYPE_CHECKING
 
 from glasslog import codec
-from glasslog.agreement.messages import Certificate, Message, Vote, VoteKind, vote_bytes
+from glasslog.consensus.messages import Certificate, Message, Vote, VoteKind, vote_bytes
 from system.simulation.byzantine.behaviour import Byzantine
 from system.simulation.suite import public_key, sign
 

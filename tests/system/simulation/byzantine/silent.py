@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 
-from glasslog.agreement.messages import Message
+from glasslog.consensus.messages import Message
 from system.simulation.byzantine.behaviour import Byzantine
 
 

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from glasslog.agreement.messages import Certificate, Message, Proposal
+from glasslog.consensus.messages import Certificate, Message, Proposal
 from system.simulation.byzantine.equivocating import VARIANTS, Equivocating
 
 if TYPE_CHECKING:

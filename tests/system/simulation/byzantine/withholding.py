@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 
-from glasslog.agreement.messages import BlockBody, Certificate, FinalizedRun, Message
+from glasslog.consensus.messages import BlockBody, Certificate, FinalizedRun, Message
 from system.simulation.byzantine.behaviour import Byzantine
 
 

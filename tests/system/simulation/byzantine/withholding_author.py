@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 
-from glasslog.agreement.messages import BlockBody, Message
+from glasslog.consensus.messages import BlockBody, Message
 from system.simulation.byzantine.behaviour import Byzantine
 from system.simulation.suite import make_entries
 

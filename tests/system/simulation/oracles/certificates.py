@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from glasslog.agreement.messages import Certificate, VoteKind
+from glasslog.consensus.messages import Certificate, VoteKind
 from system.simulation.oracles.violation import Violation
 from system.simulation.oracles.witness import Ballot, Witness
 

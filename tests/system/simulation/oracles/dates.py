@@ -8,8 +8,8 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from glasslog.agreement.config import Timing
-from glasslog.agreement.messages import Proposal
+from glasslog.consensus.config import Timing
+from glasslog.consensus.messages import Proposal
 from system.simulation.oracles.violation import Violation
 
 TOLERATED = 10_000  # ms, ahead and behind

@@ -10,7 +10,7 @@ from dataclasses import replace
 from hashlib import sha256
 
 from glasslog import codec
-from glasslog.agreement.effects import EpochBegun, FinalHeight, HandoverNote, OwnClosing, OwnVote, Record
+from glasslog.consensus.effects import EpochBegun, FinalHeight, HandoverNote, OwnClosing, OwnVote, Record
 from glasslog.entry import Role
 from glasslog.membership import Membership
 from system.simulation.invariants import Oracle

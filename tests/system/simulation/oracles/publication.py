@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 
 from glasslog import codec
-from glasslog.agreement.effects import CosignIntent, PublishedNote
+from glasslog.consensus.effects import CosignIntent, PublishedNote
 from system.simulation.oracles.violation import Violation
 from system.simulation.oracles.witness import Witness
 from system.simulation.suite import public_key, verify

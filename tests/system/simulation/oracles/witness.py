@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from hashlib import sha256
 
 from glasslog import codec
-from glasslog.agreement.messages import Certificate, Proposal, VoteKind
+from glasslog.consensus.messages import Certificate, Proposal, VoteKind
 from system.simulation.suite import public_key, verify
 
 Signed = tuple[int, VoteKind, bytes]

@@ -10,9 +10,9 @@ from dataclasses import dataclass
 from enum import Enum
 
 from glasslog import codec
-from glasslog.agreement.messages import Vote, VoteKind, vote_bytes
-from glasslog.agreement.wire import decode_message, encode_message
 from glasslog.codec import ArrayReader
+from glasslog.consensus.messages import Vote, VoteKind, vote_bytes
+from glasslog.consensus.wire import decode_message, encode_message
 from glasslog.errors import AdmissionError, DecodeError
 from glasslog.identity import Verify
 from glasslog.limits import HEADER_LEAF_BYTES_MAX, LEAF_BYTES_MAX

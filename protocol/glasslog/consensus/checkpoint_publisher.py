@@ -3,23 +3,147 @@
 A vote is never a cosignature: a finalize vote can be for a view that is later abandoned, but a cosignature is
 irrevocable. So a validator cosigns a height only after finalizing and executing it. It cosigns every such height, not
 on a timer, because validators that chose their own moments would sign different sizes and never form a quorum.
+
+
 """
 
 from __future__ import annotations
 
-from glasslog.agreement.deferring import Deferred
-from glasslog.agreement.effects import CheckpointPublished, Cosign, CosignIntent, Misbehaved
-from glasslog.agreement.handover import Handover
-from glasslog.agreement.messages import Cosignature, NoteRequest, Published, Status
-from glasslog.agreement.state import ReplicaState
+from collections.abc import Mapping
+from dataclasses import replace
+
+from glasslog.consensus.config import Timing
+from glasslog.consensus.cosigning import CosignaturePool
+from glasslog.consensus.durable_state import DurableState
+from glasslog.consensus.effects import (
+    CheckpointPublished,
+    Cosign,
+    CosignIntent,
+    HandoverNote,
+    PeerMisbehaved,
+    PublishedNote,
+)
+from glasslog.consensus.messages import CheckpointMessage, Cosignature, NoteRequest, Status
+from glasslog.consensus.state import ReplicaState
 from glasslog.errors import SignatureError
 from glasslog.ledger import LedgerState
 
+LINES_MAX = 64  # deferred per validator; further cosignatures are verified at once
 
-class Checkpoints:
+
+class DeferredCosignatures:
+    """Cosignatures whose verification is postponed while heights follow quickly (specs/log.md, L15).
+
+    Verifying and storing a signed checkpoint is a fifth of a small height's cost. It is skipped if no local client
+    waits for that checkpoint and a larger one is about to replace it.
+    """
+
+    def __init__(self, timing: Timing) -> None:
+        self._timing = timing
+        self._lines: dict[int, list[Cosignature]] = {}
+        self._paid_until = 0  # when the checkpoints so far would have been published, at one per ``gather``
+        self.awaited = 0  # the log size at which the last local block became final
+
+    def __bool__(self) -> bool:
+        return bool(self._lines)
+
+    def published(self, now: int) -> None:
+        """Record that a larger checkpoint was published locally."""
+        gather = self._timing.gather
+        self._paid_until = min(max(self._paid_until, now), now + self._timing.burst * gather) + gather
+
+    @property
+    def until(self) -> int:
+        """The monotonic time, in ms, at which the rate limit allows the next checkpoint."""
+        return self._paid_until - self._timing.burst * self._timing.gather
+
+    def keep(self, line: Cosignature) -> bool:
+        """Defer a cosignature; return False if too many of its validator's are deferred."""
+        lines = self._lines.setdefault(line.voter, [])
+        if len(lines) >= LINES_MAX:
+            return False
+        lines.append(line)
+        return True
+
+    def take(self, roots: Mapping[int, bytes]) -> list[Cosignature]:
+        """Remove and return all deferred cosignatures: those contradicting ``roots`` first, then the largest."""
+        lines = [line for lines in self._lines.values() for line in lines]
+        self._lines = {}
+        return sorted(lines, key=lambda line: (roots.get(line.size, line.root) == line.root, -line.size))
+
+
+class TransitionCheckpoints:
+    """The collector of the two signed checkpoints that prove an epoch transition (specs/epochs.md, Y11).
+
+    The previous and the current validators each sign the size at which the epoch began. A client that trusts the
+    previous validators can thus move its trust to the current ones. The first epoch has neither checkpoint.
+    """
+
+    def __init__(self, replica: ReplicaState, durable: DurableState) -> None:
+        self._r = replica
+        self._epoch = durable.epoch
+        self._sides: dict[int, CosignaturePool] = {}
+        schemes = replica.config.cosigners_before, replica.config.cosigners
+        for epoch, scheme in zip(durable.epochs[-2:], schemes, strict=False) if len(durable.epochs) > 1 else ():
+            if scheme is None:
+                continue
+            by, note = epoch.members.epoch, durable.handover.get(epoch.members.epoch)
+            known = None if note is None else PublishedNote(self.size, note)
+            self._sides[by] = CosignaturePool(epoch.members, None, scheme, None, known)
+            self._sides[by].executed(self.size, self.root)
+
+    @property
+    def size(self) -> int:
+        """The log size at which the current epoch began; 0 in the first epoch."""
+        return self._epoch.size
+
+    @property
+    def root(self) -> bytes:
+        """The log's root at that size."""
+        return self._epoch.root
+
+    @property
+    def is_opened(self) -> bool:
+        """Whether the current validators' opening checkpoint is stored locally, or none is needed."""
+        side = self._sides.get(self._epoch.members.epoch)
+        return side is None or side.published is not None
+
+    def add(self, cosignature: Cosignature) -> bool:
+        """Count a cosignature on the epoch's starting size. Return False if it is known or for another size.
+
+        Raises:
+            SignatureError: The named validator did not sign it.
+        """
+        side = self._sides.get(cosignature.epoch)
+        return side is not None and cosignature.size == self.size and side.add(cosignature)
+
+    def lines(self) -> list[Cosignature]:
+        """Return this validator's and former members' cosignatures, to send to peers that connect later."""
+        found: list[Cosignature] = []
+        for by, side in self._sides.items():
+            for voter, line in side.pool.get(self.size, {}).items():
+                name = side.membership.validators[voter].name
+                if name == self._r.config.name or self._r.membership.member(name) is None:
+                    found.append(replace(line, epoch=by))  # one parsed from a signed checkpoint has no epoch
+        return found
+
+    def publish(self) -> None:
+        """Persist each checkpoint once a quorum has signed it, and again when more signatures arrive."""
+        r, gather = self._r, self._r.config.timing.gather
+        if not self.is_opened:  # its signatures may have come in a published checkpoint, and are not sent again
+            for line in r.publication.pool.get(self.size, {}).values():
+                self._sides[self._epoch.members.epoch].add(line, made_here=True)
+        for by, side in self._sides.items():
+            note = side.publish(r.now.mono, gather)
+            if note is not None:
+                r.persist(HandoverNote(by, note.note))
+            r.wake_at(side.joins_at(gather))
+
+
+class CheckpointPublisher:
     """The replica component that cosigns every finalized height and publishes checkpoints."""
 
-    def __init__(self, replica: ReplicaState, handover: Handover) -> None:
+    def __init__(self, replica: ReplicaState, handover: TransitionCheckpoints) -> None:
         self._r = replica
         self._handover = handover
         self._cosigned_at: int | None = None
@@ -29,7 +153,7 @@ class Checkpoints:
         self._asked = 0
         self._look_at: int | None = None  # when batched late cosignatures are due
         self._spare: dict[int, Cosignature] = {}  # by validator: unverified cosignatures beyond a quorum
-        self.deferred = Deferred(replica.config.timing)
+        self.deferred = DeferredCosignatures(replica.config.timing)
 
     @property
     def _awaits_opening(self) -> bool:
@@ -123,7 +247,7 @@ class Checkpoints:
                 if self._count(peer, line):
                     self._publish_due()
             except SignatureError as error:
-                r.emit(Misbehaved(peer, error.code, error.fact))
+                r.emit(PeerMisbehaved(peer, error.code, error.fact))
             r.publication.has_news = True  # a cosignature beyond the quorum has to be added later
         return r.publication.published_size
 
@@ -148,7 +272,7 @@ class Checkpoints:
             try:
                 publication.add(line)
             except SignatureError as error:
-                r.emit(Misbehaved(r.validator_name(voter), error.code, error.fact))
+                r.emit(PeerMisbehaved(r.validator_name(voter), error.code, error.fact))
         self._spare.clear()
         self._publish_due()
 
@@ -166,7 +290,7 @@ class Checkpoints:
         """Send the published checkpoint to a peer if it is larger than the peer's ``size``."""
         published = self._r.publication.published
         if published is not None and size < published.size:
-            self._r.send(peer, Published(published.note))
+            self._r.send(peer, CheckpointMessage(published.note))
 
     def ask_missed(self) -> None:
         """Request a checkpoint whose cosignatures did not arrive, from a different peer each time (wire.md, W6)."""
@@ -201,7 +325,7 @@ class Checkpoints:
         for cosignature in r.publication.contradictions:
             name = r.validator_name(cosignature.voter)
             r.emit(
-                Misbehaved(
+                PeerMisbehaved(
                     name, "COSIGN-03", f"cosigned a root that differs from the local one at size {cosignature.size}"
                 )
             )

@@ -8,11 +8,12 @@ from __future__ import annotations
 
 from abc import ABC, abstractmethod
 
-from glasslog.agreement.branches import Branches
-from glasslog.agreement.config import ReplicaConfig
-from glasslog.agreement.cosigning import Publication
-from glasslog.agreement.durable import Durable
-from glasslog.agreement.effects import (
+from glasslog.block import Header
+from glasslog.consensus.block_pool import BlockPool, Support
+from glasslog.consensus.config import ReplicaConfig
+from glasslog.consensus.cosigning import CosignaturePool
+from glasslog.consensus.durable_state import DurableState
+from glasslog.consensus.effects import (
     Audience,
     Broadcast,
     Effect,
@@ -23,39 +24,40 @@ from glasslog.agreement.effects import (
     Record,
     Send,
 )
-from glasslog.agreement.messages import (
+from glasslog.consensus.messages import (
     Certificate,
     Message,
     Status,
 )
-from glasslog.agreement.others import Catchup, Clocks, Presence, Recovery
-from glasslog.agreement.shelf import Shelf, Support
-from glasslog.agreement.tally import Tally
-from glasslog.block import Header
+from glasslog.consensus.peer_state import Clocks, PeerTracker, Presence, RecoveryReplies
+from glasslog.consensus.proposal_tree import ProposalTree
+from glasslog.consensus.vote_tally import Tally
 from glasslog.ledger import HeightPlan, LedgerState
 
 
 class ReplicaState(ABC):
     """A replica's view of the log and its peers, and the effects that the current step has produced."""
 
-    def __init__(self, config: ReplicaConfig, durable: Durable) -> None:
+    def __init__(self, config: ReplicaConfig, durable: DurableState) -> None:
         self.config = config
         self.genesis, self.membership = durable.founded, durable.epoch.members
         self.index = None if config.sign_vote is None else self.membership.index_of(config.name)
         quorum, some = self.membership.quorum, self.membership.faults + 1
-        self.block_pool = Shelf(Support(quorum, some, config.timing.have_wait))
+        self.block_pool = BlockPool(Support(quorum, some, config.timing.have_wait))
         state = LedgerState(durable.floor.height, durable.floor.time, durable.edge, dict(durable.frontier))
-        self.branches = Branches(self.membership, self.block_pool, durable.floor, state)
+        self.branches = ProposalTree(self.membership, self.block_pool, durable.floor, state)
         self.tally = Tally(self.membership, config.verify, durable.floor.view)
         self.finalize_certificate = durable.finalize_certificate
-        self.publication = Publication(self.membership, self.index, config.cosigners, durable.intent, durable.published)
+        self.publication = CosignaturePool(
+            self.membership, self.index, config.cosigners, durable.intent, durable.published
+        )
         self.publication.executed(state.size, state.root)
         self.publication.begun = durable.epoch.size
-        self.peers = Catchup(config.timing)
+        self.peers = PeerTracker(config.timing)
         self.clocks = Clocks(self.membership.faults)
-        self.recovery = Recovery(config.boot_nonce, quorum, self.membership.faults) if durable.lost else None
+        self.recovery = RecoveryReplies(config.boot_nonce, quorum, self.membership.faults) if durable.lost else None
         self.closed = durable.closed
-        self.twin_at: set[str] = set()  # validators that are connected to another process with our keys
+        self.duplicate_reporters: set[str] = set()  # validators that are connected to another process with our keys
         self.halted: Halt | None = None
         self.connected: set[str] = set()
         self.presence = Presence(config.timing.inactive)
@@ -70,7 +72,7 @@ class ReplicaState(ABC):
     @property
     def may_cosign(self) -> bool:
         """Whether this replica may cosign: it is a validator, and not halted, recovering (A10) or duplicated."""
-        is_alone = len(self.twin_at) <= self.membership.faults  # f Byzantine peers cannot silence it
+        is_alone = len(self.duplicate_reporters) <= self.membership.faults  # f Byzantine peers cannot silence it
         return self.index is not None and self.halted is None and self.recovery is None and is_alone
 
     def emit(self, effect: Effect) -> None:

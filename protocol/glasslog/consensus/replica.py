@@ -11,7 +11,7 @@ came to know it:
 
 1. ``_handle_event`` for each event. ``_handle_message`` has an arm for each message, which is verified before use.
 2. ``_drive``: act on the first rule that applies, until none does. In this order:
-   ``rollback_detector.take_state_for_lost`` when a peer showed this validator an own vote that it lacks (A20);
+   ``rollback_detector.stop_on_rollback`` when a peer showed this validator an own vote that it lacks (A20);
    ``rollback_detector.stop_listening`` when peers have reported since its start whether there is such a vote (A21);
    ``_enter_view`` when a certificate lets everybody leave the view (A6);
    ``recovery_protocol.end`` when this validator had lost its state, and may vote again (A10);
@@ -31,44 +31,46 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from glasslog.agreement.catchup import Pursuit
-from glasslog.agreement.config import ReplicaConfig
-from glasslog.agreement.durable import Durable
-from glasslog.agreement.effects import (
+from glasslog.block import Block, Ref, ref_of, verify_body
+from glasslog.consensus.block_fetcher import BlockFetcher, SentBlocks
+from glasslog.consensus.certificate_relay import Relay
+from glasslog.consensus.checkpoint_publisher import CheckpointPublisher, TransitionCheckpoints
+from glasslog.consensus.config import ReplicaConfig
+from glasslog.consensus.durable_state import DurableState
+from glasslog.consensus.effects import (
     ApplyChange,
     Audience,
     CloseNow,
-    Cosigned,
+    CosignatureMade,
     Drain,
     DroppedBlocks,
     Effect,
     Event,
     EvidenceFound,
-    Finalized,
     Gossip,
+    HeightFinalized,
     HeldBlock,
-    Misbehaved,
     Now,
+    OperatorRequest,
     OwnBlock,
     OwnVote,
     PeerDown,
+    PeerMisbehaved,
     PeerUp,
     Received,
     Record,
-    RefusedAsTwin,
+    RefusedAsDuplicate,
     Report,
     SavedCertificate,
     SavedProposal,
     Serve,
     Tick,
     Undrain,
-    Wish,
 )
-from glasslog.agreement.ending import Ending, is_authored
-from glasslog.agreement.evidence import Evidence, decode_evidence, of_headers
-from glasslog.agreement.handover import Handover
-from glasslog.agreement.leader import NOTHING, Penalties, parent_of, select
-from glasslog.agreement.messages import (
+from glasslog.consensus.epoch_transition import EpochTransition, is_authored
+from glasslog.consensus.evidence import Evidence, decode_evidence, of_headers
+from glasslog.consensus.leader import NOTHING, Penalties, parent_of, select
+from glasslog.consensus.messages import (
     NO_DIGEST,
     Announcement,
     BlockBody,
@@ -77,6 +79,7 @@ from glasslog.agreement.messages import (
     CertificateRequest,
     Chain,
     ChainRequest,
+    CheckpointMessage,
     Cosignature,
     EndingRun,
     FinalizedRun,
@@ -86,7 +89,6 @@ from glasslog.agreement.messages import (
     NoteRequest,
     Participation,
     Proposal,
-    Published,
     RecoveryReply,
     RecoveryRequest,
     RunRequest,
@@ -96,14 +98,11 @@ from glasslog.agreement.messages import (
     VoteKind,
     vote_bytes,
 )
-from glasslog.agreement.publication import Checkpoints
-from glasslog.agreement.recall import Recall
-from glasslog.agreement.recovery import Healing
-from glasslog.agreement.relay import Relay
-from glasslog.agreement.state import ReplicaState
-from glasslog.agreement.tally import Round
-from glasslog.agreement.wants import Given, Wants
-from glasslog.block import Block, Ref, ref_of, verify_body
+from glasslog.consensus.recovery import Recovery
+from glasslog.consensus.rollback_detection import RollbackDetector
+from glasslog.consensus.state import ReplicaState
+from glasslog.consensus.sync import SyncClient
+from glasslog.consensus.vote_tally import Round
 from glasslog.errors import AdmissionError, ProtocolError
 from glasslog.ledger import Admitted, HeightPlan, LedgerState, Place, extend
 from glasslog.limits import CLOCK_SKEW_MS_MAX, HAVES_MAX, REQUEST_BLOCKS_MAX, WAY_MS_MAX
@@ -117,7 +116,7 @@ _ROUTINE_MESSAGES = (SignedProposal, Vote, Certificate, Have, BlockBody, Cosigna
 class Replica(ReplicaState):
     """A member's consensus state machine. It is not thread-safe, and never raises because of a peer's message."""
 
-    def __init__(self, config: ReplicaConfig, durable: Durable) -> None:
+    def __init__(self, config: ReplicaConfig, durable: DurableState) -> None:
         super().__init__(config, durable)
         self._earlier = durable.epochs[:-1]
         self.signatures: dict[bytes, bytes] = {}
@@ -132,18 +131,18 @@ class Replica(ReplicaState):
         self._status_at = 0
         self._cosignature: Cosignature | None = None
         self._has_new_blocks = False
-        self.sent_blocks = Given(config.timing)
+        self.sent_blocks = SentBlocks(config.timing)
         self.relay = Relay(self, durable.floor.view)
-        self.sync = Pursuit(self)
-        self.rollback_detector = Recall(self, max([durable.floor.view, *[view for view, _ in durable.votes]]))
-        self.handover = Handover(self, durable)
-        self.checkpoints = Checkpoints(self, self.handover)
-        self.transition = Ending(self, self.checkpoints, durable.closing)
-        self.recovery_protocol = Healing(self, self.checkpoints, self.transition)
-        self.block_fetcher = Wants(self, self.transition)
+        self.sync = SyncClient(self)
+        self.rollback_detector = RollbackDetector(self, max([durable.floor.view, *[view for view, _ in durable.votes]]))
+        self.handover = TransitionCheckpoints(self, durable)
+        self.checkpoints = CheckpointPublisher(self, self.handover)
+        self.transition = EpochTransition(self, self.checkpoints, durable.closing)
+        self.recovery_protocol = Recovery(self, self.checkpoints, self.transition)
+        self.block_fetcher = BlockFetcher(self, self.transition)
         self._restore(durable)
 
-    def _restore(self, durable: Durable) -> None:
+    def _restore(self, durable: DurableState) -> None:
         """Rebuild the in-memory state from the durable state, counting own votes again (A8)."""
         for stored in durable.blocks.values():
             header = self.read_header(stored.header)
@@ -168,7 +167,7 @@ class Replica(ReplicaState):
 
     # --- public interface -------------------------------------------------------------------------
 
-    def start(self, now: Now, requests: Sequence[Wish] = ()) -> list[Effect]:
+    def start(self, now: Now, requests: Sequence[OperatorRequest] = ()) -> list[Effect]:
         """Return the first effects after a start. Call it once, before any ``step``.
 
         ``requests`` are the pending operator requests, which take effect before anything is signed.
@@ -207,9 +206,9 @@ class Replica(ReplicaState):
             return self._handle_event(event)
         except ProtocolError as error:
             if not isinstance(event, Received):
-                self.emit(Misbehaved(self.config.name, error.code, error.fact))
+                self.emit(PeerMisbehaved(self.config.name, error.code, error.fact))
             elif not self._is_of_another_epoch(event.peer, event.message):
-                self.emit(Misbehaved(event.peer, error.code, error.fact))
+                self.emit(PeerMisbehaved(event.peer, error.code, error.fact))
             return True
 
     @property
@@ -278,10 +277,10 @@ class Replica(ReplicaState):
                 self._greet(peer)
             case PeerDown(peer):
                 self._on_peer_down(peer)
-            case RefusedAsTwin(peer):
+            case RefusedAsDuplicate(peer):
                 if self.membership.index_of(peer) is not None:
-                    self.twin_at.add(peer)
-            case Cosigned(cosignature):
+                    self.duplicate_reporters.add(peer)
+            case CosignatureMade(cosignature):
                 self._on_own_cosignature(cosignature)
             case Tick():
                 pass
@@ -327,7 +326,7 @@ class Replica(ReplicaState):
                 return self.recovery_protocol.answer(peer, message)
             case RecoveryReply():
                 return self.recovery_protocol.take(peer, message)
-            case Published(note):
+            case CheckpointMessage(note):
                 return self._on_published(note)
             case NoteRequest(size):
                 self.checkpoints.answer(peer, size)
@@ -514,7 +513,7 @@ class Replica(ReplicaState):
 
     def _greet(self, peer: str) -> None:
         self.connected.add(peer)
-        self.twin_at.discard(peer)
+        self.duplicate_reporters.discard(peer)
         self.sent_blocks.forget(peer)
         self.relay.forget(peer)
         index = self.membership.index_of(peer)
@@ -614,7 +613,7 @@ class Replica(ReplicaState):
         self.checkpoints.ask_missed()
         self.checkpoints.prove_life()
         if self.recovery is not None:
-            self.recovery_protocol.tell_tip()
+            self.recovery_protocol.report_tip()
 
     # --- recording verified data ------------------------------------------------------------------
 
@@ -683,7 +682,7 @@ class Replica(ReplicaState):
             self._note_haves()
         if self.halted is None:
             while (
-                self.rollback_detector.take_state_for_lost()
+                self.rollback_detector.stop_on_rollback()
                 or self.rollback_detector.stop_listening()
                 or self._enter_view()
                 or self.recovery_protocol.end()
@@ -785,7 +784,7 @@ class Replica(ReplicaState):
         round_.refused.add(digest)
         round_.expired = True
         leader = self.validator_name(self.membership.leader(round_.view))
-        self.emit(Misbehaved(leader, error.code, error.fact))
+        self.emit(PeerMisbehaved(leader, error.code, error.fact))
 
     def _validate(self, digest: bytes, proposal: Proposal) -> HeightPlan | None:
         """Return the proposal's execution result if it may be notarized, or None while data is missing (A2).
@@ -980,7 +979,7 @@ class Replica(ReplicaState):
         self.transition.finalized(proposal)
         self.sync.backfill.pass_floor(self.branches.floor)
         state = plan.state
-        self.emit(Finalized(state.height, state.size, state.root, proposal.time, blocks))
+        self.emit(HeightFinalized(state.height, state.size, state.root, proposal.time, blocks))
         self.publication.executed(state.size, state.root)
         self._note_haves()
         self.checkpoints.cosign(state, proposal.time)

@@ -9,8 +9,8 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 
-from glasslog.agreement.messages import BlockRequest
 from glasslog.block import Ref
+from glasslog.consensus.messages import BlockRequest
 from glasslog.errors import AdmissionError
 from glasslog.ledger import Admitted, Tip
 from glasslog.limits import FORK_SIBLINGS_MAX, PENDING_BLOCKS_PER_AUTHOR_MAX, REQUEST_BLOCKS_MAX
@@ -38,7 +38,7 @@ class Support:
     wait_ms: int
 
 
-class Shelf:
+class BlockPool:
     """The unfinalized blocks and the validators' Haves, by author."""
 
     def __init__(self, support: Support) -> None:

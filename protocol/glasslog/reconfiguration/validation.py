@@ -4,7 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from glasslog.change.forms import (
+from glasslog.entry import Member
+from glasslog.errors import AdmissionError
+from glasslog.identity import Verify, verify_ed25519, verify_mldsa44
+from glasslog.membership import Membership
+from glasslog.reconfiguration.messages import (
     RULES_MIN,
     Approval,
     Candidate,
@@ -13,10 +17,6 @@ from glasslog.change.forms import (
     candidate_bytes,
     check_order,
 )
-from glasslog.entry import Member
-from glasslog.errors import AdmissionError
-from glasslog.identity import Verify, verify_ed25519, verify_mldsa44
-from glasslog.membership import Membership
 
 _MLDSA44_PLACE = 4  # the position of a member's only non-Ed25519 key
 
@@ -114,7 +114,7 @@ def check_change(change: Change, present: Membership, following: Membership) -> 
             raise AdmissionError("CHANGE-05", fact)
 
 
-def check_renewed(present: Membership, following: Membership) -> None:
+def check_keys_rotated(present: Membership, following: Membership) -> None:
     """Check that all cosigning keys were rotated, so that after data loss no honest key signs a fork.
 
     Raises:

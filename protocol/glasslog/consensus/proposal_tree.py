@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import dataclass
 
-from glasslog.agreement.durable import Floor
-from glasslog.agreement.messages import Proposal
-from glasslog.agreement.shelf import Shelf
+from glasslog.consensus.block_pool import BlockPool
+from glasslog.consensus.durable_state import LastFinalized
+from glasslog.consensus.messages import Proposal
 from glasslog.errors import AdmissionError
 from glasslog.ledger import HeightPlan, LedgerState, Place, Tip, extend
 from glasslog.limits import CLOCK_SKEW_MS_MAX
@@ -25,10 +25,10 @@ class Parent:
     state: LedgerState
 
 
-class Branches:
+class ProposalTree:
     """The unfinalized proposals by digest, and their execution results. ``floor`` is the last finalized height."""
 
-    def __init__(self, membership: Membership, block_pool: Shelf, floor: Floor, state: LedgerState) -> None:
+    def __init__(self, membership: Membership, block_pool: BlockPool, floor: LastFinalized, state: LedgerState) -> None:
         self._membership = membership
         self._block_pool = block_pool
         self.floor = floor
@@ -150,7 +150,7 @@ class Branches:
     def move_floor(self, digest: bytes) -> HeightPlan:
         """Finalize an executed child of the last finalized height, and drop the proposals of earlier views."""
         proposal, plan = self.proposals[digest], self._plans[digest]
-        self.floor = Floor(proposal.epoch, proposal.view, proposal.height, digest, proposal.time)
+        self.floor = LastFinalized(proposal.epoch, proposal.view, proposal.height, digest, proposal.time)
         self.state = plan.state
         self.proposals = {d: p for d, p in self.proposals.items() if p.view > proposal.view}
         self._plans = {d: plan for d, plan in self._plans.items() if d in self.proposals}

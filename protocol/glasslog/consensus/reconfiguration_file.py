@@ -16,17 +16,17 @@ from hashlib import sha256
 from typing import TypeVar
 
 from glasslog import codec
-from glasslog.agreement.closing import ClosingStatement, check_closing, find_tip, read_closing
-from glasslog.agreement.messages import Proposal
-from glasslog.agreement.wire import read_proposal
-from glasslog.change.deciding import check_renewed, decide_members
-from glasslog.change.forms import Approval, Candidate, Change, check_order, read_approval, read_candidate
 from glasslog.codec import ArrayReader
+from glasslog.consensus.closing_statement import ClosingStatement, check_closing, find_tip, read_closing
+from glasslog.consensus.messages import Proposal
+from glasslog.consensus.wire import read_proposal
 from glasslog.entry import Genesis, decode_leaf
 from glasslog.errors import AdmissionError, DecodeError
 from glasslog.identity import verify_ed25519
 from glasslog.limits import LEAF_BYTES_MAX, MEMBERS_MAX, RUN_HEIGHTS_MAX, VALIDATORS_MAX
 from glasslog.membership import Membership, read_members
+from glasslog.reconfiguration.messages import Approval, Candidate, Change, check_order, read_approval, read_candidate
+from glasslog.reconfiguration.validation import check_keys_rotated, decide_members
 
 FILE_DOMAIN = "glasslog/change-file/v1"
 FILE_BYTES_MAX = 32 << 20
@@ -130,7 +130,7 @@ class ChangeFile:
         if tip.certificate is not None and tip.certificate.digest != last:
             raise AdmissionError("CHANGE-08", "it does not extend the highest height that a closing statement names")
         if tip.by_copies:
-            check_renewed(self.present, self.following)
+            check_keys_rotated(self.present, self.following)
         hashes = self.present.membership_hash, self.following.membership_hash
         # A validator that lost its disk after closing closes again without its state, and then has the later token
         # (Y10).

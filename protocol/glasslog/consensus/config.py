@@ -6,7 +6,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import Protocol
 
-from glasslog.agreement.messages import Cosignature
+from glasslog.consensus.messages import Cosignature
 from glasslog.identity import Verify
 
 
@@ -68,7 +68,7 @@ class Timing:
 class ReplicaConfig:
     """A replica's identity and cryptographic functions in one epoch. ``sign_vote`` is None if it does not vote.
 
-    ``cosigners_before`` are the previous epoch's, if any, which sign the epoch transition (epochs.md, Y11). ``is_wary``
+    ``cosigners_before`` are the previous epoch's, if any, which sign the epoch transition (epochs.md, Y11). ``detects_rollback``
     turns on rollback detection (A20, A21). Nodes set it; tests also run without it, because safety must not depend on
     it.
     """
@@ -80,4 +80,4 @@ class ReplicaConfig:
     boot_nonce: bytes  # 16 bytes, new at every start, so that replies to an earlier process are ignored
     timing: Timing = Timing()
     cosigners_before: NoteScheme | None = None
-    is_wary: bool = False
+    detects_rollback: bool = False

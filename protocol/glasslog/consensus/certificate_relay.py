@@ -6,8 +6,8 @@ happens one message delay later, and only to validators that have not shown prog
 
 from __future__ import annotations
 
-from glasslog.agreement.messages import Certificate, VoteKind
-from glasslog.agreement.state import ReplicaState
+from glasslog.consensus.messages import Certificate, VoteKind
+from glasslog.consensus.state import ReplicaState
 
 
 class Relay:

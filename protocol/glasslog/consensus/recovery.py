@@ -9,12 +9,12 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from glasslog.agreement.effects import Audience, AuthorRecovered, StateRecovered
-from glasslog.agreement.ending import Ending
-from glasslog.agreement.messages import RecoveryReply, RecoveryRequest, VoteKind
-from glasslog.agreement.publication import Checkpoints
-from glasslog.agreement.state import ReplicaState
 from glasslog.block import Ref, ref_of
+from glasslog.consensus.checkpoint_publisher import CheckpointPublisher
+from glasslog.consensus.effects import Audience, AuthorRecovered, StateRecovered
+from glasslog.consensus.epoch_transition import EpochTransition
+from glasslog.consensus.messages import RecoveryReply, RecoveryRequest, VoteKind
+from glasslog.consensus.state import ReplicaState
 from glasslog.errors import AdmissionError
 
 VIEWS_ASKED_FOR = 4  # two for the rule, and two for late replies
@@ -23,7 +23,7 @@ REST_MS = 86_400_000  # after a day without requests, the backoff is reset
 
 
 @dataclass(slots=True)
-class Asker:
+class RecoveryThrottle:
     """An exponential backoff on the views that one validator's recovery requests make the network skip (A12).
 
     A validator that never recovers, or only claims state loss, costs about 80 views a day. Times are monotonic ms.
@@ -53,14 +53,14 @@ class Asker:
         self.until = highest_left + VIEWS_ASKED_FOR
 
 
-class Healing:
+class Recovery:
     """The replica component that recovers from state loss and answers peers' recovery requests."""
 
-    def __init__(self, replica: ReplicaState, checkpoints: Checkpoints, transition: Ending) -> None:
+    def __init__(self, replica: ReplicaState, checkpoints: CheckpointPublisher, transition: EpochTransition) -> None:
         self._r = replica
         self._checkpoints = checkpoints
         self._transition = transition
-        self._askers: dict[int, Asker] = {}
+        self._askers: dict[int, RecoveryThrottle] = {}
         self._is_tip_reported = False
 
     # --- peers' requests --------------------------------------------------------------------------
@@ -85,7 +85,7 @@ class Healing:
         index = r.membership.index_of(peer)
         if index is None:
             return False  # a non-validator needs no views to pass
-        asker = self._askers.setdefault(index, Asker())
+        asker = self._askers.setdefault(index, RecoveryThrottle())
         asker.take(request.goal, r.tally.highest_left, r.now.mono, r.config.timing.recovery_pace)
         return True
 
@@ -146,7 +146,7 @@ class Healing:
         left = r.tally.highest_left
         if r.index is None and goal is not None:
             goal = 0  # it never voted, and on an idle log no view would pass
-        if r.recovery is None or goal is None or left < goal or not self.tell_tip():
+        if r.recovery is None or goal is None or left < goal or not self.report_tip():
             return False
         r.publication.least = r.recovery.published
         r.recovery = None
@@ -155,7 +155,7 @@ class Healing:
         r.broadcast(r.status(), Audience.MEMBERS)  # until peers hear this, they nullify the views that it leads
         return True
 
-    def tell_tip(self) -> bool:
+    def report_tip(self) -> bool:
         """Emit this author's recovered tip once its blocks are available. Return True if nothing is pending."""
         r = self._r
         if self._is_tip_reported or r.recovery is None or r.membership.author_key(r.config.name) is None:

@@ -8,14 +8,14 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 
-from glasslog.agreement.config import Timing
-from glasslog.agreement.effects import Now
-from glasslog.agreement.messages import (
+from glasslog.block import Ref
+from glasslog.consensus.config import Timing
+from glasslog.consensus.effects import Now
+from glasslog.consensus.messages import (
     Participation,
     RecoveryReply,
     Status,
 )
-from glasslog.block import Ref
 from glasslog.limits import CLOCK_SKEW_MS_MAX
 
 STALE_MS = 60_000  # a clock reading older than this is ignored
@@ -130,7 +130,7 @@ class Presence:
 
 
 @dataclass(slots=True)
-class Catchup:
+class PeerTracker:
     """The peers' last statuses, and rate limits for sync requests. Times are monotonic milliseconds."""
 
     timing: Timing
@@ -197,7 +197,7 @@ class Catchup:
 
 
 @dataclass(slots=True)
-class Recovery:
+class RecoveryReplies:
     """The peers' replies to this member's recovery request, by validator index. ``needed`` is n - f.
 
     Only the first n - f replies count, because later ones would keep raising the goal.

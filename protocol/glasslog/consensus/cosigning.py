@@ -6,10 +6,10 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 from functools import cached_property
 
-from glasslog.agreement.config import NoteScheme
-from glasslog.agreement.effects import CosignIntent, PublishedNote
-from glasslog.agreement.messages import Cosignature
 from glasslog.checkpoint import Checkpoint, Cosigner, check_line, cosignature_lines, format_checkpoint
+from glasslog.consensus.config import NoteScheme
+from glasslog.consensus.effects import CosignIntent, PublishedNote
+from glasslog.consensus.messages import Cosignature
 from glasslog.entry import Member
 from glasslog.errors import ProofError, SignatureError
 from glasslog.limits import CLOCK_SKEW_MS_MAX
@@ -97,7 +97,7 @@ class Cosigners:
 
 
 @dataclass(slots=True)
-class Publication:
+class CosignaturePool:
     """The collected cosignatures, by log size and validator, and the largest published checkpoint."""
 
     membership: Membership

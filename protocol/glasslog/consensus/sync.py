@@ -14,8 +14,8 @@ from __future__ import annotations
 from itertools import pairwise
 from typing import NamedTuple
 
-from glasslog.agreement.durable import Floor
-from glasslog.agreement.messages import (
+from glasslog.consensus.durable_state import LastFinalized
+from glasslog.consensus.messages import (
     Certificate,
     CertificateRequest,
     Chain,
@@ -24,41 +24,41 @@ from glasslog.agreement.messages import (
     Proposal,
     RunRequest,
 )
-from glasslog.agreement.state import ReplicaState
+from glasslog.consensus.state import ReplicaState
 from glasslog.errors import AdmissionError
 from glasslog.limits import REQUEST_VIEWS_MAX
 
 
-class Pier(NamedTuple):
+class Anchor(NamedTuple):
     """A height that is proven final but not yet executed locally."""
 
     view: int
     digest: bytes
 
 
-class Bridge:
+class Backfill:
     """The anchors of a downward walk from a finalize certificate, lowest last."""
 
     def __init__(self) -> None:
-        self._anchors: list[Pier] = []
+        self._anchors: list[Anchor] = []
 
-    def aim(self, view: int, digest: bytes) -> Pier:
+    def aim(self, view: int, digest: bytes) -> Anchor:
         """Start a backfill at a certified height. The previous backfill must be complete."""
         assert not self._anchors
-        self._anchors.append(Pier(view, digest))
+        self._anchors.append(Anchor(view, digest))
         return self._anchors[0]
 
-    def pass_floor(self, floor: Floor) -> None:
+    def pass_floor(self, floor: LastFinalized) -> None:
         """Drop the anchors that have been executed."""
         while self._anchors and self._anchors[-1].view <= floor.view:
             self._anchors.pop()
 
     @property
-    def next_anchor(self) -> Pier | None:
+    def next_anchor(self) -> Anchor | None:
         """The next height to fetch up to, or None if no backfill is in progress."""
         return self._anchors[-1] if self._anchors else None
 
-    def take(self, chain: Chain, floor: Floor) -> tuple[Proposal, ...]:
+    def take(self, chain: Chain, floor: LastFinalized) -> tuple[Proposal, ...]:
         """Process a chain response. Return the unfinalized heights once they reach down to ``floor``, else nothing.
 
         Heights of an earlier epoch are skipped. The caller must check that the result extends ``floor``.
@@ -74,7 +74,7 @@ class Bridge:
         above = tuple(proposal for proposal in heights if proposal.view > floor.view) or heights[-1:]
         lowest = above[0]
         if lowest.parent_view > floor.view:
-            self._anchors.append(Pier(lowest.parent_view, lowest.parent_digest))
+            self._anchors.append(Anchor(lowest.parent_view, lowest.parent_digest))
             return ()
         return above
 
@@ -106,13 +106,13 @@ def check_run(run: FinalizedRun) -> list[bytes]:
     return digests
 
 
-class Pursuit:
+class SyncClient:
     """The client that requests missing heights, certificates and proposals from peers."""
 
     def __init__(self, replica: ReplicaState) -> None:
         self._r = replica
         self._unreached_since: int | None = None
-        self.backfill = Bridge()
+        self.backfill = Backfill()
 
     def keep_up(self) -> None:
         """Send the sync requests that are due."""

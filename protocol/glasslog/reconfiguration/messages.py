@@ -1,6 +1,8 @@
 """The signed messages of a reconfiguration: candidacies, the reconfiguration itself and approvals (Y2, Y6, Y7).
 
 All are deterministic CBOR (specs/wire.cddl). ``validation`` verifies them.
+
+
 """
 
 from __future__ import annotations
@@ -17,9 +19,9 @@ from glasslog.codec import ArrayReader
 from glasslog.entry import ChangeLeaf, Member, encode_leaf, member_value, read_member
 from glasslog.errors import DecodeError
 from glasslog.identity import MLDSA44_SIGNATURE_BYTES
-from glasslog.limits import LEAF_BYTES_MAX, VALIDATORS_MAX
+from glasslog.limits import LEAF_BYTES_MAX, MESSAGE_BYTES_MAX, VALIDATORS_MAX
 
-CHANGE_DOMAIN = "glasslog/change/v1"
+CHANGE_DOMAIN = "glasslog/reconfiguration/v1"
 APPROVAL_DOMAIN = "glasslog/approval/v1"
 CANDIDATE_DOMAIN = "glasslog/candidate/v1"
 NO_NETWORK = b""  # the genesis hash in a candidacy for a network that does not exist yet
@@ -162,3 +164,32 @@ def read_approval(r: ArrayReader) -> Approval:
     if stopped not in tuple(Stopped):
         raise DecodeError("CHANGE-01", f"the approval by {name} has the unknown stop reason {stopped}")
     return Approval(name, Stopped(stopped), signature)
+
+
+@dataclass(frozen=True, slots=True)
+class Decision:
+    """A reconfiguration with a quorum's approvals. Like a certificate, it finalizes the epoch's last height (Y6)."""
+
+    change: Change
+    approvals: tuple[Approval, ...]
+
+    def to_value(self) -> codec.Value:
+        """Return the reconfiguration and its approvals as a CBOR array."""
+        return [self.change.encode(), [approval.to_value() for approval in self.approvals]]
+
+    def encode(self) -> bytes:
+        """Return the canonical bytes (stores and files keep it this way)."""
+        return codec.encode(self.to_value())
+
+
+def read_decision(r: ArrayReader) -> Decision:
+    """Read a reconfiguration with its approvals, without verifying them."""
+    change, approvals = Change.decode(r.bytes("change", most=LEAF_BYTES_MAX)), r.array("approvals", most=VALIDATORS_MAX)
+    found = tuple([read_approval(approvals.array("approval")) for _ in range(approvals.left)])
+    r.end()
+    return Decision(change, found)
+
+
+def decode_decision(data: bytes) -> Decision:
+    """Decode a stored reconfiguration with its approvals."""
+    return read_decision(ArrayReader.parse(data, "approved reconfiguration", size_max=MESSAGE_BYTES_MAX))

@@ -8,13 +8,13 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from glasslog import codec
-from glasslog.change.deciding import check_candidate
-from glasslog.change.forms import NO_NETWORK, Candidate, read_candidate
 from glasslog.codec import ArrayReader
 from glasslog.entry import Member
 from glasslog.errors import AdmissionError, DecodeError
 from glasslog.identity import verify_ed25519
 from glasslog.membership import Membership
+from glasslog.reconfiguration.messages import NO_NETWORK, Candidate, read_candidate
+from glasslog.reconfiguration.validation import check_candidate
 
 CARD_DOMAIN = "glasslog/card/v1"
 FOUNDING_DOMAIN = "glasslog/founding/v1"

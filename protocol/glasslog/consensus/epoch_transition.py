@@ -4,6 +4,8 @@ The operator asks the replica to drain. It stops appending blocks, and closes th
 it signs nothing more in the epoch. Later it learns the reconfiguration that a quorum approved, from the operator or
 from a peer in the next epoch. It finalizes the epoch's last height, appends the reconfiguration and stops. The next
 epoch has a new replica.
+
+
 """
 
 from __future__ import annotations
@@ -13,25 +15,25 @@ from dataclasses import dataclass, replace
 from hashlib import sha256
 from typing import NamedTuple
 
-from glasslog.agreement.catchup import check_links
-from glasslog.agreement.closing import ClosingStatement
-from glasslog.agreement.crossing import cross
-from glasslog.agreement.effects import (
+from glasslog.consensus.checkpoint_publisher import CheckpointPublisher
+from glasslog.consensus.closing_statement import ClosingStatement
+from glasslog.consensus.durable_state import LastFinalized
+from glasslog.consensus.effects import (
     ApplyChange,
     Audience,
-    Closed,
     CloseNow,
     Drain,
     EpochBegun,
+    EpochClosed,
     EpochEnded,
     FinalHeight,
-    Finalized,
+    HeightFinalized,
+    OperatorRequest,
     OwnClosing,
-    Refused,
+    RequestRefused,
     Undrain,
-    Wish,
 )
-from glasslog.agreement.messages import (
+from glasslog.consensus.messages import (
     Announcement,
     BlockBody,
     Certificate,
@@ -43,18 +45,53 @@ from glasslog.agreement.messages import (
     Proposal,
     VoteKind,
 )
-from glasslog.agreement.others import VOTING
-from glasslog.agreement.publication import Checkpoints
-from glasslog.agreement.state import ReplicaState
-from glasslog.change.deciding import check_approvals, check_change
-from glasslog.change.decision import Decision
-from glasslog.change.forms import Change
+from glasslog.consensus.peer_state import VOTING
+from glasslog.consensus.state import ReplicaState
+from glasslog.consensus.sync import check_links
+from glasslog.entry import HeightEnd, encode_leaf
 from glasslog.errors import AdmissionError, ProtocolError
 from glasslog.identity import Verify
+from glasslog.ledger import LedgerState
 from glasslog.membership import Membership, read_members
+from glasslog.merkle import hash_leaves
+from glasslog.reconfiguration.messages import Change, Decision
+from glasslog.reconfiguration.validation import check_approvals, check_change
 from glasslog.rules import Rules
+from glasslog.tiles import Tile
 
 AT_REST = frozenset((Participation.DRAINS, Participation.CLOSED))
+
+
+@dataclass(frozen=True, slots=True)
+class TransitionHeight:
+    """The height that records a reconfiguration and begins the next epoch. Its ``proposal`` is never signed."""
+
+    proposal: Proposal
+    leaves: tuple[bytes, ...]  # the reconfiguration, the next members and the height-end leaf
+    state: LedgerState
+    tiles: tuple[Tile, ...]
+    floor: LastFinalized
+
+
+def build_transition_height(
+    tip: LastFinalized, state: LedgerState, change: Change, present: Membership, following: Membership
+) -> TransitionHeight:
+    """Build the height that an approved reconfiguration appends after *tip*, identically on every node (Y8).
+
+    Raises:
+        AdmissionError: CHANGE-05 if the reconfiguration is for another epoch, membership or height.
+    """
+    check_change(change, present, following)
+    if tip.digest != change.tip:
+        raise AdmissionError("CHANGE-05", f"it does not extend height {tip.height}, the last local height")
+    height, view, time = tip.height + 1, tip.view + 1, tip.time + 1
+    ending = encode_leaf(HeightEnd(height, view, present.epoch, time, following.membership_hash, 0))
+    leaves = (change.leaf, *following.leaves(), ending)
+    edge, tiles = state.edge.extend(hash_leaves(leaves))
+    after = LedgerState(height, time, edge, state.frontier)
+    proposal = Proposal(present.epoch, view, height, tip.view, tip.digest, time, (), after.size, after.root)
+    floor = LastFinalized(following.epoch, 0, height, proposal.digest, time)
+    return TransitionHeight(proposal, leaves, after, tiles, floor)
 
 
 def is_authored(message: Message, members: Membership, verify: Verify) -> bool:
@@ -97,10 +134,12 @@ class _ApprovedReconfiguration:
         return self.decision.change.tip
 
 
-class Ending:
+class EpochTransition:
     """The replica component that drains and closes an epoch, and applies the reconfiguration."""
 
-    def __init__(self, replica: ReplicaState, checkpoints: Checkpoints, closing: ClosingStatement | None) -> None:
+    def __init__(
+        self, replica: ReplicaState, checkpoints: CheckpointPublisher, closing: ClosingStatement | None
+    ) -> None:
         self._r = replica
         self._checkpoints = checkpoints
         self.closing = closing
@@ -115,17 +154,17 @@ class Ending:
         self._heard_from = 0  # by this monotonic time, every voting validator has been heard
         self._is_forced = False  # close as soon as it is known which validators vote
 
-    def begin(self, requests: Sequence[Wish]) -> None:
+    def begin(self, requests: Sequence[OperatorRequest]) -> None:
         """Re-emit the closing statement after a start, and resume pending operator requests."""
         self._heard_from = self._r.now.mono + self._r.config.timing.inactive
         if self.closing is not None:
-            self._r.emit(Closed(self.closing))
+            self._r.emit(EpochClosed(self.closing))
         for request in requests:
             self.ask(request)
 
     # --- operator requests ------------------------------------------------------------------------
 
-    def ask(self, request: Wish) -> None:
+    def ask(self, request: OperatorRequest) -> None:
         """Carry out an operator request, or emit the reason for refusing it."""
         try:
             match request:
@@ -138,7 +177,7 @@ class Ending:
                 case ApplyChange():
                     self._apply(request)
         except ProtocolError as error:
-            self._r.emit(Refused(error.code, error.fact))
+            self._r.emit(RequestRefused(error.code, error.fact))
 
     def _drain(self, token: bytes) -> None:
         if self._is_closed_with(token):
@@ -265,7 +304,7 @@ class Ending:
         assert sign is not None, "only validators close"
         self.closing = replace(draft, signature=sign(draft.signed_bytes(self._r.membership.genesis_hash)))
         self._r.persist(OwnClosing(self.closing))
-        self._r.emit(Closed(self.closing))
+        self._r.emit(EpochClosed(self.closing))
 
     @property
     def _has_kept(self) -> bool:
@@ -442,15 +481,15 @@ class Ending:
         r = self._r
         vouches = self._may_vouch(approved.decision.change) and r.clocks.is_backed(r.now)
         made_final: list[FinalHeight] = []
-        shown: list[Finalized] = []
+        shown: list[HeightFinalized] = []
         for digest in path:
             record, plan = r.final_height(digest)
             made_final.append(record)
             state = plan.state
-            shown.append(Finalized(state.height, state.size, state.root, state.time, record.blocks))
+            shown.append(HeightFinalized(state.height, state.size, state.root, state.time, record.blocks))
         change = approved.decision.change
         first = r.branches.state.size
-        end = cross(r.branches.floor, r.branches.state, change, r.membership, following)
+        end = build_transition_height(r.branches.floor, r.branches.state, change, r.membership, following)
         state = end.state
         begun = EpochBegun(
             tuple(made_final), approved.decision, following, end.proposal, end.floor.digest, first, end.leaves,
@@ -461,7 +500,7 @@ class Ending:
         r.persist(begun, *([] if intent is None else [intent]))
         for height in shown:
             r.emit(height)
-        r.emit(Finalized(state.height, state.size, state.root, state.time, ()))
+        r.emit(HeightFinalized(state.height, state.size, state.root, state.time, ()))
         if intent is not None:
             self._checkpoints.sign(intent)  # a validator's last cosignature in an epoch is on its end (Y11)
         r.emit(EpochEnded(r.membership.epoch))

@@ -7,20 +7,20 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import TypeAlias
 
-from glasslog.change.deciding import check_change, check_governed, check_renewed
-from glasslog.change.forms import CHANGE_DOMAIN, Change
 from glasslog.dating import Voting
 from glasslog.entry import CHANGE_START, MEMBERSHIP_START, ChangeLeaf, HeightEnd, MembershipLeaf, decode_leaf
 from glasslog.errors import AdmissionError, MissingError
 from glasslog.limits import MEMBERS_MAX
 from glasslog.membership import Membership, read_members
+from glasslog.reconfiguration.messages import CHANGE_DOMAIN, Change
+from glasslog.reconfiguration.validation import check_change, check_governed, check_keys_rotated
 from glasslog.rules import Rules
 
 _FORMAT = CHANGE_DOMAIN.rstrip("0123456789").encode()  # the prefix shared by all format versions
 
 
 @dataclass(frozen=True, slots=True)
-class Tenure:
+class EpochMembership:
     """An epoch's members, its starting log size, and the reconfiguration that began it (None for the first)."""
 
     members: Membership
@@ -48,11 +48,11 @@ class Tenure:
         return () if self.change is None else (self.change.leaf, *self.members.leaves())
 
 
-Tenures: TypeAlias = tuple[Tenure, ...]
+EpochHistory: TypeAlias = tuple[EpochMembership, ...]
 """All epochs of a log up to some size, from the first one on."""
 
 
-def read_tenure(leaves: Sequence[bytes], before: Tenure, begins: int) -> Tenure:
+def read_epoch(leaves: Sequence[bytes], before: EpochMembership, begins: int) -> EpochMembership:
     """Validate a reconfiguration height and return the epoch that it begins. ``leaves`` omit the height-end leaf.
 
     Raises:
@@ -60,15 +60,15 @@ def read_tenure(leaves: Sequence[bytes], before: Tenure, begins: int) -> Tenure:
         ProtocolError: CHANGE-nn, MEMBER-nn, GENESIS-02 or a decoding error if it is invalid.
     """
     change = read_change(leaves[0])
-    members = seat_members(change, leaves[1:])
+    members = read_next_members(change, leaves[1:])
     check_change(change, before.members, members)
     check_governed(members)
     if change.by_copies:
-        check_renewed(before.members, members)
-    return Tenure(members, begins, change)
+        check_keys_rotated(before.members, members)
+    return EpochMembership(members, begins, change)
 
 
-def seat_members(change: Change, leaves: Sequence[bytes]) -> Membership:
+def read_next_members(change: Change, leaves: Sequence[bytes]) -> Membership:
     """Return the membership in the leaves after a reconfiguration, without checking it against the reconfiguration.
 
     Raises:
@@ -99,33 +99,35 @@ def read_change(leaf: bytes) -> Change:
     return change
 
 
-def tenure_at(tenures: Tenures, index: int) -> Tenure:
+def epoch_at(epoch_history: EpochHistory, index: int) -> EpochMembership:
     """Return the epoch that contains leaf ``index``. A reconfiguration's height belongs to the epoch that it ends."""
-    return tenures[bisect_right([tenure.begins for tenure in tenures], index) - 1]
+    return epoch_history[bisect_right([epoch_info.begins for epoch_info in epoch_history], index) - 1]
 
 
-def tenure_of(tenures: Tenures, epoch: int) -> Tenure | None:
+def epoch_by_number(epoch_history: EpochHistory, epoch: int) -> EpochMembership | None:
     """Return the epoch of this number."""
-    return tenures[epoch - 1] if 0 < epoch <= len(tenures) else None
+    return epoch_history[epoch - 1] if 0 < epoch <= len(epoch_history) else None
 
 
-def list_signing(tenures: Tenures, size: int) -> Tenures:
+def list_signing(epoch_history: EpochHistory, size: int) -> EpochHistory:
     """Return the epochs whose validators sign a checkpoint of this size: two at an epoch boundary, else one."""
-    ends = [*[tenure.begins for tenure in tenures[1:]], size]
-    return tuple([tenure for tenure, end in zip(tenures, ends, strict=True) if tenure.begins <= size <= end])
+    ends = [*[epoch_info.begins for epoch_info in epoch_history[1:]], size]
+    return tuple(
+        [epoch_info for epoch_info, end in zip(epoch_history, ends, strict=True) if epoch_info.begins <= size <= end]
+    )
 
 
 NextEnding: TypeAlias = Callable[[int], tuple[int, HeightEnd] | None]
 """A function from a leaf index to the next height-end leaf at or after it, with that leaf's index."""
 
 
-def find_tenures(
+def find_epochs(
     founded: Callable[[], Membership],
     size: int,
     next_ending: NextEnding,
     leaf: Callable[[int], bytes | None],
-    known: Tenures = (),
-) -> Tenures:
+    known: EpochHistory = (),
+) -> EpochHistory:
     """Return the epochs of a log's first ``size`` leaves, found by binary search over its height-end leaves.
 
     Nothing is verified against a signature or the Merkle tree. A log that was never reconfigured gives an empty result.
@@ -133,7 +135,7 @@ def find_tenures(
     again.
 
     Raises:
-        ProtocolError: As ``read_tenure``; EPOCH-02 if a leaf is missing.
+        ProtocolError: As ``read_epoch``; EPOCH-02 if a leaf is missing.
     """
     last = next_ending(size - 1) if size else None
     if last is None:
@@ -141,20 +143,20 @@ def find_tenures(
     newest = last[1].epoch + _is_after_change(leaf(last[0] - 1), last[1].epoch)
     if newest == 1:
         return ()
-    tenures = known[:newest] or (Tenure(founded()),)
+    epoch_history = known[:newest] or (EpochMembership(founded()),)
 
     def epoch_after(index: int) -> int:
         found = next_ending(index)
         return newest if found is None else found[1].epoch
 
-    while len(tenures) < newest:
-        first = tenures[-1].begins or 1 + len(tenures[-1].members.members)
-        begins = bisect_left(range(size), len(tenures) + 1, lo=first, key=epoch_after)
-        tenures += (read_tenure(_read_height(begins, leaf), tenures[-1], begins),)
-    return tenures
+    while len(epoch_history) < newest:
+        first = epoch_history[-1].begins or 1 + len(epoch_history[-1].members.members)
+        begins = bisect_left(range(size), len(epoch_history) + 1, lo=first, key=epoch_after)
+        epoch_history += (read_epoch(_read_height(begins, leaf), epoch_history[-1], begins),)
+    return epoch_history
 
 
-def is_changed(before: bytes, last: bytes) -> bool:
+def is_reconfigured(before: bytes, last: bytes) -> bool:
     """Return whether a log that ends with these two leaves was ever reconfigured. May raise ``DecodeError``."""
     ending = decode_leaf(last)
     return isinstance(ending, HeightEnd) and ending.epoch + _is_after_change(before, ending.epoch) > 1

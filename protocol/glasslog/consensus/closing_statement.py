@@ -10,10 +10,10 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 
 from glasslog import codec
-from glasslog.agreement.messages import SIGNATURE_BYTES, Certificate, VoteKind
-from glasslog.agreement.tally import Tally
-from glasslog.agreement.wire import certificate_value, read_certificate
 from glasslog.codec import ArrayReader
+from glasslog.consensus.messages import SIGNATURE_BYTES, Certificate, VoteKind
+from glasslog.consensus.vote_tally import Tally
+from glasslog.consensus.wire import certificate_value, read_certificate
 from glasslog.errors import AdmissionError
 from glasslog.identity import Verify
 from glasslog.limits import LEAF_BYTES_MAX

@@ -13,8 +13,9 @@ from dataclasses import dataclass
 from enum import Enum
 from typing import TypeAlias
 
-from glasslog.agreement.closing import ClosingStatement
-from glasslog.agreement.messages import (
+from glasslog.block import Block, Ref
+from glasslog.consensus.closing_statement import ClosingStatement
+from glasslog.consensus.messages import (
     BlockRequest,
     Certificate,
     ChainRequest,
@@ -25,10 +26,9 @@ from glasslog.agreement.messages import (
     SignedProposal,
     Vote,
 )
-from glasslog.block import Block, Ref
-from glasslog.change.decision import Decision
 from glasslog.ledger import Tip
 from glasslog.membership import Membership
+from glasslog.reconfiguration.messages import Decision
 from glasslog.tiles import Edge, Tile
 
 # --- time -----------------------------------------------------------------------------------------
@@ -80,14 +80,14 @@ class Tick:
 
 
 @dataclass(frozen=True, slots=True)
-class Cosigned:
+class CosignatureMade:
     """The result of a ``Cosign`` effect."""
 
     cosignature: Cosignature
 
 
 @dataclass(frozen=True, slots=True)
-class RefusedAsTwin:
+class RefusedAsDuplicate:
     """A peer refused the connection because it is connected to another process with this node's keys (A19)."""
 
     peer: str
@@ -134,8 +134,10 @@ class ApplyChange:
     token: bytes | None = None
 
 
-Wish: TypeAlias = Drain | Undrain | CloseNow | ApplyChange
-Event: TypeAlias = Received | OwnBlock | PeerUp | PeerDown | Tick | Cosigned | RefusedAsTwin | Wish
+OperatorRequest: TypeAlias = Drain | Undrain | CloseNow | ApplyChange
+Event: TypeAlias = (
+    Received | OwnBlock | PeerUp | PeerDown | Tick | CosignatureMade | RefusedAsDuplicate | OperatorRequest
+)
 
 # --- durable records (each is one fact; a Persist is all-or-nothing) --------------------------------
 
@@ -354,7 +356,7 @@ class Cosign:
 
 
 @dataclass(frozen=True, slots=True)
-class Finalized:
+class HeightFinalized:
     """A notice that a height is final and durable locally, so leaves below ``size`` may be served."""
 
     height: int
@@ -387,7 +389,7 @@ class AuthorRecovered:
 
 
 @dataclass(frozen=True, slots=True)
-class Misbehaved:
+class PeerMisbehaved:
     """A notice that a peer's message broke a rule and was discarded."""
 
     peer: str
@@ -404,14 +406,14 @@ class Halt:
 
 
 @dataclass(frozen=True, slots=True)
-class Closed:
+class EpochClosed:
     """A notice that this validator has closed its epoch. It is repeated at every start."""
 
     statement: ClosingStatement
 
 
 @dataclass(frozen=True, slots=True)
-class Refused:
+class RequestRefused:
     """A notice that an operator request was refused, with the reason."""
 
     code: str
@@ -426,7 +428,7 @@ class EpochEnded:
 
 
 @dataclass(frozen=True, slots=True)
-class Forgot:
+class RollbackDetected:
     """A replica's last effect when its store lacks a vote that it signed: start a new replica, to recover (A20)."""
 
     epoch: int
@@ -440,20 +442,20 @@ Effect: TypeAlias = (
     | Gossip
     | Serve
     | Cosign
-    | Finalized
+    | HeightFinalized
     | CheckpointPublished
     | Report
     | AuthorRecovered
-    | Misbehaved
+    | PeerMisbehaved
     | Halt
-    | Closed
-    | Refused
+    | EpochClosed
+    | RequestRefused
     | EpochEnded
-    | Forgot
+    | RollbackDetected
 )
 
 
-def find_last_line(effects: Sequence[Effect]) -> Cosign | None:
+def find_transition_cosign(effects: Sequence[Effect]) -> Cosign | None:
     """Return the epoch transition's ``Cosign`` effect if this step ends an epoch with one (Y11).
 
     The I/O layer stores that cosignature before the step's record, because afterwards nothing shows that it was due.

@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 
-from glasslog.agreement.config import Timing
-from glasslog.agreement.ending import Ending
-from glasslog.agreement.messages import BlockRequest, Proposal, VoteKind
-from glasslog.agreement.state import ReplicaState
 from glasslog.block import Ref
+from glasslog.consensus.config import Timing
+from glasslog.consensus.epoch_transition import EpochTransition
+from glasslog.consensus.messages import BlockRequest, Proposal, VoteKind
+from glasslog.consensus.state import ReplicaState
 from glasslog.errors import AdmissionError
 from glasslog.limits import PENDING_BLOCKS_PER_AUTHOR_MAX
 
@@ -27,7 +27,7 @@ class _PendingRequest:
     asked: int = 0
 
 
-class Fetcher:
+class RequestQueue:
     """The outstanding block requests, each retried at the next source until the block is no longer needed."""
 
     def __init__(self, timing: Timing) -> None:
@@ -96,7 +96,7 @@ class Fetcher:
         return requests, min(waiting, default=None)
 
 
-class Given:
+class SentBlocks:
     """The local blocks recently sent to each peer, which need no resending while the connection lasts."""
 
     def __init__(self, timing: Timing) -> None:
@@ -122,14 +122,14 @@ class Given:
         return None
 
 
-class Wants:
+class BlockFetcher:
     """The replica component that finds missing blocks and chooses the peers to request them from."""
 
-    def __init__(self, replica: ReplicaState, transition: Ending) -> None:
+    def __init__(self, replica: ReplicaState, transition: EpochTransition) -> None:
         self._r = replica
         self._transition = transition
         self._hints: dict[str, dict[Ref, str]] = {}  # per author, so that one author's hints cannot evict another's
-        self.queue = Fetcher(replica.config.timing)
+        self.queue = RequestQueue(replica.config.timing)
 
     def hint(self, ref: Ref, peer: str) -> bool:
         """Record a peer's hint that a block exists, and return whether it is new. Only validators follow hints."""

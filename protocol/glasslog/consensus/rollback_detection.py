@@ -7,13 +7,13 @@ waits for these votes before it signs anything.
 
 from __future__ import annotations
 
-from glasslog.agreement.effects import Forgot, StateLost
-from glasslog.agreement.messages import Certificate, Vote
-from glasslog.agreement.state import ReplicaState
-from glasslog.agreement.tally import votes_of
+from glasslog.consensus.effects import RollbackDetected, StateLost
+from glasslog.consensus.messages import Certificate, Vote
+from glasslog.consensus.state import ReplicaState
+from glasslog.consensus.vote_tally import votes_of
 
 
-class Recall:
+class RollbackDetector:
     """The replica component that keeps peers' highest votes and checks that its own votes are in its store."""
 
     def __init__(self, replica: ReplicaState, voted_until: int) -> None:
@@ -30,7 +30,7 @@ class Recall:
     def begin(self) -> None:
         """Start waiting for peers' reports, unless this member does not vote."""
         r = self._r
-        self.is_listening = r.config.is_wary and r.may_sign
+        self.is_listening = r.config.detects_rollback and r.may_sign
         self._listens_until = r.now.mono + r.config.timing.inactive
 
     # --- votes ------------------------------------------------------------------------------------
@@ -57,7 +57,7 @@ class Recall:
     def is_unknown(self, vote: Vote) -> bool:
         """Return whether a vote of this epoch in this validator's name is missing from its store."""
         r = self._r
-        if not r.config.is_wary or r.recovery is not None or vote.view <= r.closed:
+        if not r.config.detects_rollback or r.recovery is not None or vote.view <= r.closed:
             return False
         if vote.view <= r.tally.floor_view:
             return vote.view > self._voted_until  # own votes of finalized views are pruned
@@ -67,7 +67,7 @@ class Recall:
 
     def highest_of(self, voter: int) -> Vote | None:
         """Return the vote to send to a validator when it connects."""
-        return self._highest.get(voter) if self._r.config.is_wary else None
+        return self._highest.get(voter) if self._r.config.detects_rollback else None
 
     # --- rules ------------------------------------------------------------------------------------
 
@@ -88,12 +88,12 @@ class Recall:
         self.is_listening = False
         return True
 
-    def take_state_for_lost(self) -> bool:
+    def stop_on_rollback(self) -> bool:
         """Persist a detected rollback and stop this replica (A20). The next replica recovers (A10)."""
         vote = self._forgotten
         if vote is None:
             return False
         self._r.persist(StateLost(vote.epoch, vote.view))
-        self._r.emit(Forgot(vote.epoch, vote.view))
+        self._r.emit(RollbackDetected(vote.epoch, vote.view))
         self.is_over = True
         return True

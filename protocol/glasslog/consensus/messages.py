@@ -10,7 +10,7 @@ from typing import TypeAlias
 
 from glasslog import codec
 from glasslog.block import Ref
-from glasslog.change.decision import Decision
+from glasslog.reconfiguration.messages import Decision
 
 VOTE_DOMAIN = "glasslog/vote/v1"
 PROPOSAL_DOMAIN = b"glasslog/proposal/v1\x00"
@@ -260,7 +260,7 @@ class RecoveryReply:
 
 
 @dataclass(frozen=True, slots=True)
-class Published:
+class CheckpointMessage:
     """A published checkpoint with the signatures of a quorum of validators."""
 
     note: bytes
@@ -298,7 +298,7 @@ Message: TypeAlias = (
     | Status
     | RecoveryRequest
     | RecoveryReply
-    | Published
+    | CheckpointMessage
     | NoteRequest
     | Announcement
 )

@@ -13,7 +13,9 @@ from __future__ import annotations
 from itertools import pairwise
 
 from glasslog import codec
-from glasslog.agreement.messages import (
+from glasslog.block import Ref
+from glasslog.codec import ArrayReader
+from glasslog.consensus.messages import (
     LINK_VERSION,
     SIGNATURE_BYTES,
     Announcement,
@@ -23,6 +25,7 @@ from glasslog.agreement.messages import (
     CertificateRequest,
     Chain,
     ChainRequest,
+    CheckpointMessage,
     Cosignature,
     EndingRun,
     FinalizedRun,
@@ -32,7 +35,6 @@ from glasslog.agreement.messages import (
     NoteRequest,
     Participation,
     Proposal,
-    Published,
     RecoveryReply,
     RecoveryRequest,
     RunRequest,
@@ -41,9 +43,6 @@ from glasslog.agreement.messages import (
     Vote,
     VoteKind,
 )
-from glasslog.block import Ref
-from glasslog.change.decision import read_decision
-from glasslog.codec import ArrayReader
 from glasslog.errors import DecodeError
 from glasslog.limits import (
     ANNOUNCED_MAX,
@@ -57,6 +56,7 @@ from glasslog.limits import (
     RUN_HEIGHTS_MAX,
     VALIDATORS_MAX,
 )
+from glasslog.reconfiguration.messages import read_decision
 
 
 def _vote_value(vote: Vote) -> list[codec.Value]:
@@ -155,7 +155,7 @@ def _message_value(message: Message) -> list[codec.Value]:  # noqa: C901, PLR091
         case RecoveryReply(nonce, certificate, final, published, tip, epoch, own):
             values = [None if item is None else certificate_value(item) for item in (certificate, final)]
             return [13, epoch, nonce, *values, published, tip, None if own is None else _vote_value(own)]
-        case Published(note):
+        case CheckpointMessage(note):
             return [14, note]
         case NoteRequest(size):
             return [19, size]
@@ -222,7 +222,7 @@ def _read_message(type_: int, r: ArrayReader, link: int) -> Message:  # noqa: C9
             own = None if link == 1 or r.skip_null() else _read_own(r.array("own"))
             return RecoveryReply(nonce, certificate, final, published, tip, epoch, own)
         case 14:
-            return Published(r.bytes("note", most=MESSAGE_BYTES_MAX))
+            return CheckpointMessage(r.bytes("note", most=MESSAGE_BYTES_MAX))
         case 15:
             headers = r.array("headers", most=ANNOUNCED_MAX)
             return Announcement(tuple(headers.bytes("header", most=HEADER_LEAF_BYTES_MAX) for _ in range(headers.left)))

@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
-from glasslog.agreement.durable import Floor
-from glasslog.agreement.messages import VoteKind
-from glasslog.agreement.shelf import Shelf
-from glasslog.agreement.tally import Round
 from glasslog.block import Ref
+from glasslog.consensus.block_pool import BlockPool
+from glasslog.consensus.durable_state import LastFinalized
+from glasslog.consensus.messages import VoteKind
+from glasslog.consensus.vote_tally import Round
 from glasslog.ledger import Admitted, LedgerState
 from glasslog.limits import HEIGHT_BYTES_MAX, HEIGHT_ENTRIES_MAX
 from glasslog.membership import Membership
@@ -37,7 +37,7 @@ class Penalties:
         return self._until.get(author, 0) > view
 
 
-def parent_of(view: int, rounds: Mapping[int, Round], floor: Floor) -> tuple[int, bytes] | None:
+def parent_of(view: int, rounds: Mapping[int, Round], floor: LastFinalized) -> tuple[int, bytes] | None:
     """Return the view and digest of the parent to build on, or None while an earlier view has no certificate.
 
     Every view between the parent and *view* has a nullify certificate, which voters will require.
@@ -66,7 +66,7 @@ NOTHING = Selection((), 0, None)
 
 
 def select(
-    block_pool: Shelf, membership: Membership, state: LedgerState, penalties: Penalties, view: int, now: int
+    block_pool: BlockPool, membership: Membership, state: LedgerState, penalties: Penalties, view: int, now: int
 ) -> Selection:
     """Select the blocks to propose on top of *state*, within each author's quota and the height's limits.
 

@@ -1,6 +1,6 @@
 """A replica's durable state: the pure fold of every record that it has persisted.
 
-``Durable.apply`` defines what each record means. The simulator uses it as its disk, and a test checks that the LMDB
+``DurableState.apply`` defines what each record means. The simulator uses it as its disk, and a test checks that the LMDB
 store loads exactly the same state.
 """
 
@@ -9,8 +9,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 
-from glasslog.agreement.closing import ClosingStatement
-from glasslog.agreement.effects import (
+from glasslog.block import Ref
+from glasslog.consensus.closing_statement import ClosingStatement
+from glasslog.consensus.effects import (
     CosignIntent,
     DroppedBlocks,
     EpochBegun,
@@ -27,8 +28,7 @@ from glasslog.agreement.effects import (
     StateLost,
     StateRecovered,
 )
-from glasslog.agreement.messages import Certificate, SignedProposal, Vote, VoteKind
-from glasslog.block import Ref
+from glasslog.consensus.messages import Certificate, SignedProposal, Vote, VoteKind
 from glasslog.entry import Genesis, decode_leaf
 from glasslog.ledger import Tip, genesis_state
 from glasslog.membership import Membership, read_genesis
@@ -36,7 +36,7 @@ from glasslog.tiles import Edge
 
 
 @dataclass(frozen=True, slots=True)
-class Floor:
+class LastFinalized:
     """The last finalized height. Nothing is signed at or below its view (A5). ``time`` is in milliseconds."""
 
     epoch: int
@@ -60,7 +60,7 @@ class Epoch:
 
 
 @dataclass(slots=True)
-class Durable:
+class DurableState:
     """The replica state that survives a crash. The leaves themselves stay in the store.
 
     ``lost`` is True if votes may have been signed that are not recorded here. ``closed`` is the last view for which
@@ -70,7 +70,7 @@ class Durable:
     """
 
     genesis: tuple[bytes, ...]
-    floor: Floor
+    floor: LastFinalized
     edge: Edge
     frontier: dict[str, Tip]
     votes: dict[tuple[int, VoteKind], Vote] = field(default_factory=dict[tuple[int, VoteKind], Vote])
@@ -95,7 +95,7 @@ class Durable:
             self.epochs = (Epoch(read_genesis(self.genesis)[1]),)
 
     @classmethod
-    def fresh(cls, genesis: Sequence[bytes]) -> Durable:
+    def fresh(cls, genesis: Sequence[bytes]) -> DurableState:
         """Return the state of a replica that has seen nothing but the genesis leaves."""
         founded, membership = read_genesis(genesis)
         state, _ = genesis_state(genesis, founded.time)
@@ -157,7 +157,7 @@ class Durable:
     def _finalize(self, record: FinalHeight) -> None:
         proposal = record.proposal
         view = proposal.view
-        self.floor = Floor(proposal.epoch, view, proposal.height, record.digest, proposal.time)
+        self.floor = LastFinalized(proposal.epoch, view, proposal.height, record.digest, proposal.time)
         self.edge = record.edge
         self.frontier.update(dict(record.tips))
         self.votes = {key: vote for key, vote in self.votes.items() if key[0] > view}
@@ -170,7 +170,7 @@ class Durable:
         for height in record.made_final:
             self._finalize(height)
         place, change = record.proposal, record.decision.change
-        self.floor = Floor(record.members.epoch, 0, place.height, record.digest, place.time)
+        self.floor = LastFinalized(record.members.epoch, 0, place.height, record.digest, place.time)
         self.edge = record.edge
         self.epochs += (Epoch(record.members, change.version, place.size, place.root),)
         self.votes, self.proposals, self.certificates, self.blocks = {}, {}, {}, {}
@@ -179,6 +179,6 @@ class Durable:
         self.lost = self.lost and not record.is_state_found
 
 
-def genesis_floor(membership: Membership, time: int) -> Floor:
+def genesis_floor(membership: Membership, time: int) -> LastFinalized:
     """Return height 0, which counts as finalized and whose digest is the genesis hash (A17)."""
-    return Floor(1, 0, 0, membership.genesis_hash, time)
+    return LastFinalized(1, 0, 0, membership.genesis_hash, time)
