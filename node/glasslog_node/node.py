@@ -24,26 +24,23 @@ from glasslog_host.genesis import NetworkGenesis, load_genesis
 from glasslog_host.keys import Purpose, read_key, read_token
 from glasslog_host.node_address import split_address
 from glasslog_node.api.app import node_app, open_listener, remove_unix, serve
-from glasslog_node.api.changes import change_routes
-from glasslog_node.api.node_routes import Writes
-from glasslog_node.api.requests import BodyLimits
-from glasslog_node.api.scitt import Door, scitt_read_routes, scitt_write_routes
-from glasslog_node.api.site import site_routes
-from glasslog_node.changing import ChangeDesk, read_epochs
+from glasslog_node.api.private_routes import NodeServices, change_routes
+from glasslog_node.api.public_routes import site_routes
+from glasslog_node.api.request_validation import BodyLimits
+from glasslog_node.api.scitt_routes import RegistrationPolicy, scitt_read_routes, scitt_write_routes
 from glasslog_node.config import NodeConfig
-from glasslog_node.declaring import declare_rules
-from glasslog_node.desk import Desk
-from glasslog_node.indexing import IndexKeeper
 from glasslog_node.network.libp2p import Libp2pTransport
 from glasslog_node.network.transport import Endpoint, PeerAddress, Transport
-from glasslog_node.runtime import Forgotten, Runtime, ValidatorKeys
-from glasslog_node.scitt.issuers import Issuers
-from glasslog_node.scitt.keys import read_signers
+from glasslog_node.operations.explorer_site import ExplorerIndexUpdater, open_site
+from glasslog_node.operations.health import HealthMonitor
+from glasslog_node.operations.reconfiguration import ReconfigurationService, read_epochs
+from glasslog_node.operations.telemetry import Metrics, freeze_startup_objects, reuse_buffers
+from glasslog_node.runtime import DetectedRollback, Runtime, ValidatorKeys
+from glasslog_node.scitt.receipt_keys import read_signers
 from glasslog_node.scitt.service import SigningService, TransparencyService
-from glasslog_node.site import open_site
-from glasslog_node.submit import Author, AuthorLimits, Signer
-from glasslog_node.telemetry import Metrics, exempt_startup, reuse_buffers
-from glasslog_node.view import RuntimeView
+from glasslog_node.scitt.trusted_issuers import Issuers
+from glasslog_node.submission.rules_declaration import declare_rules
+from glasslog_node.submission.service import Author, AuthorLimits, Signer, SubmissionService
 from glasslog_store.environment import check_room
 from glasslog_store.operator_requests import OperatorRequests
 from glasslog_store.published_log import PublishedLog
@@ -229,7 +226,7 @@ async def run_node(config: NodeConfig, *, task_status: trio.TaskStatus[None] = t
             task_status = trio.TASK_STATUS_IGNORED
 
 
-def _prepare(config: NodeConfig, network: NetworkGenesis) -> tuple[Libp2pTransport, Door, str]:
+def _prepare(config: NodeConfig, network: NetworkGenesis) -> tuple[Libp2pTransport, RegistrationPolicy, str]:
     """Load the keys, token and peer list for the current epoch, without creating any file."""
     try:
         epochs = read_epochs(config)
@@ -238,7 +235,9 @@ def _prepare(config: NodeConfig, network: NetworkGenesis) -> tuple[Libp2pTranspo
     member = find_member(config, epochs)
     check_keys(config, member, network)
     token, issuers = read_token(config.token_path), config.http.scitt_issuers
-    registration = Door(config.http.scitt_without_token, None if issuers is None else Issuers.load(Path(issuers)))
+    registration = RegistrationPolicy(
+        config.http.scitt_without_token, None if issuers is None else Issuers.load(Path(issuers))
+    )
     return make_transport(config, member, network, epochs), registration, token
 
 
@@ -246,9 +245,9 @@ async def _run_replica(
     config: NodeConfig,
     network: NetworkGenesis,
     listener: socket.socket,
-    forgotten: Forgotten | None,
+    forgotten: DetectedRollback | None,
     task_status: trio.TaskStatus[None],
-) -> Forgotten | None:
+) -> DetectedRollback | None:
     """Run a node until its epoch ends or a rollback is detected; return the last rollback detected, if any."""
     log: structlog.typing.FilteringBoundLogger = structlog.get_logger("node")
     transport, registration, token = _prepare(config, network)
@@ -269,10 +268,10 @@ async def _run_replica(
         )
         limits = BodyLimits(config.http.body_bytes_max, config.http.body_timeout_ms / 1000)
         wait_max = config.http.wait_timeout_ms_max / 1000
-        submissions = runtime.author or Desk(config.name)
-        health = RuntimeView(runtime)
+        submissions = runtime.author or SubmissionService(config.name)
+        health = HealthMonitor(runtime)
         metrics.show(health.status)
-        writes = Writes(
+        writes = NodeServices(
             submissions, health.status, metrics, token, limits, wait_max, lambda: runtime.published_size, health.refresh
         )
         service = TransparencyService(config.name)
@@ -281,7 +280,7 @@ async def _run_replica(
         site = open_site(config, store, network.genesis)
         public = [*scitt_read_routes(store, service), *site_routes(site)]
         more = scitt_write_routes(writes, store, service, registration)
-        more += change_routes(ChangeDesk(runtime, requests), token, limits)
+        more += change_routes(ReconfigurationService(runtime, requests), token, limits)
         app = node_app(PublishedLog(store), writes, more, public=public, witnessed=config.witnessed)
         async with trio.open_nursery() as nursery:
             await nursery.start(runtime.run)
@@ -290,8 +289,8 @@ async def _run_replica(
                 nursery.start_soon(declare_rules, member.name, member.vote_key, runtime.author, store, runtime.index)
             if config.explorer.index:
                 attester = None if member.vote_key is None else runtime.author
-                nursery.start_soon(IndexKeeper(store, config.data, site, attester).run)
-            exempt_startup()
+                nursery.start_soon(ExplorerIndexUpdater(store, config.data, site, attester).run)
+            freeze_startup_objects()
             reuse_buffers()
             height = runtime.replica.branches.state.height
             serving = partial(serve, app, listener.dup(), stop=runtime.over.wait, is_last=False)

@@ -37,17 +37,17 @@ from glasslog.consensus.effects import (
     Serve,
 )
 from glasslog.consensus.wire import encode_message
-from glasslog_node.durably import await_commit
+from glasslog_node.network.sync_server import send_message
 from glasslog_node.network.transport import Transport
-from glasslog_node.serving import send_message
-from glasslog_node.telemetry import Metrics
+from glasslog_node.operations.telemetry import Metrics
+from glasslog_node.store_io import await_commit
 from glasslog_store.spool import AdoptTip, SpoolRecord
 from glasslog_store.store import Store
 
 DEPTH_MAX = 4_096  # queued effects above which the node stops reading from peers until the disk catches up
 
 
-class Shell(Protocol):
+class EffectHandler(Protocol):
     """The callbacks that effects trigger, called in order once all earlier records are durable."""
 
     name: str
@@ -104,7 +104,7 @@ class Outbox:
         self,
         store: Store,
         transport: Transport,
-        handler: Shell,
+        handler: EffectHandler,
         audiences: Mapping[Audience, tuple[str, ...]],
         metrics: Metrics,
     ) -> None:

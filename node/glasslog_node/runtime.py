@@ -55,21 +55,21 @@ from glasslog.predicates.misbehaviour import evidence_statement
 from glasslog.statement import encode_statement
 from glasslog_host.commands import spell_command
 from glasslog_host.errors import RequestError, refuse
-from glasslog_node.allowance import Allowances
-from glasslog_node.batches import batch_of
+from glasslog_node.network.rate_limit import PeerRateLimiter
+from glasslog_node.network.sync_server import ARCHIVE_SECONDS, SyncServer
 from glasslog_node.network.transport import (
+    DuplicateReported,
     GossipReceived,
     MessageReceived,
     PeerConnected,
     PeerLost,
     Transport,
     TransportEvent,
-    TwinReported,
 )
+from glasslog_node.operations.telemetry import Metrics, release_memory
 from glasslog_node.outbox import Outbox
-from glasslog_node.serving import ARCHIVE_SECONDS, Serving
-from glasslog_node.submit import Author
-from glasslog_node.telemetry import Metrics, release_memory
+from glasslog_node.submission.batches import batch_of
+from glasslog_node.submission.service import Author
 from glasslog_store.archive_reader import ArchiveError
 from glasslog_store.search_index import SearchIndex
 from glasslog_store.spool import Stage
@@ -94,7 +94,7 @@ class ValidatorKeys:
 
 
 @dataclass(frozen=True, slots=True)
-class Forgotten:
+class DetectedRollback:
     """A detected rollback: the view of this node's vote that the store lacked, and the trio time it was found (A20)."""
 
     view: int
@@ -147,7 +147,7 @@ class Runtime:
         self.refusal: RequestRefused | None = None  # of an earlier operator request
         self._answered: RequestRefused | None = None  # a refusal that was already reported to the caller
         self.over = trio.Event()  # set when the replica has finished
-        self.forgotten: Forgotten | None = None
+        self.forgotten: DetectedRollback | None = None
         self._has_listened = trio.Event()
         self.acted = trio.Event()  # set and replaced whenever the replica produces effects
         self._grown = trio.Event()
@@ -178,8 +178,8 @@ class Runtime:
         others = {member.name for member in membership.members} | {*transport.peers()}
         audiences = {Audience.MEMBERS: tuple(sorted(others - {name})), Audience.VALIDATORS: validators}
         self.outbox = Outbox(store, transport, self, audiences, metrics)
-        self._sync_server = Serving(store, transport)
-        self._rate_limiter = Allowances()
+        self._sync_server = SyncServer(store, transport)
+        self._rate_limiter = PeerRateLimiter()
         metrics.sent_bytes.set_function(lambda: sum(peer.sent_bytes for peer in transport.peers().values()))
         metrics.received_bytes.set_function(lambda: sum(peer.received_bytes for peer in transport.peers().values()))
         # The durable published size; the replica's own value may be ahead of the disk.
@@ -298,7 +298,7 @@ class Runtime:
                         self._note_link(event)
             self._step_all(received)
 
-    def _note_link(self, event: PeerConnected | PeerLost | TwinReported) -> None:
+    def _note_link(self, event: PeerConnected | PeerLost | DuplicateReported) -> None:
         match event:
             case PeerConnected(peer):
                 self._log.info("peer connected", peer=peer)
@@ -309,7 +309,7 @@ class Runtime:
                     self.outbox.put([PeerMisbehaved(peer, code, reason)])
                 self._rate_limiter.forget_asked(peer)
                 self.step(PeerDown(peer))
-            case TwinReported(peer):
+            case DuplicateReported(peer):
                 self.refused_as_twin(peer)
 
     def refused_as_twin(self, peer: str) -> None:
@@ -467,7 +467,7 @@ class Runtime:
         """Log a detected rollback and finish, so that a new runtime starts in recovery (A20)."""
         fact = "TWIN-02 this node's key signed a vote that its store does not have: an older disk, or a duplicate node"
         self._log.error(fact, epoch=vote.epoch, view=vote.view)
-        self.forgotten = Forgotten(vote.view, trio.current_time())
+        self.forgotten = DetectedRollback(vote.view, trio.current_time())
         self.over.set()
 
     def epoch_ended(self) -> None:

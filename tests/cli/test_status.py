@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from glasslog_cli.node.status import describe_status
-from glasslog_node.condition import NodeStatus, PeerStatus, State, status_value
+from glasslog_node.operations.status import NodeStatus, PeerStatus, State, status_value
 
 
 def test_each_member_is_shown_with_its_software_and_the_versions_that_it_speaks() -> None:

@@ -22,11 +22,10 @@ from glasslog_explorer.page import find_network
 from glasslog_explorer.search_index import IndexState
 from glasslog_explorer.site import attest_site
 from glasslog_node.api.app import public_app
-from glasslog_node.api.site import site_routes
-from glasslog_node.batches import batch_of
+from glasslog_node.api.public_routes import site_routes
 from glasslog_node.config import NodeConfig, parse_config
-from glasslog_node.indexing import IndexKeeper, Pace
-from glasslog_node.site import Site, open_site
+from glasslog_node.operations.explorer_site import ExplorerIndexUpdater, IndexIntervals, Site, open_site
+from glasslog_node.submission.batches import batch_of
 from glasslog_reader.mirror.site import SiteOptions
 from glasslog_reader.mirror.sync import sync_mirror
 from glasslog_reader.sources import open_source
@@ -38,7 +37,7 @@ from support.audit_ledger import LAB, make_statement
 from support.stored_ledger import write_store
 
 CORS = "access-control-allow-origin"
-QUICK = Pace(look=0.01, state=0.0, retry=0.01)
+QUICK = IndexIntervals(look=0.01, state=0.0, retry=0.01)
 
 
 def configure(folder: Path) -> NodeConfig:
@@ -68,7 +67,7 @@ def test_node_and_mirror_serve_equal_bytes(tmp_path: Path) -> None:
     async def main(store: Store) -> None:
         site, before = open_site(config, store, world.founded), set(psutil.Process().children())
         async with trio.open_nursery() as nursery:
-            nursery.start_soon(IndexKeeper(store, config.data, site, None, QUICK).run)
+            nursery.start_soon(ExplorerIndexUpdater(store, config.data, site, None, QUICK).run)
             with trio.fail_after(300):
                 await until(lambda: has_read(site, len(world.leaves)))
             (child,) = set(psutil.Process().children()) - before
@@ -130,9 +129,9 @@ class Validator:
         self.count = 0
 
     @asynccontextmanager
-    async def run(self, pace: Pace = QUICK) -> AsyncGenerator[IndexKeeper]:
+    async def run(self, pace: IndexIntervals = QUICK) -> AsyncGenerator[ExplorerIndexUpdater]:
         office = self.office
-        keeper = IndexKeeper(office.store, office.path, self.site, office.author, pace)
+        keeper = ExplorerIndexUpdater(office.store, office.path, self.site, office.author, pace)
         async with trio.open_nursery() as nursery:
             nursery.start_soon(keeper.run)
             yield keeper
@@ -182,7 +181,7 @@ def test_each_range_is_stated_once_and_not_too_often_and_a_fault_is_outlasted(tm
             await validator.rest()
         first = validator.make_statement(4096)
         assert validator.list_stated() == [first]
-        async with validator.run(Pace(look=0.01, state=3_600)) as keeper:
+        async with validator.run(IndexIntervals(look=0.01, state=3_600)) as keeper:
             await validator.rest()
             assert validator.list_stated() == [first], "not again after a restart"
             await validator.grow(4_100)

@@ -11,7 +11,7 @@ import pytest
 from glasslog.entry import Role
 from glasslog_explorer.page import BUILT, Copy, Network, find_network, make_page, parse_copies, read_copies
 from glasslog_host.errors import OperatingError
-from glasslog_node.founding import Applicant, _list_copies, create_member
+from glasslog_node.operations.bootstrap import MemberDetails, _list_copies, create_member
 
 GENESIS = bytes(range(32))
 COPIES = (Copy("a.example", "https://log.a.example/"), Copy("b.example", "https://b.example:8443/ai/log/"))
@@ -102,7 +102,7 @@ def test_what_no_page_can_name_is_refused_with_its_line(line: str, says: str) ->
 def test_founders_list_begins_with_what_a_page_can_ask_and_says_what_it_cannot(tmp_path: Path) -> None:
     publics = {"d": "https://a.example/", "c": None, "b": "http://b.example", "a": "https://a.example"}
     cards = {
-        name: create_member(tmp_path / name, tmp_path, Applicant(name, Role.OBSERVER, "DE", None, public), 1)[0]
+        name: create_member(tmp_path / name, tmp_path, MemberDetails(name, Role.OBSERVER, "DE", None, public), 1)[0]
         for name, public in publics.items()
     }
     assert parse_copies(_list_copies(cards), "copies") == (Copy("a", "https://a.example/"),)

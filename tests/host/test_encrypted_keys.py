@@ -25,7 +25,7 @@ from glasslog_host.keys import (
     relock_keys,
 )
 from glasslog_host.passphrases import Stretching
-from glasslog_node.scitt.keys import make_signer, replace_key
+from glasslog_node.scitt.receipt_keys import make_signer, replace_key
 
 OWNER = "institute-de.example"
 QUICK = Stretching(bytes(range(16)), passes=1, memory_mib=1)

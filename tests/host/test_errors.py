@@ -10,8 +10,8 @@ import pytest
 from glasslog.errors import DecodeError, PortableError
 from glasslog.light.refusals import LightError
 from glasslog_host.errors import OperatingError, RequestError, StoreError
-from glasslog_node.batches import StatementRefusedError
 from glasslog_node.config import InvalidConfigError, Problem
+from glasslog_node.submission.batches import StatementRefusedError
 
 ERRORS = [
     DecodeError("CBOR-03", "map keys out of order at byte 17"),

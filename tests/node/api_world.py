@@ -17,10 +17,10 @@ from glasslog.tiles import TilePath, join_entries, tile_width
 from glasslog_host.errors import RequestError
 from glasslog_host.plain_http import NO_TLS
 from glasslog_node.api.app import node_app, open_listener, public_app, serve
-from glasslog_node.api.node_routes import Writes
-from glasslog_node.api.requests import BodyLimits
-from glasslog_node.condition import Cause, NodeStatus, PeerStatus, State
-from glasslog_node.telemetry import Metrics
+from glasslog_node.api.private_routes import NodeServices
+from glasslog_node.api.request_validation import BodyLimits
+from glasslog_node.operations.status import Cause, NodeStatus, PeerStatus, State
+from glasslog_node.operations.telemetry import Metrics
 from glasslog_store.published_log import PublishedLog
 from node.author_world import Office
 
@@ -143,7 +143,7 @@ async def open_api(
 ) -> AsyncGenerator[Api]:
     log, node, metrics = ListLog(office.world.leaves), StillNode(rules=office.term.rules.version), Metrics()
     metrics.show(node.status)
-    writes = Writes(
+    writes = NodeServices(
         office.author,
         node.status,
         metrics,

@@ -13,8 +13,8 @@ from glasslog.consensus.effects import HeldBlock, PublishedNote
 from glasslog.identity import Ed25519Key, Verify, verify_ed25519
 from glasslog.ledger import Tip
 from glasslog.rules import FIRST_TERM, Term
-from glasslog_node.submit import Author, AuthorLimits, Signer
-from glasslog_node.telemetry import Metrics
+from glasslog_node.operations.telemetry import Metrics
+from glasslog_node.submission.service import Author, AuthorLimits, Signer
 from glasslog_store import Store, create_guard, default_guard_path
 from node.store_world import World
 from support.complete_blocks import verify_block

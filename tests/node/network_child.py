@@ -10,7 +10,7 @@ from typing import Any
 import trio
 
 from glasslog_node.network.libp2p import Libp2pTransport
-from glasslog_node.network.link import LINK_PROTOCOLS, Waits
+from glasslog_node.network.link import LINK_PROTOCOLS, Timeouts
 from glasslog_node.network.transport import (
     Endpoint,
     GossipReceived,
@@ -83,7 +83,7 @@ async def main(config: dict[str, Any]) -> None:
         Endpoint("127.0.0.1", config["port"]),
         members,
         genesis_hash=bytes.fromhex(config["genesis"]),
-        waits=Waits(**config["waits"]),
+        waits=Timeouts(**config["waits"]),
     )
     async with trio.open_nursery() as nursery:
         await nursery.start(transport.run)

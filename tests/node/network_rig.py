@@ -19,16 +19,16 @@ import trio
 from nacl.signing import SigningKey
 
 from glasslog.consensus.messages import LINK_VERSION
-from glasslog_node.network import no_fastecdsa
+from glasslog_node.network import libp2p_imports
 from glasslog_node.network.libp2p import Libp2pTransport
-from glasslog_node.network.link import Waits
+from glasslog_node.network.link import Timeouts
 from glasslog_node.network.transport import Endpoint, PeerAddress, PeerLost, Transport, TransportEvent
 
-no_fastecdsa.install()  # tests import parts of the network that come after this in a node
+libp2p_imports.install()  # tests import parts of the network that come after this in a node
 
 GENESIS = hashlib.sha256(b"the network of the tests").digest()
 WITHIN = 20.0  # seconds any single wait may take, on a loaded machine
-QUICK = Waits(
+QUICK = Timeouts(
     silence=0.3,
     ping_every=1.0,
     ping=3.0,
@@ -77,7 +77,13 @@ class Town:
         }
 
     def transport(
-        self, name: str, *, genesis: bytes = GENESIS, waits: Waits = QUICK, unknown: tuple[str, ...] = (), **more: Any
+        self,
+        name: str,
+        *,
+        genesis: bytes = GENESIS,
+        waits: Timeouts = QUICK,
+        unknown: tuple[str, ...] = (),
+        **more: Any,
     ) -> Libp2pTransport:
         listen = Endpoint("127.0.0.1", self.ports[name])
         members = self.members(unknown=unknown)

@@ -8,11 +8,11 @@ import struct
 import sys
 from functools import partial
 
-from glasslog_node.network import no_fastecdsa
+from glasslog_node.network import libp2p_imports
 
-for _name in no_fastecdsa.STAND_INS:
+for _name in libp2p_imports.STAND_INS:
     if _name.startswith("fastecdsa"):  # the rest of the library is the real one
-        no_fastecdsa._register(no_fastecdsa._AbsentModule(_name))
+        libp2p_imports._register(libp2p_imports._AbsentModule(_name))
         sys.modules[_name].__path__ = []
 
 import multiaddr  # type: ignore[import-untyped]  # ships no types

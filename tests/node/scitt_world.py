@@ -16,12 +16,12 @@ from glasslog.codec import Tagged, Value
 from glasslog.scitt.keys import Es256Signer, ReceiptSigner
 from glasslog_host.plain_http import NO_TLS
 from glasslog_node.api.app import node_app, public_app, serve
-from glasslog_node.api.node_routes import Writes
-from glasslog_node.api.requests import BodyLimits
-from glasslog_node.api.scitt import Door, scitt_read_routes, scitt_write_routes
+from glasslog_node.api.private_routes import NodeServices
+from glasslog_node.api.request_validation import BodyLimits
+from glasslog_node.api.scitt_routes import RegistrationPolicy, scitt_read_routes, scitt_write_routes
+from glasslog_node.operations.telemetry import Metrics
 from glasslog_node.scitt.relay import RelayedService, relay_to
 from glasslog_node.scitt.service import SigningService, TransparencyService
-from glasslog_node.telemetry import Metrics
 from glasslog_store.published_log import PublishedLog
 from glasslog_store.search_index import SearchIndex
 from node.api_world import TOKEN, StillNode, bound
@@ -62,15 +62,20 @@ class Scitt:
 
 @asynccontextmanager
 async def open_scitt(
-    office: Office, *, signers: Sequence[ReceiptSigner] = (SIGNER,), door: Door | None = None
+    office: Office, *, signers: Sequence[ReceiptSigner] = (SIGNER,), door: RegistrationPolicy | None = None
 ) -> AsyncGenerator[Scitt]:
     store, metrics = office.store, Metrics()
     with closing(SearchIndex(office.path.with_name("index"))) as index:
         service = TransparencyService(AUTHOR)
         if signers:
             service = SigningService(store, ORIGIN, AUTHOR, signers, office.author, index)
-        writes = Writes(office.author, StillNode().status, metrics, TOKEN, BodyLimits(1 << 20, 5.0), 5.0, lambda: 0)
-        routes = [*scitt_read_routes(store, service), *scitt_write_routes(writes, store, service, door or Door())]
+        writes = NodeServices(
+            office.author, StillNode().status, metrics, TOKEN, BodyLimits(1 << 20, 5.0), 5.0, lambda: 0
+        )
+        routes = [
+            *scitt_read_routes(store, service),
+            *scitt_write_routes(writes, store, service, door or RegistrationPolicy()),
+        ]
         reader = PublishedLog(store)
         async with trio.open_nursery() as nursery:
             nursery.start_soon(office.author.run)

@@ -29,7 +29,7 @@ from glasslog.consensus.messages import (
 )
 from glasslog.consensus.wire import encode_message
 from glasslog.limits import REQUEST_BLOCKS_MAX
-from glasslog_node.allowance import ASKED_MAX, BURST_UNITS, UNITS_PER_SECOND, Allowances, cost_of
+from glasslog_node.network.rate_limit import ASKED_MAX, BURST_UNITS, UNITS_PER_SECOND, PeerRateLimiter, cost_of
 
 MEMBERS = 40
 QUORUM = 27
@@ -45,14 +45,14 @@ CHAIN = Chain((PROPOSAL.proposal,) * 256)
 VIEW: list[Message] = [PROPOSAL, VOTE, VOTE, VOTE, *[CERTIFICATE] * 3, COSIGNATURE, *[Have(ADVANCE)] * 4]
 
 
-def say(allowances: Allowances, messages: list[Message], now: float) -> int:
+def say(allowances: PeerRateLimiter, messages: list[Message], now: float) -> int:
     """How many were dropped."""
     encoded = {id(message): encode_message(message) for message in messages}
     return sum(not allowances.take("peer", encoded[id(message)], now) for message in messages)
 
 
 def test_validator_of_forty_at_full_speed_for_minutes_loses_nothing() -> None:
-    allowances = Allowances()
+    allowances = PeerRateLimiter()
     for step in range(300 * HEIGHTS_A_SECOND):
         now = step / HEIGHTS_A_SECOND
         messages = [*VIEW, *([STATUS] if step % 16 == 0 else [])]
@@ -61,14 +61,14 @@ def test_validator_of_forty_at_full_speed_for_minutes_loses_nothing() -> None:
 
 def test_standstill_resends_lose_nothing() -> None:
     """Fifty unfinalized views, everything above the floor again every two seconds."""
-    allowances = Allowances()
+    allowances = PeerRateLimiter()
     for now in range(0, 600, 2):
         assert say(allowances, [PROPOSAL, VOTE, VOTE, CERTIFICATE, CERTIFICATE] * 50, float(now)) == 0, now
 
 
 def test_replica_that_catches_up_may_ask_fast() -> None:
     """A thousand heights of a block each a second, for a minute, and certificates besides."""
-    allowances = Allowances()
+    allowances = PeerRateLimiter()
     asks: list[Message] = [RunRequest(1)] * 4
     asks += [BlockRequest("lab.example", 1, REQUEST_BLOCKS_MAX, bytes(32))] * 16
     asks += [CertificateRequest(1, tuple(range(100, 110)))]
@@ -77,7 +77,7 @@ def test_replica_that_catches_up_may_ask_fast() -> None:
 
 
 def test_answers_that_were_asked_for_are_never_dropped_and_others_are() -> None:
-    allowances = Allowances()
+    allowances = PeerRateLimiter()
     body = BlockBody(bytes(300), bytes(1 << 16))
     for _ in range(1_000):
         allowances.note_asked(Send("peer", BlockRequest("lab.example", 1, 64, bytes(32))))
@@ -95,7 +95,7 @@ def test_answers_that_were_asked_for_are_never_dropped_and_others_are() -> None:
 
 def test_peer_that_answers_nothing_saves_up_no_right_to_flood() -> None:
     """It is asked again and again for an hour, then sends whatever it likes."""
-    allowances = Allowances()
+    allowances = PeerRateLimiter()
     body = BlockBody(bytes(300), bytes(1 << 16))
     for _ in range(3_600):
         allowances.note_asked(Send("peer", BlockRequest("lab.example", 1, REQUEST_BLOCKS_MAX, bytes(32))))
@@ -120,7 +120,7 @@ FLOODS: list[Message] = [
 
 @pytest.mark.parametrize("message", FLOODS, ids=lambda message: type(message).__name__)
 def test_flood_is_held_to_the_allowance(message: Message) -> None:
-    allowances = Allowances()
+    allowances = PeerRateLimiter()
     data = encode_message(message)
     taken = sum(allowances.take("peer", data, step / 10_000) for step in range(100_000))
     spent = BURST_UNITS + 10 * UNITS_PER_SECOND
@@ -132,7 +132,7 @@ def test_flood_is_held_to_the_allowance(message: Message) -> None:
 
 
 def test_silence_saves_up_no_more_than_the_burst() -> None:
-    allowances = Allowances()
+    allowances = PeerRateLimiter()
     assert say(allowances, [VOTE], 0.0) == 0
     most = BURST_UNITS // cost_of(encode_message(VOTE))
     assert say(allowances, [VOTE] * (most + 7), 86_400.0) == 7
@@ -141,7 +141,7 @@ def test_silence_saves_up_no_more_than_the_burst() -> None:
 @given(st.lists(st.tuples(st.binary(max_size=200), st.floats(0, 0.01)), max_size=50))
 def test_any_bytes_have_a_price(messages: list[tuple[bytes, float]]) -> None:
     """Rubbish is paid for too, and time never runs up more than the burst."""
-    allowances, now, spent = Allowances(), 0.0, 0
+    allowances, now, spent = PeerRateLimiter(), 0.0, 0
     for data, pause in messages:
         now += pause
         assert cost_of(data) >= 2

@@ -21,7 +21,7 @@ from glasslog.tiles import split_entries
 from glasslog_host.errors import OperatingError
 from glasslog_lab.formats.dsse import dump_json, make_envelope
 from glasslog_node.api.app import open_listener
-from glasslog_node.condition import Cause
+from glasslog_node.operations.status import Cause
 from node.api_world import BODY_MAX, TOKEN, Api, check_problem, open_api, request_head, with_api
 from node.author_world import AUTHOR, Office, until
 from node.store_world import statement

@@ -73,7 +73,7 @@ def test_a_client_that_sends_a_large_body_before_it_reads_hears_why_it_was_refus
 
 @pytest.mark.parametrize("requests", [0, 1])
 def test_client_that_says_nothing_is_cut_off(office: Office, monkeypatch: pytest.MonkeyPatch, requests: int) -> None:
-    monkeypatch.setattr("glasslog_node.api.connections.HEAD_SECONDS_MAX", 0.5)
+    monkeypatch.setattr("glasslog_node.api.http_server.HEAD_SECONDS_MAX", 0.5)
 
     async def work(api: Api) -> None:
         async with await open_stream(api.address) as stream:
@@ -101,7 +101,7 @@ def test_client_that_goes_away_mid_body_leaves_nothing(office: Office) -> None:
 
 
 def test_client_that_never_ends_its_head_is_cut_off(office: Office, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("glasslog_node.api.connections.HEAD_SECONDS_MAX", 0.1)
+    monkeypatch.setattr("glasslog_node.api.http_server.HEAD_SECONDS_MAX", 0.1)
 
     async def work(api: Api) -> None:
         assert await api.raw(b"POST /v1/submissions HTTP/1.1\r\nhost: n\r\nx-slow: ") == b""

@@ -8,8 +8,8 @@ import trio
 
 from glasslog.dating import Followers
 from glasslog.statement import encode_statement
-from glasslog_node.batches import batch_of
-from glasslog_node.declaring import declare_rules, withdrawal_of_rules
+from glasslog_node.submission.batches import batch_of
+from glasslog_node.submission.rules_declaration import declare_rules, withdrawal_of_rules
 from glasslog_store.search_index import SearchIndex
 from node.author_world import AUTHOR, Office, until
 

@@ -7,7 +7,7 @@ from concurrent.futures import Future
 import pytest
 import trio
 
-from glasslog_node.durably import await_commit
+from glasslog_node.store_io import await_commit
 
 
 @pytest.mark.parametrize("fails", [False, True])

@@ -17,10 +17,10 @@ from glasslog_host.candidates import MEMBER_KEYS, Wish, ask_for, signing_key
 from glasslog_host.errors import OperatingError
 from glasslog_host.keys import Purpose, key_path
 from glasslog_node import node as node_module
-from glasslog_node.batches import read_json_batch
-from glasslog_node.changing import ChangeDesk, decide_change
 from glasslog_node.node import timing_of
+from glasslog_node.operations.reconfiguration import ReconfigurationService, decide_change
 from glasslog_node.runtime import Runtime
+from glasslog_node.submission.batches import read_json_batch
 from glasslog_store.operator_requests import OperatorRequests
 from glasslog_store.published_log import PublishedLog
 from glasslog_store.rollback_guard import default_guard_path
@@ -49,7 +49,7 @@ async def end_epoch(
     testnet: testnets.Testnet, nodes: dict[str, Runtime], asked: ChangeFile, whole: str, *, at_once: bool = False
 ) -> ChangeFile:
     """Close, decide on what the node *whole* has, approve and apply, as institutes do, until that node has crossed."""
-    desks = [ChangeDesk(nodes[node.name], OperatorRequests(node.config.data)) for node in testnet.nodes]
+    desks = [ReconfigurationService(nodes[node.name], OperatorRequests(node.config.data)) for node in testnet.nodes]
     for desk in desks:
         desk.close(at_once=at_once)
     with trio.fail_after(PATIENCE):
@@ -74,12 +74,15 @@ async def test_validator_gets_new_keys_and_publishes_what_waited(tmp_path: Path)
     asked = asked.ask(ask_for(first.name, Wish(), asked.present, dict.fromkeys(MEMBER_KEYS, first.config.keys)))
     async with running(testnet, names, MemoryHub()) as nodes:
         await publish(nodes[first.name], 1)
-        desk, author = ChangeDesk(nodes[first.name], OperatorRequests(first.config.data)), nodes[first.name].author
+        desk, author = (
+            ReconfigurationService(nodes[first.name], OperatorRequests(first.config.data)),
+            nodes[first.name].author,
+        )
         desk.close()
         desk.reopen()
         assert author is not None
         for node in testnet.nodes:
-            ChangeDesk(nodes[node.name], OperatorRequests(node.config.data)).close()
+            ReconfigurationService(nodes[node.name], OperatorRequests(node.config.data)).close()
         with trio.fail_after(PATIENCE):
             while desk.state().closing is None:
                 await trio.sleep(0.01)

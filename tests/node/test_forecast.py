@@ -7,8 +7,8 @@ from datetime import UTC, datetime
 from pathlib import Path
 
 from glasslog_cli.node.status import describe_status
-from glasslog_node.condition import status_value
-from glasslog_node.forecast import DAY_MS, forecast_full, measure_growth
+from glasslog_node.operations.health import DAY_MS, forecast_full, measure_growth
+from glasslog_node.operations.status import status_value
 from glasslog_store import Store, create_guard, default_guard_path
 from node.store_world import World
 from node.test_telemetry import NODE

@@ -27,9 +27,9 @@ from glasslog_host.keys import Lock, Purpose, create_key, key_path
 from glasslog_host.node_address import split_address
 from glasslog_host.passphrases import Stretching
 from glasslog_node.config import load_config
-from glasslog_node.founding import (
-    Applicant,
-    Settings,
+from glasslog_node.operations.bootstrap import (
+    MemberDetails,
+    NodeSettings,
     check_time,
     create_member,
     create_node,
@@ -44,12 +44,12 @@ from support.example_counts import few
 from surface.outputs import run_command
 
 MEMBERS = {
-    "a.example": Applicant("a.example", Role.VALIDATOR, "DE", "192.0.2.1:7001", "https://log.a.example"),
-    "b.example": Applicant("b.example", Role.VALIDATOR, "FR", "b.example:7001"),
-    "c.example": Applicant("c.example", Role.VALIDATOR, "JP", "[2001:db8::3]:7001"),
-    "d.example": Applicant("d.example", Role.VALIDATOR, "BR", "192.0.2.4:7001"),
-    "lab.example": Applicant("lab.example", Role.AUTHOR, "DE"),
-    "reader.example": Applicant("reader.example", Role.OBSERVER, "SE"),
+    "a.example": MemberDetails("a.example", Role.VALIDATOR, "DE", "192.0.2.1:7001", "https://log.a.example"),
+    "b.example": MemberDetails("b.example", Role.VALIDATOR, "FR", "b.example:7001"),
+    "c.example": MemberDetails("c.example", Role.VALIDATOR, "JP", "[2001:db8::3]:7001"),
+    "d.example": MemberDetails("d.example", Role.VALIDATOR, "BR", "192.0.2.4:7001"),
+    "lab.example": MemberDetails("lab.example", Role.AUTHOR, "DE"),
+    "reader.example": MemberDetails("reader.example", Role.OBSERVER, "SE"),
 }
 
 
@@ -219,7 +219,7 @@ def test_missing_and_false_signatures_are_named(institutes: Institutes) -> None:
 def test_every_member_gets_a_node_that_begins_anew(institutes: Institutes) -> None:
     for name in MEMBERS:
         folder = institutes.folder / name
-        create_node(folder, institutes.genesis, institutes.cards, institutes.signatures, Settings())
+        create_node(folder, institutes.genesis, institutes.cards, institutes.signatures, NodeSettings())
         config = load_config(folder / "config.toml")
         assert config.network.peers == {
             other: who.address for other, who in MEMBERS.items() if who.address and other != name
@@ -235,9 +235,9 @@ def test_keys_from_a_backup_are_not_taken_for_new_ones(institutes: Institutes, t
     founding = institutes.genesis, institutes.cards, institutes.signatures
     (tmp_path / "keys").symlink_to(institutes.folder / "b.example" / "keys")
     with pytest.raises(OperatingError, match=r"FOUND-11 .*data\.mark.* add --restored"):
-        create_node(tmp_path, *founding, Settings())
+        create_node(tmp_path, *founding, NodeSettings())
     create_guard(tmp_path / "data.mark", NEW_KEYS)
-    create_node(tmp_path, *founding, Settings(restored=True))
+    create_node(tmp_path, *founding, NodeSettings(restored=True))
     with Store.open(
         load_config(tmp_path / "config.toml").data, create=True, genesis=institutes.genesis.leaves
     ) as store:
@@ -246,7 +246,7 @@ def test_keys_from_a_backup_are_not_taken_for_new_ones(institutes: Institutes, t
 
 def test_wrong_folder_is_told(institutes: Institutes, tmp_path: Path) -> None:
     with pytest.raises(OperatingError, match=r"FILE-01 .*Next: name the folder NAME that `glasslog member new` made"):
-        create_node(tmp_path, institutes.genesis, institutes.cards, institutes.signatures, Settings())
+        create_node(tmp_path, institutes.genesis, institutes.cards, institutes.signatures, NodeSettings())
     with pytest.raises(OperatingError, match=r"FILE-01 .*governance\.key"):
         sign_genesis(institutes.genesis, institutes.cards, institutes.folder / "a.example" / "keys")
 
@@ -255,14 +255,14 @@ def test_address_that_cannot_be_is_told_before_there_is_a_configuration(institut
     (tmp_path / "keys").symlink_to(institutes.folder / "b.example" / "keys")
     founding = institutes.genesis, institutes.cards, institutes.signatures
     with pytest.raises(OperatingError, match=r"^CONFIG-06 http\.bind: not loopback.* Next: give --listen or --bind"):
-        create_node(tmp_path, *founding, Settings(bind="0.0.0.0:8001"))
+        create_node(tmp_path, *founding, NodeSettings(bind="0.0.0.0:8001"))
 
 
 def test_folder_of_somebody_else_s_is_told(institutes: Institutes, tmp_path: Path) -> None:
-    stranger = Applicant("e.example", Role.VALIDATOR, "KE", "192.0.2.5:7001")
+    stranger = MemberDetails("e.example", Role.VALIDATOR, "KE", "192.0.2.5:7001")
     create_member(tmp_path, tmp_path / "offline", stranger, 1_000)
     with pytest.raises(OperatingError, match=r"FOUND-04 .* are of e\.example, who is not"):
-        create_node(tmp_path, institutes.genesis, institutes.cards, institutes.signatures, Settings())
+        create_node(tmp_path, institutes.genesis, institutes.cards, institutes.signatures, NodeSettings())
 
 
 # --- looking before the start ---------------------------------------------------------------------------

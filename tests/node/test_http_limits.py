@@ -17,7 +17,7 @@ import trio.testing
 from starlette.responses import Response, StreamingResponse
 from starlette.types import Receive, Scope, Send
 
-from glasslog_node.api import connections
+from glasslog_node.api import http_server
 from glasslog_node.api.app import serve
 from node.api_world import bound, open_stream
 
@@ -91,8 +91,8 @@ def test_exception_ends_only_its_connection() -> None:
 
 
 def test_long_poll_and_stream_outlast_the_timeouts(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(connections, "HEAD_SECONDS_MAX", 0.5)
-    monkeypatch.setattr(connections, "WRITE_SECONDS_MAX", 0.5)
+    monkeypatch.setattr(http_server, "HEAD_SECONDS_MAX", 0.5)
+    monkeypatch.setattr(http_server, "WRITE_SECONDS_MAX", 0.5)
 
     async def main() -> None:
         async with open_site() as site:
@@ -107,7 +107,7 @@ def test_long_poll_and_stream_outlast_the_timeouts(monkeypatch: pytest.MonkeyPat
 
 
 def test_head_that_trickles_in_is_cut_off(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(connections, "HEAD_SECONDS_MAX", 0.3)
+    monkeypatch.setattr(http_server, "HEAD_SECONDS_MAX", 0.3)
 
     async def trickle(stream: trio.SocketStream) -> None:
         while True:
@@ -123,7 +123,7 @@ def test_head_that_trickles_in_is_cut_off(monkeypatch: pytest.MonkeyPatch) -> No
 
 
 def test_client_that_reads_nothing_is_cut_off(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(connections, "WRITE_SECONDS_MAX", 0.2)
+    monkeypatch.setattr(http_server, "WRITE_SECONDS_MAX", 0.2)
 
     async def main() -> None:
         async with open_site() as site:
@@ -135,7 +135,7 @@ def test_client_that_reads_nothing_is_cut_off(monkeypatch: pytest.MonkeyPatch) -
 
 
 def test_unread_responses_share_one_memory_limit(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(connections, "UNSENT_BYTES_MAX", 2 * len(LARGE))
+    monkeypatch.setattr(http_server, "UNSENT_BYTES_MAX", 2 * len(LARGE))
 
     async def main() -> None:
         async with open_site() as site:
@@ -146,7 +146,7 @@ def test_unread_responses_share_one_memory_limit(monkeypatch: pytest.MonkeyPatch
 
 
 def test_at_the_connection_limit_idle_clients_give_way_and_requests_do_not(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(connections, "CONNECTIONS_MAX", 2)
+    monkeypatch.setattr(http_server, "CONNECTIONS_MAX", 2)
 
     async def main() -> None:
         async with open_site() as site:

@@ -12,7 +12,7 @@ import trio
 from trio.testing import MockClock
 
 from glasslog_host.errors import OperatingError
-from glasslog_node.network import no_fastecdsa
+from glasslog_node.network import libp2p_imports
 from glasslog_node.network.frames import BATCH_BYTES_MAX, split_payloads
 from node.network_rig import QUICK
 
@@ -50,7 +50,7 @@ def test_peer_with_another_kind_of_key_is_refused() -> None:
 
     for kind in (KeyType.RSA, KeyType.Secp256k1):
         foreign = crypto_pb2.PublicKey(key_type=kind.value, data=bytes(33))
-        with pytest.raises(no_fastecdsa.AbsentError):
+        with pytest.raises(libp2p_imports.AbsentError):
             deserialize_public_key(foreign.SerializeToString())
 
 
@@ -63,7 +63,7 @@ def test_other_version_of_libp2p_is_refused(monkeypatch: pytest.MonkeyPatch, fou
 
     monkeypatch.setattr(importlib.metadata, "version", version)
     with pytest.raises(OperatingError, match=r"NET-02 .*0\.8\.1"):
-        no_fastecdsa.check_version()
+        libp2p_imports.check_version()
 
 
 def test_heart_of_gossip_beats_only_for_a_while_after_something_happened() -> None:

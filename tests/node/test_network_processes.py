@@ -13,7 +13,7 @@ import pytest
 import trio
 
 from glasslog_node.network.libp2p import Libp2pTransport
-from glasslog_node.network.link import Waits
+from glasslog_node.network.link import Timeouts
 from glasslog_node.network.transport import (
     Endpoint,
     GossipReceived,
@@ -143,7 +143,7 @@ def test_killed_peer_is_lost_at_once_and_reconnects_after_restart() -> None:
 
 def test_both_dialling_at_once_keep_one_connection() -> None:
     async def test() -> None:
-        eager = Waits(**{**{key: getattr(QUICK, key) for key in QUICK.__slots__}, "defer": 0.0})
+        eager = Timeouts(**{**{key: getattr(QUICK, key) for key in QUICK.__slots__}, "defer": 0.0})
         town = Town("a", "b")
         for _ in range(5):
             a, b = town.transport("a", waits=eager), town.transport("b", waits=eager)

@@ -10,7 +10,7 @@ import pytest
 
 from glasslog_host.version import read_version
 from glasslog_node.network.libp2p import Libp2pTransport
-from glasslog_node.network.transport import Endpoint, MessageReceived, PeerConnected, PeerLost, TwinReported
+from glasslog_node.network.transport import DuplicateReported, Endpoint, MessageReceived, PeerConnected, PeerLost
 from node.network_rig import GENESIS, QUICK, Town, next_event, run, running, seed_of, until
 
 pytestmark = pytest.mark.processes
@@ -57,7 +57,7 @@ def test_second_process_is_refused_and_told_while_the_first_one_answers() -> Non
                 begun = time.time()
                 async with running(second):
                     for _ in range(2):  # it is told again at each attempt
-                        await next_event(second, TwinReported, peer="a")
+                        await next_event(second, DuplicateReported, peer="a")
                     told = second.peers()["a"]
                     assert (told.connected, second.links) == (False, {})
                     assert "TWIN-01 a has a link with another process" in (told.last_error or "")
@@ -83,7 +83,7 @@ def test_second_process_takes_over_by_itself_once_the_first_one_ends() -> None:
                 await next_event(a, PeerConnected, peer="b")
                 await first.wait_for(event="connected", peer="a")
                 async with running(second):
-                    await next_event(second, TwinReported, peer="a")
+                    await next_event(second, DuplicateReported, peer="a")
                     first.process.kill()
                     await next_event(second, PeerConnected, peer="a")
                     assert second.peers()["a"].last_error is None

@@ -11,7 +11,7 @@ from glasslog.scitt.keys import EDDSA, ES256, parse_keyring
 from glasslog_cli.node.keys import manage_receipt_key
 from glasslog_host.errors import OperatingError, RequestError
 from glasslog_host.keys import Purpose, key_path
-from glasslog_node.scitt.keys import read_signers
+from glasslog_node.scitt.receipt_keys import read_signers
 from glasslog_trials import testnet as testnets
 
 

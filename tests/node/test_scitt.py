@@ -18,7 +18,7 @@ from glasslog.scitt.keys import EdDsaSigner, Es256Signer, ReceiptKey, declare, d
 from glasslog.scitt.receipt import CoseReceipt
 from glasslog.scitt.transparent import TransparentStatement
 from glasslog.statement import encode_statement
-from glasslog_node.api.scitt import Door
+from glasslog_node.api.scitt_routes import RegistrationPolicy
 from glasslog_node.scitt import relay
 from node.api_world import TOKEN
 from node.author_world import AUTHOR, Office, until
@@ -164,7 +164,7 @@ def test_registration_is_behind_the_token_unless_it_was_opened(office: Office) -
         assert problem_of(from_a_page) == (401, "HTTP-02")
 
     with_scitt(office, closed)
-    with_scitt(office, opened, door=Door(is_open=True))
+    with_scitt(office, opened, door=RegistrationPolicy(is_open=True))
 
 
 # --- reading ------------------------------------------------------------------------------------------

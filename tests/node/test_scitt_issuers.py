@@ -16,8 +16,8 @@ from glasslog import codec
 from glasslog.codec import Tagged
 from glasslog.cose import signature_structure
 from glasslog_host.errors import OperatingError, RequestError
-from glasslog_node.api.scitt import Door
-from glasslog_node.scitt.issuers import Issuers
+from glasslog_node.api.scitt_routes import RegistrationPolicy
+from glasslog_node.scitt.trusted_issuers import Issuers
 from node.author_world import Office
 from node.scitt_world import Scitt, problem_of, with_scitt
 
@@ -121,4 +121,4 @@ def test_door_is_shut_to_other_issuers(office: Office, tmp_path: Path) -> None:
         assert office.store.spool_depth().unfinal == 0
         assert (await scitt.post(statement(-7, sign))).status_code == 303
 
-    with_scitt(office, work, door=Door(issuers=load(tmp_path, key)))
+    with_scitt(office, work, door=RegistrationPolicy(issuers=load(tmp_path, key)))

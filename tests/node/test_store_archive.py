@@ -27,10 +27,11 @@ from glasslog.statement import encode_statement
 from glasslog.tiles import join_entries
 from glasslog_host.errors import StoreError
 from glasslog_host.log_folder import LogFolder
-from glasslog_node import declaring, serving
-from glasslog_node.api.reads import read_routes
-from glasslog_node.forecast import DAY_MS, measure_growth
-from glasslog_node.serving import Serving
+from glasslog_node.api.public_routes import read_routes
+from glasslog_node.network import sync_server
+from glasslog_node.network.sync_server import SyncServer
+from glasslog_node.operations.health import DAY_MS, measure_growth
+from glasslog_node.submission import rules_declaration
 from glasslog_store import (
     SearchIndex,
     Store,
@@ -359,9 +360,9 @@ async def test_the_loop_goes_on_while_clients_and_peers_wait_for_the_archive(
     monkeypatch.setattr(archive_reader, "_read_file", hang)
     block = next(block for block in place.world.blocks.values() if block.header.count == 255)
     request, got = Serve("peer", BlockRequest("lab-a", block.ref.seq, block.ref.seq, block.hash)), list[object]()
-    monkeypatch.setattr(serving, "send_message", lambda _transport, _peers, message: got.append(message))
+    monkeypatch.setattr(sync_server, "send_message", lambda _transport, _peers, message: got.append(message))
     with Store.open(place.data) as store, trio.fail_after(archive_reader.PATIENCE_SECONDS / 2):
-        app, peers = Starlette(routes=read_routes(PublishedLog(store))), Serving(store, MemoryHub().transport("v0"))
+        app, peers = Starlette(routes=read_routes(PublishedLog(store))), SyncServer(store, MemoryHub().transport("v0"))
         async with httpx.AsyncClient(transport=httpx.ASGITransport(app)) as client, trio.open_nursery() as nursery:
 
             async def ask(path: str) -> None:
@@ -401,7 +402,7 @@ def test_what_validators_say_of_their_votes_needs_no_archive(tmp_path: Path, mon
     with Store.open(data) as store, closing(SearchIndex(tmp_path / "index")) as index:
         store._validators = ("lab-a",)
         assert list(store.votes_said(store.size)) == [(14, world.leaves[14])]
-        assert declaring._look("lab-a", [about], store, index) == (1, True)
+        assert rules_declaration._look("lab-a", [about], store, index) == (1, True)
         assert index.covered(store) == store.size
 
 

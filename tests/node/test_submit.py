@@ -20,7 +20,7 @@ from glasslog.ledger import Tip
 from glasslog.limits import BLOCK_ENTRIES_MAX
 from glasslog.statement import decode_statement, to_json
 from glasslog_host.errors import RequestError, StoreError
-from glasslog_node.batches import (
+from glasslog_node.submission.batches import (
     BATCH_STATEMENTS_MAX,
     Batch,
     StatementRefusedError,
@@ -29,7 +29,7 @@ from glasslog_node.batches import (
     read_json_batch,
     read_ndjson_batch,
 )
-from glasslog_node.submit import AuthorLimits
+from glasslog_node.submission.service import AuthorLimits
 from glasslog_store.spool import AdoptTip, Stage
 from node.author_world import AUTHOR, LIMITS, Office, numbers, until
 from node.store_world import statement

@@ -13,8 +13,8 @@ from dataclasses import replace
 import pytest
 import structlog
 
-from glasslog_node.condition import Accusation, Cause, NodeStatus, PeerStatus, State
-from glasslog_node.telemetry import Metrics, configure_logging, read_anonymous_rss, release_memory
+from glasslog_node.operations.status import Accusation, Cause, NodeStatus, PeerStatus, State
+from glasslog_node.operations.telemetry import Metrics, configure_logging, read_anonymous_rss, release_memory
 from support.paths import SPECS
 
 

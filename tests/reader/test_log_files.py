@@ -17,8 +17,8 @@ from starlette.requests import Request
 
 from glasslog.tiles import TilePath, entries_path, split_entries, tile_path
 from glasslog_host.web import gunzip, read_encoded
-from glasslog_node.api import reads
-from glasslog_node.api.reads import BundleAnswers, prefers_gzip
+from glasslog_node.api import public_routes
+from glasslog_node.api.public_routes import EntryBundleCache, prefers_gzip
 from glasslog_reader.sources.remote import LogAddress
 from node.api_world import Api, with_api
 from node.author_world import Office
@@ -142,7 +142,7 @@ def _asking(coding: str) -> Request:
 
 
 def test_bundle_is_compressed_once_and_nobody_waits_for_it(monkeypatch: pytest.MonkeyPatch) -> None:
-    runs, begun, go_on, real = list[bytes](), threading.Event(), threading.Event(), reads.compress
+    runs, begun, go_on, real = list[bytes](), threading.Event(), threading.Event(), public_routes.compress
 
     def slow(data: bytes) -> bytes:
         runs.append(data)
@@ -150,8 +150,8 @@ def test_bundle_is_compressed_once_and_nobody_waits_for_it(monkeypatch: pytest.M
         assert go_on.wait(30)
         return real(data)
 
-    monkeypatch.setattr(reads, "compress", slow)
-    bundles, path, data = BundleAnswers(), TilePath(None, 0, 256), b"entry " * 1000
+    monkeypatch.setattr(public_routes, "compress", slow)
+    bundles, path, data = EntryBundleCache(), TilePath(None, 0, 256), b"entry " * 1000
 
     async def main() -> None:
         codings = list[str | None]()
@@ -173,8 +173,8 @@ def test_bundle_is_compressed_once_and_nobody_waits_for_it(monkeypatch: pytest.M
 
 
 def test_what_is_remembered_has_a_bound(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(reads, "REMEMBERED_BYTES_MAX", 8192)
-    bundles = BundleAnswers()
+    monkeypatch.setattr(public_routes, "REMEMBERED_BYTES_MAX", 8192)
+    bundles = EntryBundleCache()
 
     async def main() -> None:
         for index in range(30):

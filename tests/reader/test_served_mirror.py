@@ -14,7 +14,7 @@ import httpx
 import pytest
 
 from glasslog.tiles import entries_path, tile_path
-from glasslog_node.api.reads import IMMUTABLE
+from glasslog_node.api.public_routes import IMMUTABLE
 from node.api_world import bound
 from support.paths import ROOT
 from support.small_log import SmallLog, make_checkpoint, make_validators

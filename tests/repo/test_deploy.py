@@ -19,7 +19,7 @@ from packaging.requirements import Requirement
 from packaging.utils import canonicalize_name
 from release import build_wheel, write_list, write_page
 
-from glasslog_node.network import no_fastecdsa
+from glasslog_node.network import libp2p_imports
 from support.paths import ROOT
 
 DEPLOY = ROOT / "deploy"
@@ -145,7 +145,7 @@ def test_release_is_the_same_bytes_wherever_it_is_made(tmp_path: Path) -> None:
     assert f"./{wheel.name} --hash=sha256:{sha256(made[0]).hexdigest()}\n".encode() in made[1]
     with ZipFile(wheel) as files:
         named = {name for name in files.namelist() if ".dist-info/" not in name and not name.startswith(TARGET)}
-        assert f"{TARGET}/libp2p-{no_fastecdsa.VERSION}.dist-info/licenses/LICENSE-MIT" in files.namelist()
+        assert f"{TARGET}/libp2p-{libp2p_imports.VERSION}.dist-info/licenses/LICENSE-MIT" in files.namelist()
         files.extractall(tmp_path / "site")
     check_bundled_libp2p(tmp_path / "site")
     assert not re.search(rb"^--(no|only)-binary .*,", made[1], re.MULTILINE)  # uv takes one name a line

@@ -13,7 +13,7 @@ from typing import Any
 import pytest
 import yaml
 
-from glasslog_node.telemetry import Metrics
+from glasslog_node.operations.telemetry import Metrics
 from node.test_telemetry import NODE
 from support.paths import ROOT, SPECS
 

@@ -23,10 +23,10 @@ from glasslog_host.genesis import NetworkGenesis, print_genesis
 from glasslog_host.governance import describe_token_key, open_governance
 from glasslog_host.pkcs11_uri import is_uri
 from glasslog_node.config import load_config
-from glasslog_node.founding import (
+from glasslog_node.operations.bootstrap import (
     BIND,
-    Applicant,
-    Settings,
+    MemberDetails,
+    NodeSettings,
     check_time,
     create_member,
     create_node,
@@ -65,7 +65,7 @@ def new_member(  # noqa: PLR0913, PLR0917 - a command's options
     home, target = Path(name), Path(f"{name}.card")
     if target.exists():
         raise OperatingError("FILE-10", f"{target} is there already")
-    applicant = Applicant(name, Role[role.upper()], jurisdiction, address, public, quota_entries, quota_bytes)
+    applicant = MemberDetails(name, Role[role.upper()], jurisdiction, address, public, quota_entries, quota_bytes)
     with as_operating(), open_governance(governance or Path(f"{name}.governance")) as offline:
         card, signature = create_member(home, offline, applicant, time.time_ns() // 1_000_000)
     text = print_card(card, signature)
@@ -153,7 +153,7 @@ def init(
     """Write a node's configuration, token, rollback guard and trust policy, once all founders have signed."""
     given, genesis = _read_genesis(files)
     check_time(given.cards.values(), time.time_ns() // 1_000_000)
-    settings = Settings(listen, bind, restored=restored, explorer=True)
+    settings = NodeSettings(listen, bind, restored=restored, explorer=True)
     create_node(folder, genesis, given.cards, given.signatures, settings)
     config = folder / "config.toml"
     if json:

@@ -25,8 +25,8 @@ from glasslog_host.candidates import MEMBER_KEYS, find_key, list_folders, signin
 from glasslog_host.change_file import load_change
 from glasslog_host.errors import OperatingError, as_operating
 from glasslog_host.keys import Purpose, key_path, read_key
-from glasslog_node.changing import open_log
 from glasslog_node.config import NodeConfig, load_config
+from glasslog_node.operations.reconfiguration import open_log
 
 _REPAIRED = "Confirm that the last reconfiguration was a repair, whose epoch transition proof stays incomplete."
 _BEHIND_MAX = 64  # heights; reports about peers are a few seconds old while the log grows

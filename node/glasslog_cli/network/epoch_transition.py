@@ -23,8 +23,8 @@ from glasslog_host.change_file import load_change, write_change
 from glasslog_host.commands import spell_command
 from glasslog_host.errors import RequestError, as_operating, refuse
 from glasslog_host.files import is_held
-from glasslog_node.changing import begin_change, check_past, open_log
 from glasslog_node.config import NodeConfig, load_config
+from glasslog_node.operations.reconfiguration import begin_change, check_past, open_log
 from glasslog_store.operator_requests import OperatorRequests
 from glasslog_store.store import OWNER_FILE
 

@@ -23,8 +23,8 @@ from glasslog_host.change_file import load_change, write_change
 from glasslog_host.errors import OperatingError, as_operating
 from glasslog_host.governance import Governance, describe_token_key, open_governance
 from glasslog_host.keys import Purpose, key_path
-from glasslog_node.changing import begin_change, decide_change, open_log
 from glasslog_node.config import NodeConfig, load_config
+from glasslog_node.operations.reconfiguration import begin_change, decide_change, open_log
 from glasslog_store.rollback_guard import adopt_guard, create_guard, default_guard_path
 
 _FILES = "Change files to merge. Without --output, the first one is updated."

@@ -44,7 +44,7 @@ def manage_receipt_key(
     json: JsonFlag = False,
 ) -> None:
     """Print the public key that signs a node's receipts; optionally create, rotate or declare it."""
-    from glasslog_node.scitt.keys import make_signer, read_signers, replace_key
+    from glasslog_node.scitt.receipt_keys import make_signer, read_signers, replace_key
 
     settings = load_config(config)
     signers = read_signers(settings.keys, settings.name)

@@ -41,10 +41,10 @@ from glasslog_host.commands import spell_command
 from glasslog_host.errors import OperatingError, RequestError
 from glasslog_host.version import read_version
 from glasslog_node.config import NodeConfig, load_config
-from glasslog_node.telemetry import configure_logging, log_what_python_prints
+from glasslog_node.operations.telemetry import capture_python_errors, configure_logging
 
 if TYPE_CHECKING:
-    from glasslog_node.checking import Finding
+    from glasslog_node.operations.preflight import CheckResult
 
 
 Work = Callable[[NodeConfig], Awaitable[None]]
@@ -71,7 +71,7 @@ def prepare_downgrade(config: ConfigOption, json: JsonFlag = False) -> None:
     The running node withdraws its declaration that it votes by the clock rule, which older releases do not follow.
     """
     from glasslog_host.genesis import load_genesis
-    from glasslog_node.declaring import withdrawal_of_rules
+    from glasslog_node.submission.rules_declaration import withdrawal_of_rules
 
     settings = load_config(config)
     member = load_genesis(settings.genesis).member(settings.name)
@@ -105,10 +105,10 @@ def check(
     """
     settings = load_config(config)
     status = _fetch_own_status(config, settings)
-    found: list[Finding] = []
+    found: list[CheckResult] = []
 
     async def main() -> None:
-        from glasslog_node.checking import check_node
+        from glasslog_node.operations.preflight import check_node
 
         async for finding in check_node(config, settings, status):
             found.append(finding)
@@ -128,11 +128,11 @@ def check(
     raise SystemExit(ends)
 
 
-def _find_verdict(finding: Finding) -> Verdict:
+def _find_verdict(finding: CheckResult) -> Verdict:
     return "pass" if finding.code is None else "warn" if finding.is_open else "fail"
 
 
-def _describe_finding(finding: Finding) -> str:
+def _describe_finding(finding: CheckResult) -> str:
     if finding.code is None:
         return f"ok     {finding.what}: {finding.fact}"
     word = "open " if finding.is_open else "WRONG"
@@ -190,7 +190,7 @@ def _run(path: Path, work: Work, *, with_parent: bool) -> None:
     list_families()  # load now, so that reporting a later error needs no file
     config = load_config(path)
     configure_logging(config.log.level, config.log.format)
-    log_what_python_prints()
+    capture_python_errors()
     log: structlog.typing.FilteringBoundLogger = structlog.get_logger("node")
     log.info("starting", name=config.name, version=read_version())
 

@@ -18,7 +18,7 @@ from glasslog_host.commands import spell_command
 from glasslog_host.errors import RequestError, as_operating
 from glasslog_host.showing import AS_IS_ENDING, describe_item, show_entry
 from glasslog_host.texts import in_utf8
-from glasslog_node.batches import HeldBackError, hold_back, list_items
+from glasslog_node.submission.batches import PresubmissionError, list_items, run_presubmission_check
 
 POLL_SECONDS = 30
 AS_IS_HELP = "Skip the pre-submission check for secrets and typos. The log is permanent."
@@ -119,8 +119,8 @@ def _check_items(items: Sequence[bytes], file: str, waivers: frozenset[str]) -> 
         RequestError: GATE-nn, with the file's name.
     """
     try:
-        hold_back(items, waivers)
-    except HeldBackError as error:
+        run_presubmission_check(items, waivers)
+    except PresubmissionError as error:
         where = "" if file == "-" else f"{file}: "
         raise RequestError(error.code, where + error.fact, error.next_step, status=error.status) from error
 

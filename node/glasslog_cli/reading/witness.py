@@ -62,7 +62,7 @@ def feed(
     from glasslog_host.genesis import load_genesis
     from glasslog_host.log_folder import LogFolder
     from glasslog_node.config import load_config, load_witnessing
-    from glasslog_node.telemetry import configure_logging
+    from glasslog_node.operations.telemetry import configure_logging
     from glasslog_reader.witnessing.feeder import Feeder
     from glasslog_reader.witnessing.published_log import of_source, of_store
     from glasslog_store.store import Store

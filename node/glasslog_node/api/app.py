@@ -23,15 +23,14 @@ from glasslog_host.errors import OperatingError, RequestError
 from glasslog_host.files import give_reason
 from glasslog_host.genesis import load_genesis
 from glasslog_host.node_address import UNIX_PREFIX, split_address
-from glasslog_node.api.connections import Server
-from glasslog_node.api.node_routes import Writes, node_routes
-from glasslog_node.api.problems import Guard
-from glasslog_node.api.reads import read_routes
-from glasslog_node.api.scitt import scitt_read_routes
-from glasslog_node.api.site import site_routes
+from glasslog_node.api.error_responses import ErrorMiddleware
+from glasslog_node.api.http_server import Server
+from glasslog_node.api.private_routes import NodeServices, node_routes
+from glasslog_node.api.public_routes import read_routes, site_routes
+from glasslog_node.api.scitt_routes import scitt_read_routes
 from glasslog_node.config import NodeConfig
+from glasslog_node.operations.explorer_site import open_site
 from glasslog_node.scitt.relay import relay_to
-from glasslog_node.site import open_site
 from glasslog_store.published_log import PublishedLog
 from glasslog_store.store import Store
 
@@ -45,7 +44,7 @@ def public_app(reader: PublishedLog, more: Sequence[BaseRoute] = (), *, witnesse
 
 def node_app(
     reader: PublishedLog,
-    writes: Writes,
+    writes: NodeServices,
     more: Sequence[BaseRoute] = (),
     *,
     public: Sequence[BaseRoute] = (),
@@ -64,7 +63,7 @@ def _guarded(public: Sequence[BaseRoute], private: Sequence[BaseRoute], refused:
     # Use the bare router: Starlette's application would answer errors in plain text before our middleware sees them.
     # Redirects are off because the client would control their host. Private routes come first, since most requests are
     # submissions.
-    return Guard(Router([*private, *public], redirect_slashes=False, default=_no_such_path), refused, private)
+    return ErrorMiddleware(Router([*private, *public], redirect_slashes=False, default=_no_such_path), refused, private)
 
 
 async def _no_such_path(_scope: Scope, _receive: Receive, _send: Send) -> None:

@@ -33,7 +33,7 @@ if TYPE_CHECKING:
     from libp2p.abc import IHost, INetStream, ISubscriptionAPI
 
     from glasslog_node.network.host import MemberConnection, MemberHost
-    from glasslog_node.network.link import Waits
+    from glasslog_node.network.link import Timeouts
 
 log = logging.getLogger(__name__)
 
@@ -200,7 +200,7 @@ class Gossip:
         topic: str,
         *,
         admits: Callable[[ID], bool],
-        waits: Waits,
+        waits: Timeouts,
         per_second: float,
     ) -> None:
         self._host = host

@@ -34,7 +34,7 @@ if TYPE_CHECKING:
     from libp2p.abc import IMultiselectCommunicator
     from libp2p.crypto.keys import PrivateKey, PublicKey
 
-    from glasslog_node.network.link import Waits
+    from glasslog_node.network.link import Timeouts
     from glasslog_node.network.transport import Endpoint
 
 log = logging.getLogger(__name__)
@@ -179,7 +179,7 @@ class LibraryStream:
 class MemberHost:
     """Connections with members, and the handlers of their streams."""
 
-    def __init__(self, seed: bytes, admits: Callable[[ID], bool], waits: Waits) -> None:
+    def __init__(self, seed: bytes, admits: Callable[[ID], bool], waits: Timeouts) -> None:
         self.key_pair = identity(seed)
         self.peer_id = ID.from_pubkey(self.key_pair.public_key)
         self._waits = waits

@@ -18,19 +18,20 @@ import trio
 
 from glasslog.errors import AdmissionError, ProtocolError
 from glasslog_host.version import NAME, read_version
-from glasslog_node.network import no_fastecdsa
+from glasslog_node.network import libp2p_imports
 from glasslog_node.network.link import (
-    DEFAULT_WAITS,
+    DEFAULT_TIMEOUTS,
     LINK_WINDOW,
     RUN_BYTES,
     TWIN,
     Hello,
     Link,
-    Waits,
+    Timeouts,
     exchange_hello,
     exchange_verdicts,
 )
 from glasslog_node.network.transport import (
+    DuplicateReported,
     GossipReceived,
     Lane,
     PeerConnected,
@@ -38,7 +39,6 @@ from glasslog_node.network.transport import (
     PeerState,
     Transport,
     TransportEvent,
-    TwinReported,
 )
 from glasslog_node.network.yamux import StreamEnded, YamuxStream
 
@@ -122,7 +122,7 @@ class Libp2pTransport(Transport):
         members: Mapping[str, PeerAddress],
         *,
         genesis_hash: bytes,
-        waits: Waits = DEFAULT_WAITS,
+        waits: Timeouts = DEFAULT_TIMEOUTS,
         events_max: int = EVENTS_MAX,
         keep_retired: Callable[[bytes], None] = lambda _: None,
     ) -> None:
@@ -133,7 +133,7 @@ class Libp2pTransport(Transport):
         Raises:
             OperatingError: NET-02, libp2p is missing or has the wrong version.
         """
-        no_fastecdsa.install()
+        libp2p_imports.install()
         from glasslog_node.network.noise import peer_id_of
 
         self.name = name
@@ -314,7 +314,7 @@ class Libp2pTransport(Transport):
         except (StreamEnded, ProtocolError) as error:
             self._note(peer, str(error))
             if isinstance(error, AdmissionError) and error.code == TWIN:
-                await self._send_event.send(TwinReported(peer.name))
+                await self._send_event.send(DuplicateReported(peer.name))
         else:
             return True
         return False

@@ -53,7 +53,7 @@ assert LINK_WINDOW <= 2 * MESSAGE_BYTES_MAX, "a peer's unread bytes stay in the 
 
 
 @dataclass(frozen=True, slots=True)
-class Waits:
+class Timeouts:
     """Network timeouts in seconds. Only tests change them."""
 
     dial: float = 5.0  # TCP connection
@@ -70,7 +70,7 @@ class Waits:
     gossip_restart: float = 1.0
 
 
-DEFAULT_WAITS = Waits()
+DEFAULT_TIMEOUTS = Timeouts()
 
 
 @dataclass(frozen=True, slots=True)
@@ -271,7 +271,7 @@ class Link:
     """
 
     def __init__(
-        self, stream: YamuxStream, waits: Waits, events: trio.MemorySendChannel[TransportEvent], hello: Hello
+        self, stream: YamuxStream, waits: Timeouts, events: trio.MemorySendChannel[TransportEvent], hello: Hello
     ) -> None:
         """Create a link that delivers the messages of the member in ``hello`` to ``events``."""
         self._stream = stream

@@ -76,7 +76,7 @@ class PeerLost:
 
 
 @dataclass(frozen=True, slots=True)
-class TwinReported:
+class DuplicateReported:
     """The event that a peer rejected our link because another process with our keys is connected to it.
 
     It repeats on every attempt, a few seconds apart, until ``PeerConnected``.
@@ -102,7 +102,7 @@ class GossipReceived:
     data: bytes
 
 
-TransportEvent: TypeAlias = PeerConnected | PeerLost | TwinReported | MessageReceived | GossipReceived
+TransportEvent: TypeAlias = PeerConnected | PeerLost | DuplicateReported | MessageReceived | GossipReceived
 
 
 @dataclass(frozen=True, slots=True)

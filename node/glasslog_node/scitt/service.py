@@ -15,8 +15,8 @@ from glasslog.checkpoint import Checkpoint
 from glasslog.scitt.keys import TYPES, ReceiptKey, ReceiptSigner, read_declared, read_stated
 from glasslog.scitt.receipt import CONSISTENCY, INCLUSION, CoseReceipt, sign_root, with_proof
 from glasslog_host.errors import RequestError
-from glasslog_node.aside import read_entry
-from glasslog_node.desk import Desk
+from glasslog_node.store_io import read_entry
+from glasslog_node.submission.service import SubmissionService
 from glasslog_store.ledger import Ledger
 from glasslog_store.search_index import SearchIndex
 
@@ -67,7 +67,7 @@ class SigningService(TransparencyService):
         origin: str,
         issuer: str,
         signers: Sequence[ReceiptSigner],
-        submissions: Desk,
+        submissions: SubmissionService,
         search: SearchIndex | None = None,
     ) -> None:
         self._log = log

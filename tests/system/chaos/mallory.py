@@ -150,7 +150,7 @@ class Mallory:
     async def send_frames(self, victim: Node, data: bytes) -> None:
         """Join with a connection of its own, send these bytes on the link, and wait until the victim ends it."""
         from glasslog_node.network.host import MemberConnection, MemberHost
-        from glasslog_node.network.link import DEFAULT_WAITS, RUN_BYTES, Hello, exchange_hello, exchange_verdicts
+        from glasslog_node.network.link import DEFAULT_TIMEOUTS, RUN_BYTES, Hello, exchange_hello, exchange_verdicts
         from glasslog_node.network.noise import peer_id_of
         from glasslog_node.network.yamux import StreamEnded
 
@@ -164,7 +164,7 @@ class Mallory:
                 return
             await connection.yamux.ended.wait()
 
-        host = MemberHost(self._network_seed, lambda _: True, DEFAULT_WAITS)
+        host = MemberHost(self._network_seed, lambda _: True, DEFAULT_TIMEOUTS)
         peer_id = peer_id_of(self._testnet.genesis.member(victim.name).network_key or b"")
         with trio.fail_after(PATIENCE):
             await host.dial(Endpoint(*split_address(victim.config.network.listen)), peer_id, act)

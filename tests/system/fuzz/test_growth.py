@@ -24,11 +24,11 @@ from glasslog_host.errors import OperatingError
 from glasslog_lab.weights.joining import read_index
 from glasslog_lab.weights.safetensors import read_safetensors
 from glasslog_lab.weights.windows import MemoryWindow
-from glasslog_node.batches import read_cbor_batch, read_json_batch, read_ndjson_batch
 from glasslog_node.config import load_config
 from glasslog_node.network.frames import frame_header, join_payloads, split_payloads
 from glasslog_node.network.transport import Lane
 from glasslog_node.network.yamux import DATA, SYN, YamuxConnection
+from glasslog_node.submission.batches import read_cbor_batch, read_json_batch, read_ndjson_batch
 from system.fuzz.specimens import statements, statements_json
 from system.fuzz.targets.network import OWN, _read_frames, _yamux
 from system.fuzz.targets.node import CONFIG, MemoryPath

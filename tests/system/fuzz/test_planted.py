@@ -15,7 +15,7 @@ from glasslog.bundle import verifying
 from glasslog.consensus import replica
 from glasslog.errors import ProtocolError
 from glasslog_node import config
-from glasslog_node.api import reads
+from glasslog_node.api import public_routes
 from glasslog_node.network import frames, yamux
 from glasslog_store import schema
 from system.fuzz.corpus import read_folder
@@ -93,7 +93,7 @@ PLANTED: list[tuple[str, str, Plant]] = [
         lambda m: m.setattr(yamux.YamuxStream, "on_data", lambda self, data: self._chunks.append(data[1:])),
     ),
     ("config", "anyone may listen", lambda m: m.setattr(config, "_contradictions", lambda _config: iter(()))),
-    ("request", "an error of ours", lambda m: m.setattr(reads, "parse_tile_path", other_error)),
+    ("request", "an error of ours", lambda m: m.setattr(public_routes, "parse_tile_path", other_error)),
     ("rows", "other bytes", lambda m: m.setattr(schema, "tip_value", lambda tip: bytes(48))),
     ("header", "another payload", lambda m: m.setattr(Header, "encode", lambda self: b"")),
 ]

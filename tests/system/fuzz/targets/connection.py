@@ -11,7 +11,7 @@ import structlog.testing
 import trio
 
 from glasslog_host.errors import RequestError
-from glasslog_node.api.connections import Server
+from glasslog_node.api.http_server import Server
 from system.fuzz import specimens
 from system.fuzz.mutators import mutate_bytes, mutate_cbor, mutate_json
 from system.fuzz.target import Target

@@ -20,13 +20,13 @@ from glasslog.statement import decode_statement, from_json
 from glasslog.tiles import TilePath, join_entries, parse_tile_path, tile_width
 from glasslog_host.errors import OperatingError, RequestError
 from glasslog_node.api.app import node_app
-from glasslog_node.api.node_routes import Writes
-from glasslog_node.api.reads import entry_value
-from glasslog_node.api.requests import BodyLimits, read_number
-from glasslog_node.batches import Batch, read_cbor_batch, read_cose_batch, read_json_batch, read_ndjson_batch
-from glasslog_node.condition import NodeStatus, PeerStatus, State
-from glasslog_node.desk import Acknowledgement, Desk, Run, SubmissionState
-from glasslog_node.telemetry import Metrics
+from glasslog_node.api.private_routes import NodeServices
+from glasslog_node.api.public_routes import entry_value
+from glasslog_node.api.request_validation import BodyLimits, read_number
+from glasslog_node.operations.status import NodeStatus, PeerStatus, State
+from glasslog_node.operations.telemetry import Metrics
+from glasslog_node.submission.batches import Batch, read_cbor_batch, read_cose_batch, read_json_batch, read_ndjson_batch
+from glasslog_node.submission.service import Acknowledgement, LogRange, SubmissionService, SubmissionState
 from glasslog_store.published_log import PublishedLog
 from glasslog_store.spool import Stage
 from system.fuzz import specimens
@@ -123,7 +123,7 @@ class _Log(PublishedLog):
         return specimens.bundles()[-1 if dated else 0]
 
 
-class _Desk(Desk):
+class _Desk(SubmissionService):
     """Takes everything that is a statement."""
 
     async def submit(self, batch: Batch, *, key: str | None) -> Acknowledgement:
@@ -135,7 +135,7 @@ class _Desk(Desk):
     def state(self, submission: str) -> SubmissionState | None:
         if submission != "s":
             return None
-        return SubmissionState("s", 2, Stage.FINAL, ((0, 2),), (Run(0, 7, 2),), None)
+        return SubmissionState("s", 2, Stage.FINAL, ((0, 2),), (LogRange(0, 7, 2),), None)
 
     async def wait(self, submission: str, stage: Stage) -> SubmissionState | None:
         return self.state(submission)
@@ -149,11 +149,11 @@ class _Node:
 
 @cache
 def make_app() -> Any:
-    writes = Writes(_Desk("lab"), _Node().status, Metrics(), TOKEN, BodyLimits(65_536, 5.0), 1.0, lambda: 0)
+    writes = NodeServices(_Desk("lab"), _Node().status, Metrics(), TOKEN, BodyLimits(65_536, 5.0), 1.0, lambda: 0)
     return trio.run(_build_app, writes)
 
 
-async def _build_app(writes: Writes) -> Any:
+async def _build_app(writes: NodeServices) -> Any:
     return node_app(_Log(), writes)
 
 

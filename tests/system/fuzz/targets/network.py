@@ -15,7 +15,7 @@ from glasslog.errors import DecodeError, ProtocolError
 from glasslog.limits import MESSAGE_BYTES_MAX
 from glasslog_host.errors import OperatingError
 from glasslog_host.node_address import split_address
-from glasslog_node.network import no_fastecdsa
+from glasslog_node.network import libp2p_imports
 from glasslog_node.network.frames import FRAME_BYTES_MAX, FrameReader, frame_header, join_payloads, split_payloads
 from glasslog_node.network.link import Hello, decode_hello, exchange_hello, exchange_verdicts, hello_size
 from glasslog_node.network.transport import Lane
@@ -24,7 +24,7 @@ from system.fuzz import specimens
 from system.fuzz.mutators import make_frame_mutator, mutate_bytes
 from system.fuzz.target import Target
 
-no_fastecdsa.install()  # before anything of the library is imported, as in a node
+libp2p_imports.install()  # before anything of the library is imported, as in a node
 
 from libp2p.peer.id import ID  # noqa: E402 - after the line above
 from libp2p.pubsub.pb import rpc_pb2  # noqa: E402 - after the line above

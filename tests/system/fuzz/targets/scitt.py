@@ -18,7 +18,7 @@ from glasslog.scitt.transparent import TransparentStatement
 from glasslog.statement import decode_statement, encode_statement
 from glasslog.wellformed import decode_wellformed
 from glasslog_host.errors import RequestError
-from glasslog_node.api.scitt import locate_running, read_entry_id
+from glasslog_node.api.scitt_routes import locate_running, read_entry_id
 from system.fuzz import specimens
 from system.fuzz.mutators import make_line_mutator, mutate_cbor
 from system.fuzz.target import Target, accepted

@@ -87,7 +87,7 @@ def describe(error: Exception) -> RequestError | None:
             return None
 
 
-class Guard:
+class ErrorMiddleware:
     """The outermost ASGI middleware, which turns every exception into a response and counts rejections.
 
     Errors of public routes allow cross-origin reads, so that a page can tell "not found" from a network failure.

@@ -1,6 +1,8 @@
 """Maintain the explorer's page and search index, and attest them in the log (specs/mirror.md, P14, P15, P16).
 
 A child process builds the index. It takes no network input, because a validator signs its result.
+
+
 """
 
 from __future__ import annotations
@@ -11,28 +13,77 @@ import subprocess
 import sys
 from contextlib import suppress
 from dataclasses import dataclass
+from functools import lru_cache, partial
 from hashlib import sha256
 from pathlib import Path
 
 import structlog
 import trio
 
+from glasslog.entry import Genesis
+from glasslog.reconfiguration.epoch_history import EpochMembership
 from glasslog.searching.shards import SMALL
 from glasslog.statement import encode_statement
+from glasslog_explorer.page import Copy, read_copies
 from glasslog_explorer.search_index import IndexState
-from glasslog_explorer.site import attest_site
+from glasslog_explorer.site import SiteFiles, attest_site, choose_epoch, make_site_files
 from glasslog_host.errors import OperatingError, RequestError
-from glasslog_host.files import give_reason
-from glasslog_node.batches import batch_of
-from glasslog_node.site import Site
-from glasslog_node.submit import Author
+from glasslog_host.files import cannot_read, give_reason
+from glasslog_node.config import NodeConfig
+from glasslog_node.submission.batches import batch_of
+from glasslog_node.submission.service import Author
 from glasslog_store.ledger import Ledger
 
 _ANSWER = re.compile(rb"^([0-9]+) ([0-9a-f]{64})\n", re.MULTILINE)  # Python warnings may precede the line
 
 
+class Site:
+    """The explorer's page and trust policy for the published log, and the ``folder`` of its search index."""
+
+    def __init__(self, log: Ledger, genesis: Genesis, copies: tuple[Copy, ...], folder: Path) -> None:
+        self.folder = folder
+        self._log = log
+        self._genesis = genesis
+        # Requests are unauthenticated, so cache the result per checkpoint and the page per epoch.
+        self._front_at = lru_cache(1)(self._find_front)
+        self._front_of = lru_cache(1)(partial(make_site_files, genesis, copies=copies))
+
+    def front(self) -> SiteFiles:
+        """Return the explorer's page and the trust policy."""
+        published = self._log.published()
+        return self._front_at(0, b"") if published is None else self._front_at(published.size, published.note)
+
+    def read(self, path: str) -> bytes | None:
+        """Return a file of the search index, or None if it does not exist.
+
+        Raises:
+            OperatingError: FILE-01.
+        """
+        try:
+            return (self.folder / path).read_bytes()
+        except FileNotFoundError:
+            return None
+        except OSError as error:
+            raise cannot_read(self.folder / path, error) from error
+
+    def _find_front(self, size: int, note: bytes) -> SiteFiles:
+        epoch_history = tuple([EpochMembership(epoch.members, epoch.size) for epoch in self._log.epochs()])
+        return self._front_of(choose_epoch(self._genesis, epoch_history, size, note))
+
+
+def open_site(config: NodeConfig, log: Ledger, genesis: Genesis) -> Site:
+    """Return a node's explorer site. An unreadable list of copies is only logged, so the node still starts."""
+    copies: tuple[Copy, ...] = ()
+    try:
+        copies = () if config.explorer.copies is None else read_copies(Path(config.explorer.copies))
+    except OperatingError as error:
+        fields = {"code": error.code, "fact": error.fact, "next": error.next_step}
+        structlog.get_logger("node").error("the explorer's list of copies is unreadable", **fields)
+    return Site(log, genesis, copies, config.site)
+
+
 @dataclass(frozen=True, slots=True)
-class Pace:
+class IndexIntervals:
     """Seconds between polls of the log (``look``), between attestations (``state``), and before a retry."""
 
     look: float = 3.0
@@ -40,15 +91,24 @@ class Pace:
     retry: float = 60.0
 
 
-class IndexKeeper:
+class ExplorerIndexUpdater:
     """The task that keeps the search index current. With a validator's ``author`` it also attests the index."""
 
-    def __init__(self, log: Ledger, data: Path, site: Site, author: Author | None, pace: Pace | None = None) -> None:
+    def __init__(
+        self, log: Ledger, data: Path, site: Site, author: Author | None, pace: IndexIntervals | None = None
+    ) -> None:
         self._log = log
-        self._command = [sys.executable, "-P", "-m", "glasslog_node.indexer", str(data), str(site.folder)]
+        self._command = [
+            sys.executable,
+            "-P",
+            "-m",
+            "glasslog_node.operations.explorer_indexer",
+            str(data),
+            str(site.folder),
+        ]
         self._site = site
         self._author = author
-        self._pace = pace or Pace()
+        self._pace = pace or IndexIntervals()
         self._attested: bytes = b""
         self._silent_until = -math.inf
 

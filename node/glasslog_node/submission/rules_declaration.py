@@ -19,8 +19,8 @@ from glasslog.predicates.values import STATEMENT, Resource
 from glasslog.predicates.withdrawal import Withdrawal
 from glasslog.statement import Statement, encode_statement
 from glasslog_host.errors import RequestError
-from glasslog_node.batches import batch_of
-from glasslog_node.submit import Author
+from glasslog_node.submission.batches import batch_of
+from glasslog_node.submission.service import Author
 from glasslog_store.search_index import SearchIndex
 from glasslog_store.store import Store
 

@@ -24,7 +24,7 @@ from starlette.requests import ClientDisconnect
 from starlette.types import ASGIApp, Message, Scope
 
 from glasslog_host.errors import RequestError
-from glasslog_node.api.problems import problem
+from glasslog_node.api.error_responses import problem
 from glasslog_node.network.sockets import write_some
 
 HEAD_BYTES_MAX = 32 << 10

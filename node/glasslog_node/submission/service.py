@@ -3,13 +3,15 @@
 An acknowledged submission is durable. After an idle period a block is closed immediately; otherwise entries accumulate,
 for longer if the network is slow, so that blocks grow with the load. A closed block is offered to the replica at once,
 again after a restart, and periodically until it is final.
+
+
 """
 
 from __future__ import annotations
 
 import errno
 import secrets
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from math import inf
 from operator import add
@@ -26,14 +28,13 @@ from glasslog.gate.check import GATE
 from glasslog.gate.faults import Fault, GateError
 from glasslog.ledger import Tip
 from glasslog.limits import BLOCK_BYTES_MAX, BLOCK_ENTRIES_MAX, HEADER_LEAF_BYTES_MAX, PENDING_BLOCKS_PER_AUTHOR_MAX
-from glasslog.rules import FIRST_TERM, Rules, Term
+from glasslog.rules import FIRST, FIRST_TERM, Rules, Term
 from glasslog.sealing.sealed import SEALED_ITEM, seal_item
 from glasslog.shapes import SHAPES, Shapes
 from glasslog_host.errors import RequestError, StoreError
-from glasslog_node.batches import Batch, HeldBackError, StatementRefusedError
-from glasslog_node.desk import Acknowledgement, Desk, Run, SubmissionState
-from glasslog_node.durably import await_commit
-from glasslog_node.telemetry import Metrics
+from glasslog_node.operations.telemetry import Metrics
+from glasslog_node.store_io import await_commit
+from glasslog_node.submission.batches import Batch, PresubmissionError, StatementRefusedError
 from glasslog_store.spool import AdoptTip, CloseBlock, SpoolBatch, Stage
 from glasslog_store.store import Store
 
@@ -42,6 +43,92 @@ _CHECK_SLICE_ITEMS = 512  # items per pre-submission check before yielding to ot
 _PAUSE_SHARE = 0.75  # pause after a block is published, as a share of ``close_interval``: trades latency for CPU time
 _HEADER_BYTES = 2 + HEADER_LEAF_BYTES_MAX
 _SEALED = SEALED_ITEM[:1]
+
+
+@dataclass(frozen=True, slots=True)
+class Acknowledgement:
+    """The confirmation that a batch is durably spooled; ``repeated`` if its key and body were seen before."""
+
+    submission: str
+    count: int
+    repeated: bool
+
+
+@dataclass(frozen=True, slots=True)
+class LogRange:
+    """A range of ``count`` consecutive log entries of a submission, starting at log index ``index``.
+
+    ``number`` is the first one's entry number in the author's chain. A submission has one run per block that it spans.
+    """
+
+    number: int
+    index: int
+    count: int
+
+
+@dataclass(frozen=True, slots=True)
+class SubmissionState:
+    """A submission's progress.
+
+    ``entries`` has the ``(first number, count)`` ranges assigned so far, ``runs`` the log positions once all are final,
+    and ``checkpoint`` a published size that covers them.
+    """
+
+    submission: str
+    count: int
+    stage: Stage
+    entries: tuple[tuple[int, int], ...]
+    runs: tuple[LogRange, ...]
+    checkpoint: int | None
+
+    def index(self, position: int) -> int | None:
+        """Return the log index of the submission's entry at ``position``, from 0; None until it is final."""
+        for run in self.runs:
+            if position < run.count:
+                return run.index + position
+            position -= run.count
+        return None
+
+
+class SubmissionService:
+    """The submission interface. This base class, for members that are not authors, rejects every submission."""
+
+    def __init__(self, name: str) -> None:
+        self._name = name
+
+    @property
+    def rules(self) -> Rules:
+        """The current epoch's rules, against which submissions are validated."""
+        return FIRST
+
+    async def submit(self, batch: Batch, *, key: str | None) -> Acknowledgement:  # noqa: ARG002 - always rejected
+        """Validate a batch and spool it durably.
+
+        Raises:
+            ProtocolError: an attestation is invalid; nothing was spooled.
+            RequestError: the batch was rejected (403, 409, 422, 429, 503, 507); nothing was spooled.
+        """
+        raise RequestError("SUBMIT-10", f"{self._name} is not admitted as an author", status=403)
+
+    def state(self, submission: str) -> SubmissionState | None:  # noqa: ARG002 - there are none
+        """Return a submission's progress, or None if it is unknown."""
+        return None
+
+    async def wait(self, submission: str, stage: Stage) -> SubmissionState | None:  # noqa: ARG002 - there are none
+        """Return once the submission has reached the stage; the caller sets the deadline."""
+        return None
+
+
+def state_value(state: SubmissionState) -> Mapping[str, object]:
+    """Return a submission's progress as a JSON object."""
+    return {
+        "submission": state.submission,
+        "state": state.stage.name.lower(),
+        "count": state.count,
+        "entries": [list(entries) for entries in state.entries],
+        "runs": [{"number": run.number, "index": run.index, "count": run.count} for run in state.runs],
+        "checkpoint": state.checkpoint,
+    }
 
 
 @dataclass(frozen=True, slots=True)
@@ -65,7 +152,7 @@ class Signer:
     term: Term = FIRST_TERM
 
 
-class Author(Desk):
+class Author(SubmissionService):
     """The submission service of an author, which turns submissions into signed blocks."""
 
     def __init__(
@@ -373,7 +460,7 @@ class Author(Desk):
                 raise StatementRefusedError(position, error) from error
         return statements
 
-    def _runs(self, number: int, count: int) -> Iterable[Run]:
+    def _runs(self, number: int, count: int) -> Iterable[LogRange]:
         """Yield the log positions of entries ``number..number + count - 1``, one run per block."""
         while count:
             index = self._store.entry_index(self._signer.name, number)
@@ -382,7 +469,7 @@ class Author(Desk):
                 step = "keep the store, and run `glasslog audit` to find the damage"
                 raise StoreError("STORE-03", f"finalized entry {number} is missing from the log", step)
             width = min(count, location.leaves - 1 - location.position)
-            yield Run(number, index, width)
+            yield LogRange(number, index, width)
             number, count = number + width, count - width
 
     def _notify(self, stage: Stage) -> None:
@@ -407,7 +494,7 @@ async def _run_presubmission_check(items: Sequence[bytes], waivers: frozenset[st
             await trio.lowlevel.checkpoint()
         faults += GATE.judge(items[start : start + _CHECK_SLICE_ITEMS], start, waivers)
     if faults:
-        raise HeldBackError(GateError(faults, len(items)))
+        raise PresubmissionError(GateError(faults, len(items)))
 
 
 def _refusal(error: StoreError) -> RequestError:

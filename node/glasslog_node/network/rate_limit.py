@@ -64,7 +64,7 @@ class _Bucket:
 
 
 @dataclass(slots=True)
-class Allowances:
+class PeerRateLimiter:
     """A token bucket per peer. Times are seconds on one monotonic clock."""
 
     _buckets: defaultdict[str, _Bucket] = field(default_factory=lambda: defaultdict(_Bucket))

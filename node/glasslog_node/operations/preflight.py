@@ -27,13 +27,13 @@ from glasslog_host.genesis import NetworkGenesis, load_genesis
 from glasslog_host.keys import Purpose, key_path, read_token
 from glasslog_host.node_address import UNIX_PREFIX, split_address
 from glasslog_node.api.app import open_listener
-from glasslog_node.changing import read_epochs
 from glasslog_node.config import NodeConfig
-from glasslog_node.network import no_fastecdsa
-from glasslog_node.network.link import DEFAULT_WAITS, Waits
+from glasslog_node.network import libp2p_imports
+from glasslog_node.network.link import DEFAULT_TIMEOUTS, Timeouts
 from glasslog_node.network.transport import Endpoint
 from glasslog_node.node import check_keys, find_member, list_peer_keys, read_seed
-from glasslog_node.scitt.keys import read_signers
+from glasslog_node.operations.reconfiguration import read_epochs
+from glasslog_node.scitt.receipt_keys import read_signers
 from glasslog_store.archive_reader import Archive
 from glasslog_store.environment import LOW_BYTES, check_room, free_bytes
 from glasslog_store.store import Store
@@ -45,7 +45,7 @@ _INCONCLUSIVE_CODES = ("CLOCK-05", "NET-05")  # inconclusive rather than failed:
 
 
 @dataclass(frozen=True, slots=True)
-class Finding:
+class CheckResult:
     """The result of one check, which passed if ``code`` is None."""
 
     what: str
@@ -59,7 +59,7 @@ class Finding:
         return self.code in _INCONCLUSIVE_CODES
 
 
-async def check_node(path: Path, config: NodeConfig, status: Mapping[str, Any] | None) -> AsyncIterator[Finding]:
+async def check_node(path: Path, config: NodeConfig, status: Mapping[str, Any] | None) -> AsyncIterator[CheckResult]:
     """Run each check and yield its result. ``status`` is the node's own status if it is running."""
     member: Member | None = None
     epochs: Sequence[Epoch] = ()
@@ -70,7 +70,7 @@ async def check_node(path: Path, config: NodeConfig, status: Mapping[str, Any] |
         yield _as_finding("genesis", error)
     else:
         role = member.role.name.lower()
-        yield Finding("genesis", f"{config.name} ({role}) in {network.genesis.network}, {network.hash.hex()[:16]}…")
+        yield CheckResult("genesis", f"{config.name} ({role}) in {network.genesis.network}, {network.hash.hex()[:16]}…")
         yield (keys := _run_check("keys", partial(_check_keys, config, member, network)))
         for finding in _list_key_digests(config, member) if keys.code is None else ():
             yield finding
@@ -89,15 +89,15 @@ async def check_node(path: Path, config: NodeConfig, status: Mapping[str, Any] |
             yield finding
 
 
-def _run_check(what: str, check: Callable[[], str]) -> Finding:
+def _run_check(what: str, check: Callable[[], str]) -> CheckResult:
     try:
-        return Finding(what, check())
+        return CheckResult(what, check())
     except OperatingError as error:
         return _as_finding(what, error)
 
 
-def _as_finding(what: str, error: OperatingError) -> Finding:
-    return Finding(what, error.fact, error.code, error.next_step)
+def _as_finding(what: str, error: OperatingError) -> CheckResult:
+    return CheckResult(what, error.fact, error.code, error.next_step)
 
 
 # --- on this machine --------------------------------------------------------------------------------
@@ -108,12 +108,12 @@ def _check_keys(config: NodeConfig, member: Member, network: NetworkGenesis) -> 
     return f"they match the log's keys for {config.name}"
 
 
-def _list_key_digests(config: NodeConfig, member: Member) -> Iterator[Finding]:
+def _list_key_digests(config: NodeConfig, member: Member) -> Iterator[CheckResult]:
     """Yield the digests of the node's keys, in the form that a compromise notice uses."""
     if member.author_key is not None:
-        yield Finding("author key", f"sha256:{sha256(member.author_key).hexdigest()}")
+        yield CheckResult("author key", f"sha256:{sha256(member.author_key).hexdigest()}")
     for signer in read_signers(config.keys, config.name)[:1]:
-        yield Finding("receipt key", f"sha256:{signer.public.kid.hex()}")
+        yield CheckResult("receipt key", f"sha256:{signer.public.kid.hex()}")
 
 
 def _check_governance_key(path: Path, config: NodeConfig) -> str:
@@ -132,11 +132,11 @@ def _check_copies(path: Path) -> str:
     return f"{path} lists {len(read_copies(path))} for the explorer"
 
 
-def _check_ports(config: NodeConfig, *, runs: bool) -> list[Finding]:
+def _check_ports(config: NodeConfig, *, runs: bool) -> list[CheckResult]:
     """Briefly bind all of the node's addresses at once, because they may conflict with each other."""
     binds = {"network.listen": config.network.listen, "http.bind": config.http.bind}
     if runs:
-        return [Finding(what, f"{bind} is in use by this running node") for what, bind in binds.items()]
+        return [CheckResult(what, f"{bind} is in use by this running node") for what, bind in binds.items()]
     with ExitStack() as stack:
         return [_run_check(what, partial(_try_port, bind, stack)) for what, bind in binds.items()]
 
@@ -161,7 +161,7 @@ def _check_disk(data: Path) -> str:
     return f"{free / (1 << 30):,.0f} GiB are free for {data}"
 
 
-def _check_archive(data: Path) -> list[Finding]:
+def _check_archive(data: Path) -> list[CheckResult]:
     """Check the archive, if there is one. Errors in the store itself were already reported."""
     with suppress(StoreError), Store.open(data, readonly=True) as store:
         if store.archive is not None:
@@ -204,14 +204,14 @@ def _is_clock_synchronized() -> bool:
 
 async def _check_peers(
     config: NodeConfig, member: Member, keys: Mapping[str, Sequence[bytes]], status: Mapping[str, Any] | None
-) -> list[Finding]:
+) -> list[CheckResult]:
     """Check all peers concurrently, because each unreachable one takes seconds."""
-    results = dict[str, Finding]()
+    results = dict[str, CheckResult]()
     try:
         seed = read_seed(config, Purpose.NETWORK, member.network_key)
     except OperatingError as error:
         fact = "not checked, because the network key is unusable"
-        return [Finding("peers", fact, error.code, error.next_step)]
+        return [CheckResult("peers", fact, error.code, error.next_step)]
 
     async def ask(name: str, address: str) -> None:
         if name not in keys:
@@ -238,9 +238,11 @@ def _read_peer(name: str, address: str, status: Mapping[str, Any]) -> str:
     return f"connected, {address}"
 
 
-async def _greet(seed: bytes, name: str, key: bytes, endpoint: Endpoint, waits: Waits = DEFAULT_WAITS) -> Finding:
+async def _greet(
+    seed: bytes, name: str, key: bytes, endpoint: Endpoint, waits: Timeouts = DEFAULT_TIMEOUTS
+) -> CheckResult:
     """Complete a handshake with a peer and disconnect, which shows that each side accepts the other's key."""
-    no_fastecdsa.install()
+    libp2p_imports.install()
     from glasslog_node.network.host import MemberHost
     from glasslog_node.network.noise import RefusedError, peer_id_of
 
@@ -256,4 +258,4 @@ async def _greet(seed: bytes, name: str, key: bytes, endpoint: Endpoint, waits: 
             return _as_finding(name, OperatingError("NET-05", str(error)))
         fact = f"the server at {endpoint} is not {name}, or does not know this node"
         return _as_finding(name, OperatingError("NET-06", fact, f"{find_next_step('NET-06')}; {_RENEWED}"))
-    return Finding(name, f"reachable at {endpoint}, and both keys are accepted")
+    return CheckResult(name, f"reachable at {endpoint}, and both keys are accepted")

@@ -3,17 +3,22 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Awaitable, Callable, Mapping
+from base64 import b64encode
+from collections.abc import Awaitable, Callable, Generator, Mapping
+from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
+from functools import partial
 
 import trio
 from starlette.requests import Request
 from starlette.responses import Response
 from starlette.routing import Route
 
-from glasslog_host.errors import RequestError
-from glasslog_node.api.reads import bundle_response
-from glasslog_node.api.requests import (
+from glasslog.consensus.reconfiguration_file import ChangeFile
+from glasslog.errors import ProtocolError
+from glasslog_host.errors import OperatingError, RequestError
+from glasslog_node.api.public_routes import bundle_response
+from glasslog_node.api.request_validation import (
     BodyLimits,
     check_token,
     read_as_is,
@@ -24,11 +29,12 @@ from glasslog_node.api.requests import (
     read_waive,
     refuse_token,
 )
-from glasslog_node.batches import read_batch
-from glasslog_node.condition import NodeStatus, cause_value, status_value
-from glasslog_node.desk import Desk, SubmissionState, state_value
 from glasslog_node.network.sockets import acquire
-from glasslog_node.telemetry import METRICS_CONTENT_TYPE, Metrics
+from glasslog_node.operations.reconfiguration import EpochProgress, ReconfigurationService
+from glasslog_node.operations.status import NodeStatus, cause_value, status_value
+from glasslog_node.operations.telemetry import METRICS_CONTENT_TYPE, Metrics
+from glasslog_node.submission.batches import read_batch
+from glasslog_node.submission.service import SubmissionService, SubmissionState, state_value
 from glasslog_store.published_log import PublishedLog
 from glasslog_store.spool import Stage
 
@@ -37,14 +43,68 @@ _JSON = json.JSONEncoder(ensure_ascii=False)
 _STAGES = {stage.name.lower(): stage for stage in Stage}
 
 
+def change_routes(service: ReconfigurationService, token: str, limits: BodyLimits) -> list[Route]:
+    """Return the authenticated routes that close an epoch and apply a reconfiguration (specs/epochs.md)."""
+
+    async def show(request: Request) -> Response:
+        check_token(request, token)
+        with _as_conflict():
+            return _epoch_response(service.state())
+
+    def take(action: Callable[[], None]) -> Callable[[Request], Awaitable[Response]]:
+        async def answer(request: Request) -> Response:
+            check_token(request, token)
+            with _as_conflict():
+                action()
+            return _epoch_response(service.state())
+
+        return answer
+
+    async def apply(request: Request) -> Response:
+        check_token(request, token)
+        body = await read_body(request, limits)
+        with _as_conflict():
+            service.apply(ChangeFile.decode(body))
+        return _epoch_response(service.state())
+
+    return [
+        Route("/v1/epoch", show),
+        Route("/v1/epoch/close", take(service.close), methods=["POST"]),
+        Route("/v1/epoch/close-now", take(partial(service.close, at_once=True)), methods=["POST"]),
+        Route("/v1/epoch/reopen", take(service.reopen), methods=["POST"]),
+        Route("/v1/epoch/change", apply, methods=["POST"]),
+    ]
+
+
+@contextmanager
+def _as_conflict() -> Generator[None]:
+    """Report a rejected reconfiguration request as 409 with its reason, rather than as a server error."""
+    try:
+        yield
+    except (OperatingError, ProtocolError) as error:
+        raise RequestError(error.code, error.fact, error.next_step, status=409) from error
+
+
+def _epoch_response(ending: EpochProgress) -> Response:
+    """Return the epoch's progress: ``closing`` is the statement in base64, ``change`` the pending file's digest."""
+    pending = None if ending.change is None else ending.change.change  # validated when it was stored
+    value = {
+        "epoch": ending.epoch,
+        "standing": ending.standing.name.lower(),
+        "closing": None if ending.closing is None else b64encode(ending.closing.encode()).decode(),
+        "change": None if pending is None else pending.digest.hex(),
+    }
+    return Response(json.dumps(value), headers={"cache-control": "no-store"}, media_type="application/json")
+
+
 @dataclass(frozen=True)
-class Writes:
+class NodeServices:
     """The node's services and limits, as the private routes need them. ``wait_seconds_max`` bounds a long poll.
 
     ``status`` and ``published_size`` never touch the disk; ``refresh`` first updates the readings that need it.
     """
 
-    submissions: Desk
+    submissions: SubmissionService
     status: Callable[[], NodeStatus]
     metrics: Metrics
     token: str = field(repr=False)
@@ -54,7 +114,7 @@ class Writes:
     refresh: Callable[[], Awaitable[None]] = trio.lowlevel.checkpoint
 
 
-def node_routes(writes: Writes, reader: PublishedLog) -> list[Route]:
+def node_routes(writes: NodeServices, reader: PublishedLog) -> list[Route]:
     """Return the routes for submissions, status, readiness and metrics."""
     slots = trio.Semaphore(BODIES_AT_ONCE)
 
@@ -123,7 +183,7 @@ def node_routes(writes: Writes, reader: PublishedLog) -> list[Route]:
     ]
 
 
-def _state(submissions: Desk, submission: str) -> SubmissionState:
+def _state(submissions: SubmissionService, submission: str) -> SubmissionState:
     state = submissions.state(submission)
     if state is None:
         fact = "there is no such submission"

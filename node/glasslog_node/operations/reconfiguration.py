@@ -93,7 +93,7 @@ def check_past(store: Store, change: ChangeFile) -> None:
 
 
 @dataclass(frozen=True, slots=True)
-class Ending:
+class EpochProgress:
     """A node's progress in closing its epoch. ``change`` is a reconfiguration that waits for its last height."""
 
     epoch: int
@@ -102,7 +102,7 @@ class Ending:
     change: ChangeFile | None
 
 
-class ChangeDesk:
+class ReconfigurationService:
     """The handler of an operator's reconfiguration requests to a running node."""
 
     def __init__(self, runtime: Runtime, requests: OperatorRequests) -> None:
@@ -113,7 +113,7 @@ class ChangeDesk:
     def _epoch(self) -> int:
         return self._runtime.replica.membership.epoch
 
-    def state(self) -> Ending:
+    def state(self) -> EpochProgress:
         """Return the node's progress in closing its epoch.
 
         Raises:
@@ -125,7 +125,7 @@ class ChangeDesk:
                 self._requests.take_back()
             refuse(refusal.code, refusal.fact)
         standing = self._runtime.replica.status().standing
-        return Ending(self._epoch, standing, self._runtime.closing, self._requests.change())
+        return EpochProgress(self._epoch, standing, self._runtime.closing, self._requests.change())
 
     def close(self, *, at_once: bool = False) -> None:
         """Drain this validator and close the epoch once the log is idle, or ``at_once`` for a repair (Y4, Y5).

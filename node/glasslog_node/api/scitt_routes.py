@@ -22,9 +22,9 @@ from glasslog.errors import DecodeError
 from glasslog.scitt.keys import encode_key_set
 from glasslog.scitt.transparent import TRANSPARENT_BYTES_MAX, TransparentStatement, check_claims
 from glasslog_host.errors import RequestError
-from glasslog_node.api.node_routes import BODIES_AT_ONCE, Writes
-from glasslog_node.api.problems import PUBLIC, RETRY_SECONDS
-from glasslog_node.api.requests import (
+from glasslog_node.api.error_responses import PUBLIC, RETRY_SECONDS
+from glasslog_node.api.private_routes import BODIES_AT_ONCE, NodeServices
+from glasslog_node.api.request_validation import (
     BodyLimits,
     check_token,
     read_as_is,
@@ -34,9 +34,6 @@ from glasslog_node.api.requests import (
     read_waive,
     refuse_token,
 )
-from glasslog_node.aside import read_entry
-from glasslog_node.batches import CBOR, COSE, read_cose_batch
-from glasslog_node.scitt.issuers import Issuers
 from glasslog_node.scitt.service import (
     Registration,
     TransparencyService,
@@ -44,6 +41,9 @@ from glasslog_node.scitt.service import (
     prove_inclusion,
     submission_key,
 )
+from glasslog_node.scitt.trusted_issuers import Issuers
+from glasslog_node.store_io import read_entry
+from glasslog_node.submission.batches import CBOR, COSE, read_cose_batch
 from glasslog_store.ledger import Ledger
 from glasslog_store.spool import Stage
 
@@ -104,14 +104,16 @@ def scitt_read_routes(log: Ledger, service: TransparencyService) -> list[Route]:
 
 
 @dataclass(frozen=True, slots=True)
-class Door:
+class RegistrationPolicy:
     """The registration policy: ``is_open`` waives the bearer token (E5), and ``issuers`` limits the signers (E3)."""
 
     is_open: bool = False
     issuers: Issuers | None = None
 
 
-def scitt_write_routes(writes: Writes, log: Ledger, service: TransparencyService, policy: Door) -> list[Route]:
+def scitt_write_routes(
+    writes: NodeServices, log: Ledger, service: TransparencyService, policy: RegistrationPolicy
+) -> list[Route]:
     """Return the route that registers a Signed Statement."""
     slots = trio.CapacityLimiter(BODIES_AT_ONCE)
     limits = BodyLimits(min(writes.limits.bytes_max, TRANSPARENT_BYTES_MAX), writes.limits.seconds_max)

@@ -46,7 +46,7 @@ class StatementRefusedError(RequestError):
         self.position = position
 
 
-class HeldBackError(StatementRefusedError):
+class PresubmissionError(StatementRefusedError):
     """A batch that the pre-submission check rejected as a whole (specs/statements.md, V11)."""
 
     def __init__(self, cause: GateError) -> None:
@@ -91,8 +91,8 @@ def read_cbor_batch(body: bytes) -> Batch:
     head = parts[0]
     if len(parts) > 1 and (not head or head == encode_head(4, len(parts) - 1)):
         statements: Sequence[bytes] = [_STATEMENT_PREFIX + part for part in parts[1:]]
-        return _batch(statements, digest, lambda: cut_items(body))
-    statements = cut_items(body)
+        return _batch(statements, digest, lambda: split_items(body))
+    statements = split_items(body)
     return _batch(statements, digest, lambda: statements)
 
 
@@ -205,7 +205,7 @@ def list_items(body: bytes, media_type: str) -> Sequence[bytes]:
     return items
 
 
-def hold_back(items: Sequence[bytes], waivers: Collection[str] = ()) -> None:
+def run_presubmission_check(items: Sequence[bytes], waivers: Collection[str] = ()) -> None:
     """Run the pre-submission check on valid items.
 
     Raises:
@@ -214,10 +214,10 @@ def hold_back(items: Sequence[bytes], waivers: Collection[str] = ()) -> None:
     try:
         GATE.hold(items, waivers)
     except GateError as error:
-        raise HeldBackError(error) from error
+        raise PresubmissionError(error) from error
 
 
-def cut_items(body: bytes) -> list[bytes]:
+def split_items(body: bytes) -> list[bytes]:
     """Split a CBOR sequence into items by decoding each, flattening arrays.
 
     Raises:

@@ -50,7 +50,7 @@ _FOLDER_HINT = "pass the folder {} that `glasslog network member new` created"
 
 
 @dataclass(frozen=True, slots=True)
-class Applicant:
+class MemberDetails:
     """The details for a member's card. Peers reach its node at ``address``, and readers at ``public``."""
 
     name: str
@@ -65,7 +65,9 @@ class Applicant:
 # --- a member's keys and card ----------------------------------------------------------------------
 
 
-def create_member(folder: Path, governance: Governance, applicant: Applicant, created_ms: int) -> tuple[Card, bytes]:
+def create_member(
+    folder: Path, governance: Governance, applicant: MemberDetails, created_ms: int
+) -> tuple[Card, bytes]:
     """Create a member's keys; return its card, dated ``created_ms`` (Unix time), and the card's signature.
 
     A validator's governance key goes into a separate folder or a token, which may already have it. All other keys go
@@ -98,7 +100,7 @@ def create_member(folder: Path, governance: Governance, applicant: Applicant, cr
     return card, keys[Purpose.NETWORK].sign(card.encode())
 
 
-def _make_member(applicant: Applicant, public: Mapping[Purpose, bytes]) -> Member:
+def _make_member(applicant: MemberDetails, public: Mapping[Purpose, bytes]) -> Member:
     return Member(
         applicant.name,
         applicant.role,
@@ -115,7 +117,7 @@ def _make_member(applicant: Applicant, public: Mapping[Purpose, bytes]) -> Membe
     )
 
 
-def _check(applicant: Applicant) -> None:
+def _check(applicant: MemberDetails) -> None:
     """Validate a member's details before any key is created."""
     if not is_name(applicant.name):
         refuse("FOUND-09", f"{applicant.name!r} is not a valid member name")
@@ -229,7 +231,7 @@ def _find_founder_key(genesis: NetworkGenesis, cards: Mapping[str, Card], place:
 
 
 @dataclass(frozen=True, slots=True)
-class Settings:
+class NodeSettings:
     """The machine-specific settings of a new node.
 
     ``shared`` is the folder for the genesis and trust policy. ``restored`` means that the keys were used before and may
@@ -248,7 +250,7 @@ def create_node(
     genesis: NetworkGenesis,
     cards: Mapping[str, Card],
     signatures: Sequence[Signature],
-    settings: Settings,
+    settings: NodeSettings,
 ) -> None:
     """Write a node's configuration, token, rollback guard, genesis and trust policy next to its keys.
 
@@ -320,7 +322,7 @@ def _list_copies(cards: Mapping[str, Card]) -> bytes:
     return "".join(f"{line}\n" for line in lines).encode()
 
 
-def _write_config(name: str, cards: Mapping[str, Card], settings: Settings) -> str:
+def _write_config(name: str, cards: Mapping[str, Card], settings: NodeSettings) -> str:
     others = {other: card.address for other, card in cards.items() if other != name and card.address is not None}
     peers = "\n".join(f"{_quote(other)} = {_quote(address)}" for other, address in others.items())
     shared = "" if settings.shared == "." else f"{settings.shared}/"

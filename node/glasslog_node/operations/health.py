@@ -2,6 +2,8 @@
 
 Ready means that submissions can be finalized and reads are up to date. A node that has not heard from a quorum of
 validators is not ready; an idle node is.
+
+
 """
 
 from __future__ import annotations
@@ -20,12 +22,13 @@ from glasslog.consensus.replica import Replica
 from glasslog.entry import Member
 from glasslog_host.commands import spell_command
 from glasslog_host.version import read_version
-from glasslog_node.condition import Accusation, Cause, NodeStatus, PeerStatus, RecoveryStatus, State
-from glasslog_node.forecast import forecast_full, measure_growth
 from glasslog_node.network.transport import PeerState
+from glasslog_node.operations.status import Accusation, Cause, NodeStatus, PeerStatus, RecoveryStatus, State
 from glasslog_node.runtime import Runtime, now
 from glasslog_store.environment import FULL_BYTES, LOW_BYTES, free_bytes, used_bytes
+from glasslog_store.ledger import Ledger
 
+DAY_MS = 86_400_000
 STALLED_SECONDS = 3.0  # pending work without a finalized height for this long is reported
 STANDSTILL_SECONDS = 60.0  # and after this long the node is not ready; longer than several view timeouts
 DISK_STALL_SECONDS = 5.0  # a write or read that is blocked for this long makes the node not ready
@@ -40,6 +43,33 @@ _STARTING_SECONDS = 5.0  # peers usually connect within a second
 _INCOMPATIBLE = ("LINK-02", "LINK-03", "LINK-04", "LINK-05", "does not speak ")
 
 
+def measure_growth(ledger: Ledger, store_bytes: int | None, now_ms: int) -> int | None:
+    """Estimate the store's growth in bytes over the last 24 hours; None if the log is younger or its size unknown.
+
+    Each new leaf is assumed to have the average size of all leaves, including archived ones.
+    """
+    height, day_ago = ledger.height, now_ms - DAY_MS
+    first = ledger.finalized_height(1)
+    if store_bytes is None or first is None or first.proposal.time > day_ago:
+        return None
+    before, after = 1, height + 1  # the last height older than a day is in [before, after)
+    while after - before > 1:
+        middle = (before + after) // 2
+        found = ledger.finalized_height(middle)
+        if found is not None and found.proposal.time <= day_ago:
+            before = middle
+        else:
+            after = middle
+    then = ledger.finalized_height(before)
+    total_bytes = store_bytes + (0 if ledger.archived is None else ledger.archived.moved_bytes)
+    return None if then is None else total_bytes * (ledger.size - then.proposal.size) // ledger.size
+
+
+def forecast_full(free_bytes: int | None, growth: int | None, now_ms: int) -> int | None:
+    """Return the Unix time in ms at which the disk will be full; None if unknown or the log is not growing."""
+    return None if free_bytes is None or not growth else now_ms + free_bytes * DAY_MS // growth
+
+
 @dataclass(frozen=True, slots=True)
 class _DiskReadings:
     """The parts of a node's status that need disk access."""
@@ -52,7 +82,7 @@ class _DiskReadings:
     published_height: int | None  # the height at which the published checkpoint ends
 
 
-class RuntimeView:
+class HealthMonitor:
     """A running node's health. ``watch`` must run to distinguish an idle log from a stalled one.
 
     ``status`` reads only memory, so it works while the disk hangs; ``refresh`` reads the disk in a thread.

@@ -35,7 +35,7 @@ POLL_SECONDS = 0.02
 ARCHIVE_SECONDS = 60.0  # between two log lines about an archive that cannot be read
 
 
-class Serving:
+class SyncServer:
     """The server of peers' requests for blocks, runs and chains."""
 
     def __init__(self, store: Store, transport: Transport) -> None:

@@ -5,6 +5,8 @@ on each request.
 
 C2SP tlog-tiles asks for entry bundles to be compressed by HTTP. Unauthenticated clients could make that expensive, so
 only one bundle is compressed at a time, results are cached, and concurrent requests get uncompressed data.
+
+
 """
 
 from __future__ import annotations
@@ -15,7 +17,7 @@ import re
 import zlib
 from collections import OrderedDict
 from collections.abc import Mapping
-from functools import partial
+from functools import lru_cache, partial
 from hashlib import sha256
 from pathlib import Path
 
@@ -28,11 +30,14 @@ from glasslog.entry import SealedEntry, StatementEntry, decode_leaf
 from glasslog.errors import DecodeError
 from glasslog.statement import decode_statement, to_json
 from glasslog.tiles import TILE_WIDTH, TilePath, parse_tile_path
+from glasslog_explorer.search_index import classify_index_path
+from glasslog_explorer.site import PAGE, POLICY
 from glasslog_host.errors import RequestError
 from glasslog_host.log_folder import LogFolder
-from glasslog_node.api.problems import PUBLIC
-from glasslog_node.api.requests import read_number
-from glasslog_node.aside import read_aside
+from glasslog_node.api.error_responses import PUBLIC
+from glasslog_node.api.request_validation import read_number
+from glasslog_node.operations.explorer_site import Site
+from glasslog_node.store_io import read_without_blocking
 from glasslog_store.published_log import PublishedLog
 
 IMMUTABLE = {"cache-control": "public, max-age=31536000, immutable", **PUBLIC}
@@ -48,6 +53,14 @@ _FRESH = {"cache-control": "no-store", **PUBLIC}
 _BUNDLE = "application/vnd.glasslog.bundle+cbor"
 _DAY = re.compile(r"[0-9]{4}-[0-9]{2}-[0-9]{2}", re.ASCII)
 _KINDS = {0: "statement", 1: "sealed", 2: "height seal", 3: "block header", 4: "genesis", 5: "membership", 6: "change"}
+_HTML = "text/html; charset=utf-8"
+# Forbid framing, which a page cannot do itself, so that no other site can present it in a false context.
+_PAGE_HEADERS = {
+    **CHANGING,
+    "content-security-policy": "frame-ancestors 'none'",
+    "x-frame-options": "DENY",
+    "vary": "accept-encoding",
+}
 
 
 def read_routes(reader: PublishedLog, witnessed: Path | None = None) -> list[Route]:
@@ -56,13 +69,13 @@ def read_routes(reader: PublishedLog, witnessed: Path | None = None) -> list[Rou
     The same tiles are also served under ``/witnessed``, with the checkpoint from the folder ``witnessed``
     (specs/witnessing.md, N4).
     """
-    bundles = BundleAnswers()
+    bundles = EntryBundleCache()
 
     async def checkpoint(request: Request) -> Response:
         note = reader.checkpoint()
         if note is None:
             raise RequestError("HTTP-14", "no checkpoint is published yet", "wait for the first height", status=404)
-        return answer_file(request, note, CHANGING, "text/plain; charset=utf-8")
+        return file_response(request, note, CHANGING, "text/plain; charset=utf-8")
 
     async def witnessed_checkpoint(request: Request) -> Response:
         note = None if witnessed is None else LogFolder(witnessed).note("checkpoint")
@@ -71,7 +84,7 @@ def read_routes(reader: PublishedLog, witnessed: Path | None = None) -> list[Rou
             raise RequestError(
                 "HTTP-14", fact, "read /checkpoint, or ask the operator to run `glasslog log witness feed`", status=404
             )
-        return answer_file(request, note.format(), CHANGING, "text/plain; charset=utf-8")
+        return file_response(request, note.format(), CHANGING, "text/plain; charset=utf-8")
 
     async def tile(request: Request) -> Response:
         try:
@@ -80,17 +93,17 @@ def read_routes(reader: PublishedLog, witnessed: Path | None = None) -> list[Rou
         except DecodeError as error:
             raise RequestError(error.code, error.fact, "see C2SP tlog-tiles for the paths", status=404) from None
         is_archived = path.level is None and path.index * TILE_WIDTH < reader.archived_size()
-        data = await read_aside(partial(reader.tile, path), is_archived=is_archived)
+        data = await read_without_blocking(partial(reader.tile, path), is_archived=is_archived)
         if data is None:
             fact = "the published log has no tile of this width there"
             raise RequestError("HTTP-10", fact, "read /checkpoint for the size", status=404)
         if path.level is None:
             return await bundles.answer(request, path, data)
-        return answer_file(request, data, IMMUTABLE, OCTETS)
+        return file_response(request, data, IMMUTABLE, OCTETS)
 
     async def entry(request: Request) -> Response:
         index = read_number(request.path_params["index"], "the index")
-        leaf = await read_aside(partial(reader.entry, index), is_archived=index < reader.archived_size())
+        leaf = await read_without_blocking(partial(reader.entry, index), is_archived=index < reader.archived_size())
         if leaf is None:
             fact = f"entry {index} is not below the published size {reader.published_size()}"
             raise RequestError("HTTP-10", fact, "wait until it is published", status=404)
@@ -124,7 +137,7 @@ def _date_routes(reader: PublishedLog) -> list[Route]:
     """Return the routes for timestamp evidence, at the same paths as in a mirror (specs/mirror.md, P9)."""
 
     async def dates(request: Request) -> Response:
-        return answer_file(request, reader.dates(), CHANGING, "application/json")
+        return file_response(request, reader.dates(), CHANGING, "application/json")
 
     async def note_of_day(request: Request) -> Response:
         day = request.path_params["day"]
@@ -133,7 +146,7 @@ def _date_routes(reader: PublishedLog) -> list[Route]:
             raise RequestError(
                 "HTTP-10", "there is no checkpoint for that day", "read /dates/list for the days", status=404
             )
-        return answer_file(request, note, IMMUTABLE, "text/plain; charset=utf-8")
+        return file_response(request, note, IMMUTABLE, "text/plain; charset=utf-8")
 
     return [Route("/dates/list", dates), Route("/dates/{day}", note_of_day)]
 
@@ -145,7 +158,7 @@ def _epoch_routes(reader: PublishedLog) -> list[Route]:
         epoch = read_number(request.path_params["epoch"], "the epoch")
         if (found := reader.change(epoch)) is None:
             raise RequestError("HTTP-10", f"epoch {epoch} has not ended in the published log", status=404)
-        return answer_file(request, found, CHANGING, "application/cbor")
+        return file_response(request, found, CHANGING, "application/cbor")
 
     async def hand_over(request: Request) -> Response:
         epoch = read_number(request.path_params["epoch"], "the epoch")
@@ -156,7 +169,7 @@ def _epoch_routes(reader: PublishedLog) -> list[Route]:
                 "from the operators"
             )
             raise RequestError("HTTP-10", fact, step, status=404)
-        return answer_file(request, found, CHANGING, "application/cbor")
+        return file_response(request, found, CHANGING, "application/cbor")
 
     return [
         Route("/v1/changes/{epoch}", change),
@@ -198,11 +211,13 @@ async def bundle_response(request: Request, reader: PublishedLog, index: int | N
         raise RequestError("HTTP-14", fact, status=409)
     make = partial(reader.bundle, index, dated=version == "2")
     return Response(
-        await read_aside(make, is_archived=index < reader.archived_size()), headers=_FRESH, media_type=_BUNDLE
+        await read_without_blocking(make, is_archived=index < reader.archived_size()),
+        headers=_FRESH,
+        media_type=_BUNDLE,
     )
 
 
-def answer_file(request: Request, data: bytes, headers: Mapping[str, str], media_type: str) -> Response:
+def file_response(request: Request, data: bytes, headers: Mapping[str, str], media_type: str) -> Response:
     """Respond with a file and its ETag, or with 304 if the client already has it (RFC 9110, 13.1.2)."""
     tag = f'"{sha256(data).hexdigest()[:32]}"'
     tagged = {**headers, "etag": tag}
@@ -225,7 +240,7 @@ def prefers_gzip(accept_encoding: str) -> bool:
     return gzip_quality > 0 and gzip_quality >= qualities.get("identity", 0.0)
 
 
-class BundleAnswers:
+class EntryBundleCache:
     """A cache that serves entry bundles, with gzip for clients that accept it."""
 
     def __init__(self) -> None:
@@ -239,8 +254,8 @@ class BundleAnswers:
         if len(data) >= _COMPRESSED_FROM and prefers_gzip(request.headers.get("accept-encoding", "")):
             compressed = await self._compress(path, data)
             if compressed is not None:
-                return answer_file(request, compressed, {**headers, "content-encoding": "gzip"}, OCTETS)
-        return answer_file(request, data, headers, OCTETS)
+                return file_response(request, compressed, {**headers, "content-encoding": "gzip"}, OCTETS)
+        return file_response(request, data, headers, OCTETS)
 
     async def _compress(self, path: TilePath, data: bytes) -> bytes | None:
         """Return the compressed bundle; None where it would not be smaller, or another is being compressed."""
@@ -266,3 +281,30 @@ def compress(data: bytes) -> bytes:
     """Compress data with gzip."""
     packer = zlib.compressobj(_FAST, wbits=16 + zlib.MAX_WBITS)  # no timestamp, so the output is deterministic
     return packer.compress(data) + packer.flush()
+
+
+def site_routes(site: Site) -> list[Route]:
+    """Return the routes of the explorer's page, trust policy and search index (specs/mirror.md, P14)."""
+    compressed = lru_cache(1)(compress)
+
+    async def page(request: Request) -> Response:
+        data = site.front().page
+        if prefers_gzip(request.headers.get("accept-encoding", "")):
+            return file_response(request, compressed(data), {**_PAGE_HEADERS, "content-encoding": "gzip"}, _HTML)
+        return file_response(request, data, _PAGE_HEADERS, _HTML)
+
+    async def policy(request: Request) -> Response:
+        return file_response(request, site.front().policy, CHANGING, "text/plain; charset=utf-8")
+
+    async def index(request: Request) -> Response:
+        path = f"index/{request.path_params['path']}"
+        kind = classify_index_path(path)
+        data = None if kind is None else site.read(path)
+        if data is None:
+            fact = "the search index here has no such file"
+            raise RequestError(
+                "HTTP-10", fact, "read /index/head; if it is missing, read the entries directly", status=404
+            )
+        return file_response(request, data, IMMUTABLE if kind == "immutable" else CHANGING, OCTETS)
+
+    return [Route("/", page), Route(f"/{PAGE}", page), Route(f"/{POLICY}", policy), Route("/index/{path:path}", index)]

@@ -25,7 +25,7 @@ from prometheus_client.exposition import CONTENT_TYPE_PLAIN_0_0_4
 from prometheus_client.registry import Collector
 from structlog.tracebacks import ExceptionDictTransformer
 
-from glasslog_node.condition import NodeStatus, State
+from glasslog_node.operations.status import NodeStatus, State
 
 LogFormat = Literal["auto", "json", "console"]
 METRICS_CONTENT_TYPE = CONTENT_TYPE_PLAIN_0_0_4
@@ -62,7 +62,7 @@ def configure_logging(level: str, form: LogFormat, *, stream: TextIO | None = No
     logging.basicConfig(level=max(minimum, logging.WARNING), handlers=[_StructlogHandler()], force=True)
 
 
-def log_what_python_prints() -> None:
+def capture_python_errors() -> None:
     """Route Python warnings and unhandled background exceptions into the structured log."""
     logging.captureWarnings(capture=True)
     sys.unraisablehook = lambda found: _log_unawaited(found.exc_value, found.err_msg or "unraisable exception")
@@ -165,7 +165,7 @@ def read_anonymous_rss() -> float:
     return float(psutil.Process().memory_full_info().uss)
 
 
-def exempt_startup() -> None:
+def freeze_startup_objects() -> None:
     """Exempt objects created at start-up from garbage collection; they are permanent and dominate its cost."""
     gc.collect()
     gc.freeze()

@@ -13,7 +13,7 @@ from starlette.requests import Request
 from glasslog.errors import ProtocolError
 from glasslog.gate.faults import Fault, GateError, read_waivers
 from glasslog_host.errors import RequestError
-from glasslog_node.batches import CBOR, COSE, JSON, NDJSON, SEALED, HeldBackError
+from glasslog_node.submission.batches import CBOR, COSE, JSON, NDJSON, SEALED, PresubmissionError
 
 _ALIASES = {
     JSON: JSON,
@@ -88,7 +88,7 @@ def refuse_token(body: bytes, token: str) -> None:
         HeldBackError: GATE-05.
     """
     if token.encode() in body:
-        raise HeldBackError(GateError([Fault("GATE-05", "", "it contains this node's bearer token")]))
+        raise PresubmissionError(GateError([Fault("GATE-05", "", "it contains this node's bearer token")]))
 
 
 def read_as_is(request: Request) -> bool:
