@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from glasslog.audit import Report, Verdict
-from glasslog.claims.attestations import Claims
+from glasslog.claims import Claims
 from glasslog.claims.attribution import choose_publisher, list_claimants
 from glasslog.errors import ProtocolError
 from glasslog_host.errors import OperatingError
