@@ -22,8 +22,7 @@ from glasslog_api.proving import Proof, require_policy, write_proofs
 from glasslog_host.commands import spell_command
 from glasslog_host.contexts import PolicyUsed
 from glasslog_host.errors import refuse
-from glasslog_reader.auditing.auditor import Auditor, open_auditor
-from glasslog_reader.lineage.publisher import select_publisher
+from glasslog_reader.auditing.auditor import Auditor, open_auditor, select_publisher
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -29,8 +29,7 @@ from glasslog_cli.reading.attribution import describe_claims
 from glasslog_cli.reading.audit import show_audit_progress
 from glasslog_host.contexts import PolicyUsed, describe_policy
 from glasslog_host.files import write_whole
-from glasslog_reader.auditing.auditor import open_auditor
-from glasslog_reader.lineage.publisher import select_publisher
+from glasslog_reader.auditing.auditor import open_auditor, select_publisher
 
 
 class Format(Enum):

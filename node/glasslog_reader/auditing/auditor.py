@@ -1,4 +1,7 @@
-"""Run an audit in this process, in a process pool or on a Dask cluster, optionally resuming from a state file."""
+"""Run an audit in this process, in a process pool or on a Dask cluster, optionally resuming from a state file.
+
+Check the author whose claim on some weights a user selects (Q6).
+"""
 
 from __future__ import annotations
 
@@ -14,9 +17,12 @@ from importlib.util import find_spec
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from glasslog.audit import Ahead, Listener, Report, Source, audit
+from glasslog.audit import Ahead, Listener, Report, Source, Verdict, audit
 from glasslog.claims import Claims
+from glasslog.claims.attribution import choose_publisher, list_claimants
+from glasslog.errors import ProtocolError
 from glasslog.policy import Policy
+from glasslog_host.errors import OperatingError
 from glasslog_host.executors import Executor, open_cluster
 from glasslog_host.process_pool import can_fork, open_process_pool
 from glasslog_host.processors import count_processors
@@ -27,9 +33,26 @@ from glasslog_reader.auditing.state import AuditState, open_database
 if TYPE_CHECKING:
     from glasslog.report.document import Software
 
+
 _LARGE_BYTES = 4 << 20  # store size at which forking workers pays off: a few thousand attestations
 _NO_WORKERS_SECONDS = 5.0  # short, because the audit can continue without the cluster
 _LEAF_BYTES = 128  # a low estimate of a leaf's size
+
+
+def select_publisher(claims: Claims, report: Report, root: bytes, publisher: str | None) -> str | None:
+    """Validate the user's choice of publisher (Q6); return None if a broken or partial log merely lacks its claim.
+
+    Raises:
+        OperatingError: ASSESS-03, other authors attested the weights and ``publisher`` did not.
+    """
+    try:
+        if publisher is not None:
+            choose_publisher(claims, root, list_claimants(claims, root), publisher)
+    except ProtocolError as error:  # a usage error: status 1 would mean a contradiction
+        if report.verdict is Verdict.BROKEN or report.is_partial:
+            return None
+        raise OperatingError(error.code, error.fact) from error
+    return publisher
 
 
 def measure_software() -> Software:
