@@ -324,10 +324,13 @@ def _verify_record(given: _ProofInput) -> None:
     files = [*given.record_files, *filter(None, [given.content])]
     by_text = spell_command("verify", given.file, value="TEXT", **sources)
     given.need(files or query.digest or query.value, f"add --content with the record's file, or its text: {by_text}")
-    verify = partial(
-        _delegate, verify_record, given.file, files, given.statement, given.root, query.kind or "bytes", query.value,
-        query.digest, query.normal, query.normal_field, json=given.json,
-    )  # fmt: skip
+
+    def verify() -> None:
+        _delegate(
+            verify_record, given.file, files, given.statement, given.root, query.kind or "bytes", query.value,
+            query.digest, query.normal, query.normal_field, json=given.json,
+        )  # fmt: skip
+
     if given.list_record_options():
         verify()
         return
@@ -351,14 +354,14 @@ def _verify_journal(given: _ProofInput) -> None:
 
 
 def _verify_answer(given: _ProofInput) -> None:
-    from glasslog_cli.lab.questions import read_answer, tell_verdict
+    from glasslog_cli.lab.questions import print_verdict, read_answer
 
     answer = read_answer(given.file, given.data)
     given.need(given.statement, "add --statement with the dataset's attestation")
     given.need(given.content, "add --content with the file of the text in question")
     assert given.statement is not None
     assert given.content is not None
-    tell_verdict(answer, given.statement, Path(given.content), json=given.json)
+    print_verdict(answer, given.statement, Path(given.content), json=given.json)
 
 
 def _open_disclosure(given: _ProofInput) -> None:
