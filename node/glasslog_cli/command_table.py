@@ -25,105 +25,135 @@ COMMANDS: Words = {
             "remove": ("Delete a context.", ".context:remove"),
         },
     ),
-    "record": ("Record a training run.", ".lab.record:record"),
-    "publish": ("Publish a model with its lineage.", ".lab.publish"),
+    "record": ("Record a training run.", ".publish.training_run:record"),
+    "publish": ("Publish a model with its lineage.", ".publish.model_release"),
     "attest": (
         "Create single attestations; import and export.",
         {
-            "model": ("Attest a model's tensors and files by digest.", ".lab.weights:attest_model"),
-            "dataset": ("Attest a dataset by a Merkle root over its records.", ".lab.datasets:attest_dataset"),
-            "run": ("Attest a training run from its journal.", ".lab.record:attest_run"),
-            "segment": ("Attest a range of training steps by hand.", ".lab.attest:state_training_segment"),
-            "threshold": ("Pre-register the pass threshold of an evaluation.", ".lab.attest:state_evaluation_bar"),
-            "evaluation": ("Attest an evaluation result.", ".lab.attest:state_evaluation"),
-            "release": ("Attest that a model is placed on the market.", ".lab.attest:state_release"),
-            "usage": ("Attest how much of an API was used, and under which contract.", ".lab.attest:state_api_usage"),
-            "rights": ("Attest a licence or another legal basis.", ".lab.attest:state_rights"),
-            "author": ("Attest which organisation you are.", ".lab.attest:state_author"),
+            "model": ("Attest a model's tensors and files by digest.", ".publish.model_weights:attest_model"),
+            "dataset": (
+                "Attest a dataset by a Merkle root over its records.",
+                ".publish.attest_dataset:attest_dataset",
+            ),
+            "run": ("Attest a training run from its journal.", ".publish.training_run:attest_run"),
+            "segment": (
+                "Attest a range of training steps by hand.",
+                ".publish.generated_attest:state_training_segment",
+            ),
+            "threshold": (
+                "Pre-register the pass threshold of an evaluation.",
+                ".publish.generated_attest:state_evaluation_bar",
+            ),
+            "evaluation": ("Attest an evaluation result.", ".publish.generated_attest:state_evaluation"),
+            "release": ("Attest that a model is placed on the market.", ".publish.generated_attest:state_release"),
+            "usage": (
+                "Attest how much of an API was used, and under which contract.",
+                ".publish.generated_attest:state_api_usage",
+            ),
+            "rights": ("Attest a licence or another legal basis.", ".publish.generated_attest:state_rights"),
+            "author": ("Attest which organisation you are.", ".publish.generated_attest:state_author"),
             "content-summary": (
                 "Attest the EU AI Act's summary of training content.",
-                ".lab.attest:state_content_summary",
+                ".publish.generated_attest:state_content_summary",
             ),
-            "replay": ("Attest the result of replaying a training run.", ".lab.attest:state_replay"),
-            "finding": ("Attest the result of examining a suspect model or dataset.", ".lab.attest:state_finding"),
+            "replay": ("Attest the result of replaying a training run.", ".publish.generated_attest:state_replay"),
+            "finding": (
+                "Attest the result of examining a suspect model or dataset.",
+                ".publish.generated_attest:state_finding",
+            ),
             "fingerprint": (
                 "Attest a weight fingerprint, which also matches modified copies.",
-                ".lab.imprints:attest_imprint",
+                ".investigate.fingerprint:attest_fingerprint",
             ),
-            "withdrawal": ("Withdraw an earlier attestation.", ".lab.attest:state_withdrawal"),
-            "audit-report": ("Attest the result of an audit of the log.", ".lab.attest:state_audit_report"),
-            "compromise-notice": ("Report a compromised key.", ".lab.attest:state_compromise_notice"),
-            "import": ("Convert model cards, SBOMs and experiment logs to attestations.", ".lab.importing:import_"),
-            "export": ("Convert attestations to CycloneDX, SPDX and other formats.", ".lab.formats:export"),
+            "withdrawal": ("Withdraw an earlier attestation.", ".publish.generated_attest:state_withdrawal"),
+            "audit-report": (
+                "Attest the result of an audit of the log.",
+                ".publish.generated_attest:state_audit_report",
+            ),
+            "compromise-notice": ("Report a compromised key.", ".publish.generated_attest:state_compromise_notice"),
+            "import": (
+                "Convert model cards, SBOMs and experiment logs to attestations.",
+                ".publish.import_formats:import_",
+            ),
+            "export": ("Convert attestations to CycloneDX, SPDX and other formats.", ".publish.export_formats:export"),
         },
     ),
     "vault": (
         "Commitments and selective disclosure.",
         {
-            "new": ("Create an empty vault.", ".lab.sealing:new_vault"),
-            "list": ("List a vault's entries, including erased ones.", ".lab.sealing:list_vault"),
-            "seal": ("Commit to an attestation and keep its content in the vault.", ".lab.sealing:seal"),
-            "reveal": ("Write the opening of a commitment.", ".lab.sealing:opening"),
-            "keygen": ("Create a key pair for an auditor or custodian.", ".lab.sealing:reader_key"),
-            "disclose": ("Encrypt a commitment's opening to one auditor.", ".lab.sealing:disclose"),
-            "decrypt": ("Decrypt and verify a disclosure.", ".lab.sealing:open_file"),
-            "erase": ("Destroy a committed entry's key and content.", ".lab.sealing:erase"),
-            "heartbeat": ("Commit one entry per period, to hide when you are active.", ".lab.sealing:seal_clock"),
+            "new": ("Create an empty vault.", ".publish.vault:new_vault"),
+            "list": ("List a vault's entries, including erased ones.", ".publish.vault:list_vault"),
+            "seal": ("Commit to an attestation and keep its content in the vault.", ".publish.vault:seal"),
+            "reveal": ("Write the opening of a commitment.", ".publish.vault:reveal"),
+            "keygen": ("Create a key pair for an auditor or custodian.", ".publish.vault:keygen"),
+            "disclose": ("Encrypt a commitment's opening to one auditor.", ".publish.vault:disclose"),
+            "decrypt": ("Decrypt and verify a disclosure.", ".publish.vault:decrypt"),
+            "erase": ("Destroy a committed entry's key and content.", ".publish.vault:erase"),
+            "heartbeat": ("Commit one entry per period, to hide when you are active.", ".publish.vault:heartbeat"),
             "threshold": (
                 "Keep an evaluation threshold secret until a set date.",
                 {
                     "announce": (
                         "Announce a hidden threshold and when you will reveal it.",
-                        ".lab.sealing:announce_bar",
+                        ".publish.vault:announce_threshold",
                     ),
-                    "reveal": ("Publish a hidden threshold.", ".lab.sealing:open_bar"),
+                    "reveal": ("Publish a hidden threshold.", ".publish.vault:reveal_threshold"),
                 },
             ),
             "escrow": (
                 "Share a vault's key among custodians.",
                 {
-                    "split": ("Split a key into shares.", ".lab.sealing:escrow_split"),
-                    "decrypt": ("Decrypt one custodian's share.", ".lab.sealing:escrow_open"),
-                    "combine": ("Restore a key from its shares.", ".lab.sealing:escrow_join"),
+                    "split": ("Split a key into shares.", ".publish.vault:escrow_split"),
+                    "decrypt": ("Decrypt one custodian's share.", ".publish.vault:escrow_decrypt"),
+                    "combine": ("Restore a key from its shares.", ".publish.vault:escrow_combine"),
                 },
             ),
             "originals": (
                 "Store original documents outside the log, by digest.",
                 {
-                    "add": ("Store originals.", ".lab.evidence:add"),
-                    "verify": ("Verify every stored original against its digest.", ".lab.evidence:verify"),
-                    "erase": ("Delete an original and keep its digest.", ".lab.evidence:erase"),
+                    "add": ("Store originals.", ".publish.vault:add_originals"),
+                    "verify": ("Verify every stored original against its digest.", ".publish.vault:check_originals"),
+                    "erase": ("Delete an original and keep its digest.", ".publish.vault:delete_original"),
                 },
             ),
         },
     ),
-    "verify": ("Verify a model, or any proof.", ".reading.verify"),
-    "audit": ("Verify a whole copy of the log.", ".reading.audit"),
-    "replay": ("Re-run part of a training run.", ".lab.record:replay"),
+    "verify": ("Verify a model, or any proof.", ".verify.any_proof"),
+    "audit": ("Verify a whole copy of the log.", ".verify.audit"),
+    "replay": ("Re-run part of a training run.", ".publish.training_run:replay"),
     "model": (
         "Assess, match and compare models.",
         {
-            "assess": ("Check a model's attestations, and list the missing ones.", ".reading.assess"),
+            "assess": ("Check a model's attestations, and list the missing ones.", ".investigate.model_lineage"),
             "lineage": ("Show a model's provenance as text, SVG or PROV-JSON.", ".reading.lineage"),
-            "match": ("Match a model against the weight fingerprints in a log.", ".lab.imprints:trace"),
-            "diff": ("Compare two models tensor by tensor.", ".lab.weights:diff"),
-            "prove": ("Prove that a tensor is part of a model.", ".lab.weights:prove_tensor"),
+            "match": (
+                "Match a model against the weight fingerprints in a log.",
+                ".investigate.fingerprint:match_model",
+            ),
+            "diff": ("Compare two models tensor by tensor.", ".publish.model_weights:diff"),
+            "prove": ("Prove that a tensor is part of a model.", ".publish.model_weights:prove_tensor"),
         },
     ),
     "dataset": (
         "Inclusion proofs and overlap.",
         {
-            "prove": ("Prove that a record is, or is not, in a dataset.", ".lab.records:prove_record"),
+            "prove": ("Prove that a record is, or is not, in a dataset.", ".investigate.record_proofs:prove_record"),
             "overlap": (
                 "Estimate how much of one dataset is in another.",
                 {
-                    "challenge": ("Sample queries from the dataset that you are looking for.", ".lab.overlap:ask"),
+                    "challenge": (
+                        "Sample queries from the dataset that you are looking for.",
+                        ".investigate.dataset_overlap:write_challenge",
+                    ),
                     "respond": (
                         "Answer the queries from the other dataset's index, with proofs.",
-                        ".lab.overlap:answer",
+                        ".investigate.dataset_overlap:respond",
                     ),
-                    "verify": ("Verify the response offline and estimate the overlap.", ".lab.overlap:verify"),
-                    "count": ("Look up a local sample in an overlap index.", ".lab.overlap:count"),
+                    "verify": (
+                        "Verify the response offline and estimate the overlap.",
+                        ".investigate.dataset_overlap:verify",
+                    ),
+                    "count": ("Look up a local sample in an overlap index.", ".investigate.dataset_overlap:count"),
                 },
             ),
         },
@@ -131,52 +161,85 @@ COMMANDS: Words = {
     "watermark": (
         "Detect distillation and leaked weights.",
         {
-            "init": ("Commit to a secret and a test plan, and create the serving key.", ".lab.coins:new"),
-            "evaluate": ("Measure how the watermark affects output quality.", ".lab.coins_key:quality"),
-            "apply": ("Watermark labels or dataset records.", ".lab.coins_key:pick"),
-            "measure": ("Measure a suspect model without the secret.", ".lab.measuring:measure"),
-            "precheck": ("Check a measurement for your watermark locally.", ".reading.coins:look"),
-            "reveal": ("Reveal the secret, as a case file for the examiner.", ".reading.coins:open_case"),
-            "test": ("Test a measurement against the revealed secret.", ".reading.coins:judge_table"),
-            "commit-day": ("Commit to the outputs that you served on one day.", ".lab.draws:fix_day"),
-            "test-keyless": ("Compare a suspect with your logged outputs; gives a lead at best.", ".lab.draws:draws"),
+            "init": (
+                "Commit to a secret and a test plan, and create the serving key.",
+                ".investigate.watermark.init_key:init",
+            ),
+            "evaluate": (
+                "Measure how the watermark affects output quality.",
+                ".investigate.watermark.apply_key:evaluate",
+            ),
+            "apply": ("Watermark labels or dataset records.", ".investigate.watermark.apply_key:apply"),
+            "measure": (
+                "Measure a suspect model without the secret.",
+                ".investigate.watermark.measure_suspect:measure",
+            ),
+            "precheck": (
+                "Check a measurement for your watermark locally.",
+                ".investigate.watermark.keyed_test:precheck",
+            ),
+            "reveal": (
+                "Reveal the secret, as a case file for the examiner.",
+                ".investigate.watermark.keyed_test:reveal",
+            ),
+            "test": ("Test a measurement against the revealed secret.", ".investigate.watermark.keyed_test:run_test"),
+            "commit-day": (
+                "Commit to the outputs that you served on one day.",
+                ".investigate.watermark.keyless_test:commit_day",
+            ),
+            "test-keyless": (
+                "Compare a suspect with your logged outputs; gives a lead at best.",
+                ".investigate.watermark.keyless_test:run_keyless_test",
+            ),
         },
     ),
     "log": (
         "Search, list, prove, mirror, report.",
         {
-            "search": ("Find all attestations about a model or digest.", ".reading.find"),
-            "list": ("List entries by author, date and type.", ".reading.list"),
+            "search": ("Find all attestations about a model or digest.", ".investigate.log.search"),
+            "list": ("List entries by author, date and type.", ".investigate.log.list_entries"),
             "submit": ("Submit attestations to your node.", ".node.submit:command"),
             "prove": ("Fetch the inclusion proof of an entry.", ".node.prove:command"),
             "receipt": ("Collect the validators' SCITT receipts for an entry.", ".node.receipt:command"),
-            "compare": ("Compare copies of a log to detect a fork.", ".reading.compare"),
-            "report": ("Write, verify or reproduce an audit report.", ".reading.report"),
+            "compare": ("Compare copies of a log to detect a fork.", ".investigate.log.compare_copies"),
+            "report": ("Write, verify or reproduce an audit report.", ".investigate.log.audit_report"),
             "mirror": (
                 "Keep a static copy of the log that any web server can serve.",
                 {
-                    "export": ("Write a node's published log as static files.", ".reading.mirror:export"),
-                    "sync": ("Update a mirror from another copy of the log.", ".reading.mirror:sync"),
-                    "check": ("Rebuild a mirror's explorer and search index, and compare.", ".reading.site:check"),
+                    "export": ("Write a node's published log as static files.", ".investigate.log.mirror:export"),
+                    "sync": ("Update a mirror from another copy of the log.", ".investigate.log.mirror:sync"),
+                    "check": (
+                        "Rebuild a mirror's explorer and search index, and compare.",
+                        ".investigate.log.mirror:check",
+                    ),
                 },
             ),
             "witness": (
                 "Use cosignatures from independent witnesses.",
                 {
-                    "feed": ("Send checkpoints to witnesses and store their cosignatures.", ".reading.witness:feed"),
-                    "check": ("Verify a witnessed checkpoint against a trust policy.", ".reading.witness:check"),
-                    "policy": ("Print a trust policy that also requires witnesses.", ".reading.witness:policy"),
+                    "feed": (
+                        "Send checkpoints to witnesses and store their cosignatures.",
+                        ".investigate.log.witness:feed",
+                    ),
+                    "check": (
+                        "Verify a witnessed checkpoint against a trust policy.",
+                        ".investigate.log.witness:check",
+                    ),
+                    "policy": ("Print a trust policy that also requires witnesses.", ".investigate.log.witness:policy"),
                 },
             ),
             "policy": (
                 "Inspect, export and update trust policies.",
                 {
-                    "show": ("Show a trust policy's validators, keys and quorum.", ".reading.trust:show"),
+                    "show": (
+                        "Show a trust policy's validators, keys and quorum.",
+                        ".investigate.log.trust_policy:show",
+                    ),
                     "export": (
                         "Print a trust policy in the format that other C2SP tools read.",
-                        ".reading.trust:policy",
+                        ".investigate.log.trust_policy:export_policy",
                     ),
-                    "update": ("Update a trust policy to the log's latest epoch.", ".reading.trust_update"),
+                    "update": ("Update a trust policy to the log's latest epoch.", ".investigate.log.trust_policy"),
                     "receipt-keys": (
                         "Collect the receipt keys that validators declared in the log.",
                         ".node.keys:collect_receipt_keys",
@@ -193,7 +256,7 @@ COMMANDS: Words = {
             "run": ("Run a node in the foreground.", ".node.lifecycle:run"),
             "status": ("Show a node's state, and why it is not finalizing.", ".node.status:command"),
             "serve-public": ("Serve a node's log read-only, in a separate process.", ".node.lifecycle:serve_public"),
-            "beacon": ("Publish randomness beacon values for others' tests.", ".lab.beacon:attest_beacon"),
+            "beacon": ("Publish randomness beacon values for others' tests.", ".publish.beacon:attest_beacon"),
             "backup": ("Back up a node's store, even while the node runs.", ".node.storage:backup"),
             "restore": ("Replace a lost store with a backup.", ".node.storage:restore"),
             "recover": ("Show the progress of recovery after lost state.", ".node.status:recover"),
@@ -364,10 +427,10 @@ ALIASES = {
 """Released spellings and their current ones. A renamed group comes before its renamed commands."""
 
 SUPERSEDED: Words = {
-    "verify-tensor": ("Verify a tensor proof.", ".lab.weights:verify_tensor"),
-    "verify-step": ("Verify a training step proof.", ".lab.origin:verify_step"),
-    "verify-record": ("Verify a record proof.", ".lab.records:verify_record"),
-    "journal": ("Verify a training journal.", ".lab.record:show_journal"),
+    "verify-tensor": ("Verify a tensor proof.", ".publish.model_weights:verify_tensor"),
+    "verify-step": ("Verify a training step proof.", ".verify.step_proof:verify_step"),
+    "verify-record": ("Verify a record proof.", ".investigate.record_proofs:verify_record"),
+    "journal": ("Verify a training journal.", ".publish.training_run:show_journal"),
 }
 """Released commands that ``verify`` replaces. They stay, hidden, with their own options and output."""
 

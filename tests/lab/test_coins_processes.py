@@ -25,7 +25,7 @@ from glasslog.predicates.registry import read_statement
 from glasslog.predicates.values import STATEMENT
 from glasslog.predicates.watermark import Beacon, WatermarkCommitment, WatermarkPlan, WatermarkSecret
 from glasslog.statement import decode_statement
-from glasslog_cli.lab.own_log import list_beacons, open_own_log
+from glasslog_cli.publish.beacon import list_beacons, open_own_log
 from glasslog_host.errors import OperatingError
 from glasslog_host.files import write_private
 from glasslog_lab.client import Client

@@ -31,8 +31,8 @@ from glasslog.records import (
     sample_content,
     verify_proof,
 )
-from glasslog_cli.lab.datasets import attest_dataset
-from glasslog_cli.lab.records import prove_record, verify_record
+from glasslog_cli.investigate.record_proofs import prove_record, verify_record
+from glasslog_cli.publish.attest_dataset import attest_dataset
 from glasslog_host.errors import OperatingError
 from glasslog_lab.datasets.croissant import DigestCheck
 from glasslog_lab.datasets.facts import read_croissant_facts, size_band

@@ -20,8 +20,8 @@ from glasslog.predicates.registry import PREDICATES, read_statement
 from glasslog.predicates.schema import list_members
 from glasslog.statement import from_json
 from glasslog_api.references import References
-from glasslog_cli.lab.attest import make_command
-from glasslog_cli.lab.facts import explain_kind, print_template, read_facts, read_subjects, state
+from glasslog_cli.publish.facts_file import build_statement, explain_kind, format_template, read_facts, read_subjects
+from glasslog_cli.publish.generated_attest import make_command
 from glasslog_host.errors import OperatingError
 from support.example_counts import few
 
@@ -46,14 +46,14 @@ def attest(predicate: type[Predicate], *arguments: str | Path, ok: bool = True) 
 
 def refused(facts: dict[str, Any], predicate: type[Predicate]) -> OperatingError:
     with pytest.raises(OperatingError) as caught:
-        state(predicate, read_subjects([SUBJECT]), facts)
+        build_statement(predicate, read_subjects([SUBJECT]), facts)
     assert "\n" not in str(caught.value)
     return caught.value
 
 
 @each_predicate
 def test_the_template_explains_every_member_and_each_example_is_one(predicate: type[Predicate]) -> None:
-    text = print_template(predicate)
+    text = format_template(predicate)
     examples = [tomllib.loads(line) for line in MEMBER.findall(text)]
     assert [name for one in examples for name in one] == [member.name for member in list_members(predicate)]
     for member, example in zip(list_members(predicate), examples, strict=True):
@@ -65,7 +65,7 @@ def test_the_template_explains_every_member_and_each_example_is_one(predicate: t
 def test_the_template_as_it_is_is_taken_or_its_first_line_says_what_else_is_needed(
     tmp_path: Path, predicate: type[Predicate]
 ) -> None:
-    (tmp_path / "facts.toml").write_text(print_template(predicate))
+    (tmp_path / "facts.toml").write_text(format_template(predicate))
     try:
         said = attest(predicate, "--facts", tmp_path / "facts.toml", "--subject", SUBJECT)
     except AssertionError:
@@ -104,7 +104,7 @@ def test_any_facts_are_a_statement_or_refused_by_code(data: st.DataObject) -> No
     names = st.sampled_from([member.name for member in list_members(predicate)])
     facts = data.draw(st.dictionaries(names | st.text(max_size=8), json_values, max_size=4))
     try:
-        made = state(predicate, read_subjects([SUBJECT]), facts)
+        made = build_statement(predicate, read_subjects([SUBJECT]), facts)
     except OperatingError as error:
         assert "\n" not in str(error)  # noqa: PT017  either is fine: refused in one line, or a statement
     else:
@@ -176,4 +176,4 @@ def test_what_is_no_statement_gives_no_subjects(tmp_path: Path) -> None:
 def test_a_statement_about_nothing_is_refused() -> None:
     for predicate in PREDICATES:
         with pytest.raises(OperatingError, match="no subject is given"):
-            state(predicate, [], {})
+            build_statement(predicate, [], {})

@@ -17,7 +17,7 @@ from glasslog.predicates.model import Model
 from glasslog.predicates.release import Release
 from glasslog.predicates.values import HEAD, RECORDS, STATEMENT, TENSORS, Resource
 from glasslog.statement import Statement, from_json, to_json
-from glasslog_cli.lab.formats import export
+from glasslog_cli.publish.export_formats import export
 from glasslog_host.errors import OperatingError
 from lab.formats.world import (
     HEAD_ROOT,

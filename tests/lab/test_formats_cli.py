@@ -18,10 +18,10 @@ from glasslog.predicates.base import statement_id
 from glasslog.predicates.import_record import ImportRecord
 from glasslog.statement import Statement, encode_statement, from_json, to_json
 from glasslog_api.statement_lookup import read_statements
-from glasslog_cli.lab.formats import export
-from glasslog_cli.lab.importing import import_
-from glasslog_cli.lab.publishing import PUBLISHABLE
 from glasslog_cli.output import explain
+from glasslog_cli.publish.destination import PUBLISHABLE
+from glasslog_cli.publish.export_formats import export
+from glasslog_cli.publish.import_formats import import_
 from glasslog_host.errors import OperatingError
 from glasslog_lab.formats.publishing import GROUPS
 from glasslog_lab.recorder import statements as recorder

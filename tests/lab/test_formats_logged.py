@@ -13,7 +13,7 @@ from typer.testing import CliRunner, Result
 
 from glasslog.bundle.making import make_bundle
 from glasslog.statement import from_json, to_json
-from glasslog_cli.lab.formats import export
+from glasslog_cli.publish.export_formats import export
 from glasslog_host.errors import OperatingError
 from glasslog_lab.formats.dsse import read_envelope, verify_envelope
 from glasslog_lab.formats.keys import make_signing_key, read_public_key

@@ -13,8 +13,8 @@ from hypothesis import example, given, settings
 from hypothesis import strategies as st
 from typer.testing import CliRunner
 
-from glasslog_cli.lab.datasets import attest_dataset
-from glasslog_cli.lab.records import prove_record, verify_record
+from glasslog_cli.investigate.record_proofs import prove_record, verify_record
+from glasslog_cli.publish.attest_dataset import attest_dataset
 from glasslog_host.errors import OperatingError
 from glasslog_lab.datasets.canonical_json import JsonError, parse
 from glasslog_lab.datasets.croissant import DigestCheck

@@ -28,7 +28,7 @@ from glasslog.sealing.envelope import ReaderKey
 from glasslog.sealing.openings import decode_openings, open_member, read_openings
 from glasslog.sealing.sealed import decode_item, seal_item
 from glasslog.statement import Statement, decode_statement, from_json, to_json
-from glasslog_cli.lab import sealing as cli
+from glasslog_cli.publish import vault as cli
 from glasslog_host.errors import OperatingError
 from glasslog_host.files import destroy, make_private_folder, write_private
 from glasslog_host.showing import show_entry

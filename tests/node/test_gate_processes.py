@@ -13,7 +13,7 @@ import httpx
 import pytest
 
 from glasslog.statement import Statement, encode_statement, to_json
-from glasslog_cli.lab.emit import Destination, emit
+from glasslog_cli.publish.destination import Destination, emit
 from glasslog_host.errors import OperatingError
 from glasslog_host.keys import read_token
 from glasslog_lab.client import Client

@@ -25,7 +25,7 @@ from glasslog.entry import HeaderLeaf, HeightEnd, SealedEntry, StatementEntry, d
 from glasslog.errors import ProofError
 from glasslog.statement import decode_statement, from_json
 from glasslog_cli.app import build_app
-from glasslog_cli.reading.list import ENTRY_COLUMNS, to_row, write_csv
+from glasslog_cli.investigate.log.list_entries import ENTRY_COLUMNS, to_row, write_csv
 from glasslog_host.errors import OperatingError
 from glasslog_host.files import hold_lock
 from glasslog_reader.listing import CheckedLog, EntryFilter, ListedEntry, list_entries

@@ -12,7 +12,7 @@ import pytest
 from glasslog.bundle.making import make_bundle, make_dated_bundle
 from glasslog.dating import show_time
 from glasslog_cli.__main__ import run
-from glasslog_cli.reading import audit as audit_command
+from glasslog_cli.verify import audit as audit_command
 from support.audit_ledger import World, flip, make_dated_world, make_world, write_tiles_folder
 
 ENTRY = 8

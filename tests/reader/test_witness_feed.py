@@ -20,8 +20,8 @@ from glasslog.checkpoint import Checkpoint
 from glasslog.identity import TYPE_COSIGNATURE_V1, Ed25519Key, VerifierKey
 from glasslog.note import Note
 from glasslog.witnessing import demand_witnesses
-from glasslog_cli.reading.compare import judge as judge_comparisons
-from glasslog_cli.reading.compare import run_comparison
+from glasslog_cli.investigate.log.compare_copies import judge as judge_comparisons
+from glasslog_cli.investigate.log.compare_copies import run_comparison
 from glasslog_host.errors import StoreError
 from glasslog_host.log_folder import LogFolder
 from glasslog_reader.witnessing import feeder as feeding

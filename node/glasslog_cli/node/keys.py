@@ -91,7 +91,7 @@ def collect_receipt_keys(
 
     The result is a keys file for `glasslog log receipt` and `glasslog verify`.
     """
-    from glasslog_cli.reading.audit import run_audit
+    from glasslog_cli.verify.audit import run_audit
 
     declared = ReceiptKeyListener()
     report, _ = run_audit(log, policy, (), declared)

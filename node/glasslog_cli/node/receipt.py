@@ -23,7 +23,7 @@ from glasslog.scitt.transparent import TRANSPARENT_BYTES_MAX, TransparentStateme
 from glasslog_cli.node.client import NodeClient
 from glasslog_cli.options import JsonFlag
 from glasslog_cli.output import print_error, print_json, print_line, print_lines
-from glasslog_cli.reading.transparent import Trust, describe
+from glasslog_cli.verify.scitt_receipts import Trust, describe
 from glasslog_host.commands import spell_command
 from glasslog_host.contexts import describe_policy
 from glasslog_host.errors import OperatingError, RequestError

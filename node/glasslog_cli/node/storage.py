@@ -21,7 +21,7 @@ from glasslog.tiles import TILE_WIDTH
 from glasslog_cli.node.client import find_policy
 from glasslog_cli.options import ConfigOption, JsonFlag
 from glasslog_cli.output import print_json, print_line, print_lines
-from glasslog_cli.reading.audit import show_progress
+from glasslog_cli.verify.audit import show_progress
 from glasslog_host.commands import spell_command
 from glasslog_host.errors import OperatingError, StoreError
 from glasslog_node.config import load_config
@@ -151,7 +151,7 @@ def follow_copy(folder: Path, founders: Policy) -> Policy:
 
 
 def _audit(folder: Path, policy: Policy) -> Report:
-    from glasslog_cli.reading.audit import show_progress
+    from glasslog_cli.verify.audit import show_progress
     from glasslog_reader.auditing.auditor import open_auditor
     from glasslog_reader.sources import open_source
 

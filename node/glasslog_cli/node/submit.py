@@ -75,9 +75,9 @@ def command(  # noqa: PLR0913, PLR0917 - a command's options
         if key is not None:
             raise RequestError("SUBMIT-11", "a spool's files have their own keys", status=0)
         address, token = locate(config, url, token_file)
-        from glasslog_cli.lab.emit import send_folder
+        from glasslog_cli.publish.destination import submit_spool
 
-        send_folder(Path(file), address, token, wait=wait, json=json, as_is=as_is, waive=waivers)
+        submit_spool(Path(file), address, token, wait=wait, json=json, as_is=as_is, waive=waivers)
         return
     body, media_type = _read(file)
     headers = {"content-type": media_type, **({} if key is None else {"idempotency-key": key})}

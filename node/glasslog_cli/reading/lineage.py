@@ -16,7 +16,8 @@ from glasslog.report.builder import PARTS_MAX, truncate_lineage
 from glasslog.report.summary import show_claims
 from glasslog_api.assessing import read_claims
 from glasslog_api.identifying import read_roots
-from glasslog_cli.lab.lookup import LogOption, PolicyOption, Publisher
+from glasslog_cli.investigate.model_lineage import describe_lineage
+from glasslog_cli.log_options import LogOption, PolicyOption, Publisher
 from glasslog_cli.options import location_argument
 from glasslog_cli.output import (
     print_document,
@@ -24,9 +25,8 @@ from glasslog_cli.output import (
     print_text,
     printable,
 )
-from glasslog_cli.reading.assess import describe_lineage
-from glasslog_cli.reading.attribution import describe_claims
-from glasslog_cli.reading.audit import show_audit_progress
+from glasslog_cli.verdicts import describe_claims
+from glasslog_cli.verify.audit import show_audit_progress
 from glasslog_host.contexts import PolicyUsed, describe_policy
 from glasslog_host.files import write_whole
 from glasslog_reader.auditing.auditor import open_auditor, select_publisher
@@ -41,7 +41,7 @@ class Format(Enum):
     JSON = "json"
 
 
-def command(
+def show_lineage(
     model: Annotated[str, location_argument("A model, or its content root in hexadecimal.")],
     log: LogOption,
     policy: PolicyOption = None,

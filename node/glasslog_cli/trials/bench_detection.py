@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Annotated, Any, Literal
 
 import typer
 
-from glasslog_cli.lab.imprints import require_numpy
+from glasslog_cli.investigate.fingerprint import require_numpy
 from glasslog_cli.options import JsonFlag, location_option
 from glasslog_cli.output import print_error, print_json, print_line, print_lines
 from glasslog_host.errors import lacks_package

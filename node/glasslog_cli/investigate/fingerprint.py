@@ -1,0 +1,284 @@
+"""``glasslog attest fingerprint`` and ``model match``: recognise modified copies of weights (specs/imprints.md)."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from importlib.util import find_spec
+from pathlib import Path
+from typing import TYPE_CHECKING, Annotated, Any
+
+import typer
+
+from glasslog_api.identifying import read_model
+from glasslog_cli.log_options import LogOption, PolicyOption
+from glasslog_cli.options import location_argument, location_option
+from glasslog_cli.output import (
+    print_error,
+    print_json,
+    print_line,
+)
+from glasslog_cli.publish.destination import Destination, check_destination, check_items, emit, with_destination
+from glasslog_cli.publish.model_weights import FollowLinks, Main
+from glasslog_host.contexts import describe_policy
+from glasslog_host.errors import OperatingError, as_operating, refuse
+from glasslog_host.files import read_small
+from glasslog_host.installation import advise_extra
+from glasslog_lab.locations import as_location
+from glasslog_lab.progress import show_reading
+
+if TYPE_CHECKING:
+    from glasslog.statement import Statement
+    from glasslog_lab.imprints.findings import Searched
+    from glasslog_lab.imprints.judging import Traced
+    from glasslog_lab.imprints.statements import LoggedImprint, LoggedImprints
+
+EXIT_NOT_LINKED = 4
+
+
+@with_destination
+def attest_fingerprint(
+    *,
+    weights: Annotated[str, location_argument("A model: a file, a folder or a shard index.")],
+    name: Annotated[str | None, typer.Option(help="The model's name. Default: the name of the file or folder.")] = None,
+    initial: Annotated[
+        str | None,
+        location_option(
+            "Also fingerprint these initial weights, from before the first training step.", metavar="FIRST"
+        ),
+    ] = None,
+    seal: Annotated[
+        Path | None,
+        typer.Option(
+            metavar="VAULT", help="Keep the fingerprint in this vault and log only a commitment. It then has more bits."
+        ),
+    ] = None,
+    main: Main = None,
+    follow_links: FollowLinks = False,
+    to: Destination,
+) -> None:
+    """Attest a model's weight fingerprint, by which `glasslog model match` recognises modified copies.
+
+    The fingerprint is a SimHash (Charikar, 2002) of the largest matrices: the sign bits of random projections. It is
+    designed to survive fine-tuning and quantization.
+    """
+    require_numpy()
+    from glasslog_lab.imprints.statements import state_imprint
+    from glasslog_lab.imprints.taking import PUBLIC, SEALED, take_imprint
+
+    check_destination(to)
+    if seal is not None and (to.node or to.spool):
+        refuse(
+            "EMIT-02",
+            "a sealed fingerprint cannot be sent to a node or a spool directly",
+            "write it to a file with -o, and leave out --node and --spool",
+        )
+    options: dict[str, Any] = {"dimensions": PUBLIC if seal is None else SEALED, "main": main, "follow": follow_links}
+    with show_reading(location := as_location(weights, weights_only=True)) as on_read:
+        fingerprint = take_imprint(location, on_read=on_read, **options)
+    statements = [state_imprint(fingerprint, name or fingerprint.measured.name)]
+    if initial is not None:
+        with show_reading(location := as_location(initial, weights_only=True)) as on_read:
+            first = take_imprint(
+                location, like={matrix.name for matrix in fingerprint.matrices}, on_read=on_read, **options
+            )
+        statements.append(state_imprint(fingerprint, name or fingerprint.measured.name, first))
+    if seal is None:
+        emit(statements, to)
+    else:
+        _seal(statements, seal, to)
+
+
+def _seal(statements: Sequence[Statement], vault: Path, to: Destination) -> None:
+    """Seal each statement into the vault, and write the commitments to submit."""
+    from glasslog.statement import encode_statement
+    from glasslog_cli.publish.vault import print_sealed_entry, seal_into
+    from glasslog_lab.sealing.vault import Vault
+
+    check_items([encode_statement(one) for one in statements], to)
+    if to.show_public:
+        for _ in statements:
+            print_sealed_entry(to.author)
+        return
+    output, opened, written = to.output or Path("imprint.sealed"), Vault.open(vault), list[dict[str, str]]()
+    for number, statement in enumerate(statements):
+        place = output if not number else output.with_name(f"{output.stem}-initial{output.suffix}")
+        entry, step = seal_into(opened, statement, place)
+        written.append({"id": entry, "item": str(place)})
+        if not to.as_json:
+            print_line(f"sealed as {entry}. Next: {step}")
+    if to.as_json:
+        print_json({"sealed": written})
+
+
+@with_destination
+def match_model(  # noqa: PLR0913  Typer's manner: an option is an argument
+    *,
+    suspect: Annotated[str, location_argument("The weights to examine.")],
+    log: LogOption,
+    policy: PolicyOption = None,
+    public: Annotated[
+        list[str] | None,
+        location_option(
+            "A public model older than the fingerprints, to exclude matches that it explains.",
+            metavar="WEIGHTS",
+        ),
+    ] = None,
+    rebuilt: Annotated[
+        str | None,
+        location_option("With --run: initial weights that you rebuilt from that run's seed.", metavar="FIRST"),
+    ] = None,
+    run: Annotated[
+        Path | None,
+        typer.Option(metavar="JOURNAL", help="With --rebuilt: the journal of that run, which has its seed."),
+    ] = None,
+    opened: Annotated[
+        list[Path] | None,
+        typer.Option(
+            "--revealed",
+            "--opened",
+            metavar="BUNDLE",
+            help="A proof bundle that reveals a sealed fingerprint.",
+        ),
+    ] = None,
+    examiner: Annotated[
+        str, typer.Option(help="The organisation that runs the comparison.")
+    ] = "the author of this statement",
+    main: Main = None,
+    follow_links: FollowLinks = False,
+    to: Destination,
+) -> None:
+    """Find the logged models that some weights resemble. The result is at most a lead.
+
+    The weights' SimHash (Charikar, 2002) is compared with every fingerprint in the log, and the result is attested as a
+    finding.
+
+    Exit status: 0 a match, 1 the log is broken, 2 the log was not read completely, 3 a match in a log that the trust
+    policy does not confirm, 4 no match.
+    """
+    require_numpy()
+    from glasslog.predicates.schema import dump_record
+    from glasslog.predicates.values import Organisation
+    from glasslog_lab.imprints.findings import (
+        Suspect,
+        state_findings,
+        tell_limits,
+        tell_none,
+        tell_outcome,
+        tell_reasons,
+    )
+    from glasslog_lab.imprints.tracing import trace_weights
+    from glasslog_lab.weights.sides import require_tensors
+
+    check_destination(to)
+    with as_operating():
+        dump_record(Organisation(name=examiner))  # fail early if a finding cannot hold this name
+    fingerprints, searched, committed, status = _search(log, policy, opened or (), rebuilt, run)
+    examined, *older = (as_location(word, weights_only=True) for word in (suspect, *(public or ())))
+    first = None if rebuilt is None else as_location(rebuilt, weights_only=True)
+    measured, traced = trace_weights(
+        examined, fingerprints, public=older, rebuilt=first, committed=committed, main=main, follow=follow_links,
+        show=show_reading,
+    )  # fmt: skip
+    subject = Suspect(measured.name, require_tensors(examined, measured), examiner)
+    matches = [
+        (match, [tell_outcome(match), *tell_reasons(match, searched, subject)]) for match in traced if match.matching
+    ]
+    used = describe_policy(policy)
+    unread = measured.packing and f"Not compared: {measured.packing}. Dequantize the model and try again."
+    if not to.as_json:
+        outcomes = [f"  {line}" if number else line for _, lines in matches for number, line in enumerate(lines)]
+        for line in [*(outcomes or [tell_none(traced, searched)]), *tell_limits(traced), unread, used.line]:
+            if line:
+                print_error(line)
+    beside = {"trace": [_describe(match, lines) for match, lines in matches], "trust_policy": used.to_value()}
+    emit(state_findings(traced, searched, subject), to, beside=beside | ({"not_compared": unread} if unread else {}))
+    is_linked = any(match.outcome == "linked" for match in traced)
+    raise typer.Exit(status if is_linked or status not in (0, 3) else EXIT_NOT_LINKED)
+
+
+def _search(
+    log: str, policy: Path | None, opened: Sequence[Path], rebuilt: str | None, run: Path | None
+) -> tuple[LoggedImprints, Searched, set[tuple[str, bytes]], int]:
+    """Audit a log; return its fingerprints, its description, those of the rebuilt weights, and the audit's status."""
+    from glasslog.audit import Verdict
+    from glasslog.errors import ProofError
+    from glasslog.predicates.fingerprint import WeightFingerprint
+    from glasslog_cli.verify.audit import run_audit
+    from glasslog_lab.imprints.findings import Searched
+    from glasslog_lab.imprints.statements import list_imprints
+    from glasslog_lab.imprints.tracing import list_committed
+    from glasslog_lab.recorder.journal import read_journal
+    from glasslog_reader.auditing.auditor import open_auditor
+
+    with as_operating():  # an invalid bundle must not be reported as a broken log
+        shown = {claim.index: claim for claim in [_read_revealed(path, policy) for path in opened]}
+    if (rebuilt is None) is not (run is None):
+        fact = "only one of --rebuilt and --run is given"
+        refuse("IMPRINT-03", fact, "give both --rebuilt FIRST and --run JOURNAL, or neither")
+    begun = None if rebuilt is None or run is None else (read_model(rebuilt), read_journal(run).chain.start)
+    with open_auditor(log=log) as auditor:
+        claims = auditor.claims()
+        report, _ = run_audit(log, policy, (), claims, auditor=auditor)
+        if report.verdict is Verdict.BROKEN:
+            raise ProofError("IMPRINT-02", f"{log} does not match its authors' signatures")
+        for fingerprint in claims.every(WeightFingerprint):
+            shown.pop(fingerprint.index, None)  # this fingerprint was never sealed
+        fingerprints, sealed = list_imprints(claims, shown.values()), claims.sealed_entries - len(shown)
+        committed = set[tuple[str, bytes]]() if begun is None else list_committed(claims, *begun)
+    authors = {fingerprint.index: fingerprint.author for fingerprint in fingerprints.trained}
+    searched = Searched(
+        report.origin or log,
+        report.size,
+        report.root,
+        report.status == 0,
+        authors,
+        fingerprints.strange,
+        sealed,
+        is_whole=not report.is_partial,
+    )
+    return fingerprints, searched, committed, report.status
+
+
+def _read_revealed(path: Path, policy: Path | None) -> LoggedImprint:
+    """Verify a bundle and return the sealed fingerprint that it reveals."""
+    from glasslog.bundle.form import BUNDLE_BYTES_MAX
+    from glasslog.bundle.verifying import verify_bundle
+    from glasslog.predicates.fingerprint import WeightFingerprint
+    from glasslog_lab.imprints.statements import read_logged
+    from glasslog_reader.files import load_policy
+
+    if policy is None:
+        refuse("VERIFY-02", "--revealed needs --policy to verify the bundle")
+    shown = verify_bundle(read_small(path, BUNDLE_BYTES_MAX), load_policy(policy))
+    if shown.statement is None or shown.statement["predicateType"] != WeightFingerprint.type_uri():
+        refuse("IMPRINT-04", f"{path} does not reveal a fingerprint")
+    return read_logged(shown.statement, shown.index, shown.author) or refuse(
+        "IMPRINT-04", f"{path} has a fingerprint of an unsupported kind"
+    )
+
+
+def _describe(traced: Traced, lines: Sequence[str]) -> dict[str, Any]:
+    """Return the comparison of a suspect with one fingerprint as JSON fields."""
+    return {
+        "index": traced.imprint.index,
+        "author": traced.imprint.author,
+        "name": traced.imprint.name,
+        "root": traced.imprint.root.hex(),
+        "outcome": traced.outcome,
+        "compared": traced.compared,
+        "matching": traced.matching,
+        "left": traced.left,
+        "hits": traced.hits,
+        "struck": [
+            {"reason": exclusion.reason, "by": exclusion.by or None, "index": exclusion.index}
+            for exclusion in traced.struck
+        ],
+        "named": [fingerprint.index for fingerprint in traced.named],
+        "lines": list(lines),
+    }
+
+
+def require_numpy() -> None:
+    """Raise OperatingError EXTRA-01 if NumPy is not installed."""
+    if find_spec("numpy") is None:
+        raise OperatingError("EXTRA-01", "fingerprints need NumPy, which is not installed", advise_extra("detect"))

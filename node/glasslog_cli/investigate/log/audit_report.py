@@ -1,0 +1,254 @@
+"""``glasslog log report``: write, sign, verify and reproduce audit reports."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
+from enum import StrEnum
+from pathlib import Path
+from typing import Annotated
+
+import typer
+
+from glasslog.errors import ProtocolError
+from glasslog.report import ReportDocument, make_statement
+from glasslog.sentences import say
+from glasslog.statement import to_json
+from glasslog_api.audit_report import OriginalReport, create_report, find_logged_root, make_order, reproduce_report
+from glasslog_cli.log_options import Against, PolicyOption, Publisher
+from glasslog_cli.option_groups import with_headings
+from glasslog_cli.options import JsonFlag, location_option
+from glasslog_cli.output import (
+    print_error,
+    print_json,
+    print_line,
+    print_lines,
+)
+from glasslog_cli.verdicts import describe_claims
+from glasslog_cli.verify.any_proof import print_outcome, verify_report
+from glasslog_cli.verify.audit import describe_answers
+from glasslog_host.contexts import PolicyUsed, describe_policy
+from glasslog_host.errors import OperatingError, refuse
+from glasslog_host.files import write_whole
+from glasslog_host.installation import advise_extra
+from glasslog_reader.reporting.labels import name_verdict
+from glasslog_reader.reporting.signature import ExaminerKeys, open_examiner_keys
+
+EXIT_DIFFERS = 3  # the reproduced report differs from the one in the bundle
+_HELP = "see glasslog log report --help"
+
+
+class Format(StrEnum):
+    """An output format of a report."""
+
+    HTML = "html"
+    PDF = "pdf"
+    JSON = "json"
+
+
+_SUFFIXES = {".html": Format.HTML, ".htm": Format.HTML, ".pdf": Format.PDF, ".json": Format.JSON}
+
+
+@with_headings(
+    {
+        "Contents": "policy_source against question scope model examiner reply publisher",
+        "Output": "form output font bundle statement json",
+        "Signing and checking": "sign_key new_keys replay verify key",
+    }
+)
+def command(  # noqa: PLR0913, PLR0917 - Typer passes by name; a report states where every part of it came from
+    target: Annotated[
+        str | None,
+        typer.Argument(metavar="PATH|URL", help="The log: a URL, a mirror's folder or a node's data folder."),
+    ] = None,
+    policy: PolicyOption = None,
+    policy_source: Annotated[
+        str | None, typer.Option(metavar="TEXT", help="How you obtained the trust policy.")
+    ] = None,
+    against: Against = None,
+    question: Annotated[str | None, typer.Option(metavar="TEXT", help="The question that the report answers.")] = None,
+    scope: Annotated[str, typer.Option(metavar="TEXT", help="What was and was not examined.")] = "",
+    model: Annotated[
+        str | None, location_option("A model to report on, also by its content root.", metavar="MODEL")
+    ] = None,
+    examiner: Annotated[list[str] | None, typer.Option(metavar="NAME", help="An examiner's name.")] = None,
+    reply: Annotated[
+        Path | None, typer.Option(help="A text file with the audited party's reply, which is included in full.")
+    ] = None,
+    form: Annotated[
+        Format | None,
+        typer.Option("--format", help="The output format. Default: from the file's suffix, otherwise html."),
+    ] = None,
+    output: Annotated[
+        Path | None, typer.Option("-o", "--output", metavar="FILE", help="Where to write the report.")
+    ] = None,
+    font: Annotated[
+        list[Path] | None,
+        typer.Option(
+            metavar="FILE", help="For a PDF: a font for scripts that the built-in one lacks, such as Japanese."
+        ),
+    ] = None,
+    bundle: Annotated[
+        Path | None, typer.Option(help="Also write a report bundle, from which anyone can reproduce the report.")
+    ] = None,
+    statement: Annotated[
+        Path | None, typer.Option(help="Also write an attestation of the report, for `glasslog log submit`.")
+    ] = None,
+    sign_key: Annotated[
+        Path | None, typer.Option(metavar="FOLDER", help="Sign the report with the keys in this folder.")
+    ] = None,
+    new_keys: Annotated[
+        Path | None, typer.Option(metavar="FOLDER", help="Create an examiner's signing keys in this folder and exit.")
+    ] = None,
+    replay: Annotated[
+        Path | None, typer.Option(metavar="BUNDLE", help="Reproduce the report in a report bundle.")
+    ] = None,
+    verify: Annotated[
+        Path | None, typer.Option(metavar="FILE", help="Verify a JSON report against its signature, FILE.sig.")
+    ] = None,
+    key: Annotated[
+        list[str] | None,
+        typer.Option(metavar="SHA256", help="With --verify: the fingerprint of a key that must have signed."),
+    ] = None,
+    json: JsonFlag = False,
+    publisher: Publisher = None,
+) -> None:
+    """Audit a log and write a report for non-specialists, as HTML, PDF or JSON.
+
+    Exit status: as for `glasslog audit`; with --replay, 3 if the reproduced report differs.
+    """
+    if new_keys is not None:
+        _print_keys(open_examiner_keys(new_keys, new=True), json=json)
+        return
+    if verify is not None:
+        print_outcome(lambda: verify_report(verify, key or ()), json=json)
+    if publisher is not None and (model is None or replay is not None):
+        refuse("REPORT-01", "--publisher selects a claim on a model in a new report", "add --model, or leave it out")
+    keys = None if sign_key is None else open_examiner_keys(sign_key)
+    out = _Output(output, _choose_format(form, output), keys, font or ())
+    if replay is not None:
+        document, original, used = reproduce_report(replay)
+    elif target is None or policy is None or policy_source is None or question is None:
+        refuse("REPORT-01", "a report needs --log, --policy, --policy-source and --question", _HELP)
+    else:
+        order = make_order(policy, policy_source, question, scope, examiner or (), reply, keys)
+        order = replace(order, model=find_logged_root(model, target, policy), publisher=publisher)
+        document, original = create_report(target, order, bundle, against or ()), None
+        used = describe_policy(policy)
+    out.write(document)
+    if statement is not None:
+        write_whole(statement, _make_statement(document))
+    _print_summary(document, output, original, used, json=json)
+    raise typer.Exit(EXIT_DIFFERS if original is not None and original.differing else document.ledger_status)
+
+
+def _choose_format(form: Format | None, output: Path | None) -> Format:
+    suffix = "" if output is None else output.suffix.lower()
+    named = _SUFFIXES.get(suffix)
+    if form is not None and named is not None and form is not named:
+        fact = f"--format {form.value} conflicts with {output}, whose suffix {suffix} means {named.value}"
+        refuse("REPORT-01", fact, "leave out --format, or rename the file")
+    return form or named or Format.HTML
+
+
+@dataclass(frozen=True, slots=True)
+class _Output:
+    """A report's output file, format, signing keys and PDF fonts."""
+
+    path: Path | None
+    form: Format
+    keys: ExaminerKeys | None
+    fonts: Sequence[Path]
+
+    def __post_init__(self) -> None:
+        if self.fonts and self.form is not Format.PDF:
+            fact = f"--font applies only to PDF, and the format is {self.form.value}"
+            refuse("REPORT-01", fact, "leave --font out, or write a PDF: -o FILE.pdf")
+        if self.keys is not None and self.path is None:
+            refuse("REPORT-01", "--sign-key needs an output file", "add -o FILE")
+
+    def write(self, document: ReportDocument) -> None:
+        """Write the report, and its signature beside it."""
+        if self.path is None:
+            return
+        signature = None if self.keys is None else self.keys.sign(document.to_json())
+        try:
+            write_whole(self.path, self._render(document, signature))
+        except ModuleNotFoundError as error:
+            fact = f"--format {self.form.value} needs {error.name}, which is not installed"
+            raise OperatingError("EXTRA-01", fact, f"use --format json, or: {advise_extra('report')}") from error
+        if signature is not None:
+            write_whole(self.path.with_name(self.path.name + ".sig"), signature)
+
+    def _render(self, document: ReportDocument, signature: bytes | None) -> bytes:
+        match self.form:
+            case Format.JSON:
+                return document.to_json()
+            case Format.HTML:
+                from glasslog_reader.reporting.html_page import render_page
+
+                return render_page(document, signature)
+            case Format.PDF:
+                from glasslog_reader.reporting.fonts import describe_missing
+                from glasslog_reader.reporting.pdf import render_pdf
+
+                missing = set[str]()
+                data = render_pdf(document, signature, self.fonts, missing)
+                if missing:
+                    print_error(str(describe_missing(missing)))
+                return data
+
+
+def _make_statement(document: ReportDocument) -> bytes:
+    try:
+        return to_json(make_statement(document)).encode() + b"\n"
+    except (ValueError, ProtocolError) as error:
+        raise OperatingError("REPORT-06", f"this report cannot be attested: {error}") from error
+
+
+def _print_summary(
+    document: ReportDocument, output: Path | None, original: OriginalReport | None, policy: PolicyUsed, *, json: bool
+) -> None:
+    """Print the report's summary and, for a replay, how it compares with the original."""
+    digest, verdicts = document.digest.hex(), document.to_value()["verdicts"]
+    differing = None if original is None else original.differing
+    if json:
+        file = None if output is None else str(output)
+        is_identical = None if differing is None else not differing
+        value = {
+            "report_sha256": digest,
+            "verdicts": verdicts,
+            "result": document.result,
+            "file": file,
+            "identical": is_identical,
+        }
+        print_json({**value, "trust_policy": policy.to_value()})
+        return
+    for sentence in document.summary.warning:
+        print_line(sentence)
+    print_lines([*describe_claims(document.summary.claims), *describe_answers(document.summary.model)])
+    for answer in document.summary.answers:
+        print_line(f"{say(f'verdict.{answer.of}')}: {name_verdict(answer)}. {answer.sentence}")
+        for point in answer.points:
+            print_line(f"  {point}")
+    print_line(policy.line)
+    print_line(f"report       {digest} (SHA-256 of its JSON)")
+    if output is not None:
+        print_line(f"written      {output}")
+    if original is not None and original.maker.digest != document.software.digest:
+        then, now = original.maker.digest[:16], document.software.digest[:16]
+        print_line(f"software     the bundle's report was made by software {then}…, this one by {now}…")
+    if differing is not None:
+        other = f"DIFFERS from the bundle's report in: {', '.join(differing)}"
+        print_line(f"replay       {other if differing else 'identical, byte for byte'}")
+        if "format" in differing:
+            print_line("             the original has an older format: reproduce it with the software that made it")
+
+
+def _print_keys(keys: ExaminerKeys, *, json: bool) -> None:
+    if json:
+        print_json({"keys": {key.algorithm: {"key": key.key, "sha256": key.fingerprint} for key in keys.public}})
+        return
+    for key in keys.public:
+        print_line(f"{key.algorithm:<10} sha256 {key.fingerprint}")
+    print_line("Next: publish these fingerprints where others would look for them; keep the folder to yourself")

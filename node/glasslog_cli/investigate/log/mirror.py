@@ -1,0 +1,196 @@
+"""``glasslog log mirror``: write, update and check static copies of a log, which any web server can serve.
+
+``glasslog log mirror check``: verify a mirror's explorer and search index against its entries.
+"""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Iterator, Sequence
+from pathlib import Path
+from typing import Annotated
+
+import typer
+
+from glasslog.codes import find_next_step
+from glasslog.searching.lists import Stated
+from glasslog.searching.shards import SMALL
+from glasslog_cli.log_options import PolicyOption
+from glasslog_cli.options import JsonFlag
+from glasslog_cli.output import (
+    EXIT_BROKEN,
+    EXIT_UNABLE,
+    EXIT_UNCONFIRMED,
+    print_json,
+    print_lines,
+)
+from glasslog_cli.verdicts import print_with_verdict
+from glasslog_cli.verify.audit import show_progress
+from glasslog_explorer.page import Copy, read_copies
+from glasslog_explorer.site import PAGE, POLICY
+from glasslog_host.commands import spell_command, spell_serving
+from glasslog_host.contexts import PolicyUsed, describe_policy
+from glasslog_host.errors import ForkedError, refuse
+from glasslog_reader.files import load_policy
+from glasslog_reader.mirror.site import Site, SiteOptions
+from glasslog_reader.mirror.site_check import CheckedSite, check_site
+from glasslog_reader.mirror.sync import SyncResult, sync_mirror
+from glasslog_reader.sources import open_source
+
+_STATUSES = {"sound": 0, "broken": EXIT_BROKEN, "incomplete": EXIT_UNABLE, "unconfirmed": EXIT_UNCONFIRMED}
+_FAULTS_SHOWN = 20
+_NO_INDEX = f"none is needed below {SMALL:,} leaves"
+_EXPECTED_COPIES_HELP = "The list of copies that the explorer must name. Default: those that it names."
+_THREADS = 8  # for a URL, where latency dominates
+_POLICY_HELP = "The trust policy. Only checkpoints that its quorum cosigned are mirrored."
+_SITE_HELP = "Add the explorer, a web page that browses and verifies the mirror. Later runs keep it up to date."
+_COPIES_HELP = "A file of NAME ADDRESS lines: other copies that the explorer compares with. Implies --site."
+
+
+def check(
+    copy: Annotated[
+        str, typer.Argument(metavar="COPY", help="The log: a node's or mirror's URL, or a mirror's folder.")
+    ],
+    policy: PolicyOption = None,
+    copies: Annotated[Path | None, typer.Option(metavar="FILE", help=_EXPECTED_COPIES_HELP)] = None,
+    json: JsonFlag = False,
+) -> None:
+    """Verify a mirror's explorer, policy, search index, dates and epoch proofs against its entries.
+
+    Exit status: 0 sound, 1 a file or a validator's attestation is wrong, 2 something is missing, 3 not confirmed.
+    """
+    trusted = None if policy is None else load_policy(policy)
+    listed = None if copies is None else read_copies(copies)
+    with show_progress("checking", "checked") as progress:
+        checked = check_site(copy, trusted, listed, progress)
+    used = describe_policy(policy)
+    if json:
+        print_json({**checked.to_value(), "trust_policy": used.to_value()})
+    else:
+        print_with_verdict(_describe_checked(checked, copy, used), _STATUSES[checked.verdict])
+    sys.exit(_STATUSES[checked.verdict])
+
+
+def _describe_checked(checked: CheckedSite, copy: str, policy: PolicyUsed) -> Iterator[str]:
+    yield f"{checked.verdict.upper()}: the explorer of {checked.origin} at {copy}, size {checked.size}"
+    for code, fact in checked.faults[:_FAULTS_SHOWN]:
+        yield f"  {code}      {fact}"
+    if len(checked.faults) > _FAULTS_SHOWN:
+        yield f"  and {len(checked.faults) - _FAULTS_SHOWN} more, which --json lists"
+    if checked.page is not None:
+        yield f"  page         SHA-256 {checked.page.hex()}"
+        if checked.is_this_release:
+            yield "               identical to this release's explorer"
+        if checked.page_stated_by:
+            yield f"               attested by {', '.join(checked.page_stated_by)}"
+        yield f"  copies       {_name_copies(checked.copies)}"
+    if checked.size < SMALL:
+        yield f"  index        {_NO_INDEX}"
+    elif checked.index.size:
+        yield f"  index        of the first {checked.index.size} leaves: {checked.index.files} files compared"
+        yield from _describe_attesters(checked.index.true_statements)
+    else:
+        yield "  index        none was compared"
+    if not checked.is_confirmed:
+        yield "  not checked  who signed the log: no trust policy was given"
+    yield policy.line
+    if checked.faults:
+        yield f"Next: {find_next_step(checked.faults[0].code)}"
+
+
+def describe_site(site: Site, folder: Path, policy: Path | None) -> Iterator[str]:
+    """Yield the lines that describe a newly written explorer, with the next step."""
+    yield f"  page         {PAGE}, SHA-256 {site.page.hex()}"
+    yield f"  copies       {_name_copies(site.copies)}"
+    if site.has_own_policy:
+        yield f"  policy       {folder / POLICY} is your own file, and was not changed"
+    yield f"  index        {f'of the first {site.indexed} leaves' if site.indexed else _NO_INDEX}"
+    if site.indexed:
+        yield from _describe_attesters(site.true_statements)
+    for wrong in site.false_statements:
+        yield f"  SITE-05      {wrong.author} attested a different index for size {wrong.size}, in entry {wrong.index}"
+    if site.false_statements:
+        step = spell_command("log", "mirror", "check", log=folder, policy=policy)
+        yield f"               to find out which is wrong: {step}"
+    command, address = spell_serving(folder)
+    yield f"Next: serve the folder as it is. To see it at {address}: {command}"
+
+
+def _name_copies(copies: Sequence[Copy]) -> str:
+    return (
+        ", ".join(f"{name} at {address}" for name, address in copies)
+        or "none: the explorer compares with no other copy"
+    )
+
+
+def _describe_attesters(statements: Sequence[Stated]) -> Iterator[str]:
+    """Yield the validators that attested the search index, grouped by their latest size."""
+    last = {attestation.author: attestation.size for attestation in statements}
+    for size in sorted(set(last.values()), reverse=True):
+        names = ", ".join(sorted(name for name, latest in last.items() if latest == size))
+        yield f"  attested     up to {size} by {names}"
+    if not last:
+        yield "  attested     by no validator yet"
+
+
+def export(
+    folder: Annotated[
+        Path, typer.Argument(metavar="DIR", help="The mirror's folder: new, or an existing mirror to update.")
+    ],
+    replica: Annotated[str, typer.Option("--from", metavar="REPLICA", help="A node's data folder or backup.")],
+    policy: Annotated[Path | None, typer.Option(help=_POLICY_HELP)] = None,
+    site: Annotated[bool, typer.Option("--site", help=_SITE_HELP)] = False,
+    copies: Annotated[Path | None, typer.Option(metavar="FILE", help=_COPIES_HELP)] = None,
+    json: JsonFlag = False,
+) -> None:
+    """Write a node's published log as static files, or add what is new since the last run."""
+    _run(replica, folder, policy, copies, site=site, json=json)
+
+
+def sync(
+    source: Annotated[
+        str, typer.Argument(metavar="URL|PATH", help="The log: a node's or mirror's URL, or a mirror's folder.")
+    ],
+    folder: Annotated[
+        Path, typer.Argument(metavar="DIR", help="The mirror's folder: new, or an existing mirror to update.")
+    ],
+    policy: Annotated[Path | None, typer.Option(help=_POLICY_HELP)] = None,
+    site: Annotated[bool, typer.Option("--site", help=_SITE_HELP)] = False,
+    copies: Annotated[Path | None, typer.Option(metavar="FILE", help=_COPIES_HELP)] = None,
+    json: JsonFlag = False,
+) -> None:
+    """Update a mirror from a node or another mirror, verifying everything. Safe to repeat."""
+    _run(source, folder, policy, copies, site=site, json=json)
+
+
+def _run(source: str, folder: Path, policy: Path | None, copies: Path | None, *, site: bool, json: bool) -> None:
+    trusted = None if policy is None else load_policy(policy)
+    site_options = SiteOptions(site or copies is not None, None if copies is None else read_copies(copies), policy)
+    if "://" not in source and Path(source).resolve() == folder.resolve():
+        refuse("MIRROR-08", f"{folder} would be a mirror of itself")
+    with open_source(source) as upstream, show_progress("mirroring", "mirrored") as progress:
+        threads = _THREADS if "://" in source else 1
+        try:
+            mirrored = sync_mirror(upstream, folder, trusted, progress, threads=threads, wish=site_options)
+        except ForkedError as fork:
+            raise ForkedError(fork.code, fork.fact, fork.sides, proven=fork.proven, policy=policy) from fork
+    if json:
+        print_json({**mirrored.to_value(), "mirror": str(folder), "trust_policy": describe_policy(policy).to_value()})
+    else:
+        print_lines(_describe(mirrored, folder, policy))
+
+
+def _describe(mirrored: SyncResult, folder: Path, policy: Path | None) -> list[str]:
+    new = mirrored.size - mirrored.before
+    grown = f"{new} leaves more than before" if mirrored.before else "from the first leaf on"
+    lines = [f"{folder}: {mirrored.origin} up to size {mirrored.size}, {grown}" if new else f"{folder}: nothing new"]
+    if not new and mirrored.site is not None:
+        lines = [f"{folder}: no new leaves"]  # the explorer page may have changed
+    lines.append(f"  written      {mirrored.files} files, {mirrored.bytes} bytes")
+    if not mirrored.confirmed:
+        lines.append("  not checked  who signed the log: no trust policy was given")
+    else:
+        lines.append(describe_policy(policy).line)
+    if mirrored.site is not None:
+        return [*lines, *describe_site(mirrored.site, folder, policy)]
+    return [*lines, f"Next: {spell_command('audit', folder, policy=policy)}, or serve the folder as it is"]

@@ -1,0 +1,206 @@
+"""``glasslog log search``: find every attestation about a file or a digest."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from pathlib import Path
+from typing import Annotated
+
+import typer
+
+from glasslog.audit import Report, Verdict
+from glasslog.claims import Hit, Search, standing_sentence, trace
+from glasslog.dating import show_time
+from glasslog.predicates.model import Model
+from glasslog.predicates.release import Release
+from glasslog.predicates.values import TENSORS
+from glasslog.report.summary import show_claims
+from glasslog_api.auditing import run_audit
+from glasslog_api.calling import OnProgress
+from glasslog_api.identifying import Digests, read_sought
+from glasslog_api.proving import Proof, describe_proofs, require_policy, write_proofs
+from glasslog_cli.log_options import LogOption, PolicyOption
+from glasslog_cli.options import JsonFlag, location_argument
+from glasslog_cli.output import (
+    print_json,
+    print_lines,
+)
+from glasslog_cli.verdicts import describe_claims
+from glasslog_cli.verify.audit import show_audit_progress
+from glasslog_host.commands import spell_command
+from glasslog_host.contexts import PolicyUsed, describe_policy
+from glasslog_reader.auditing.auditor import open_auditor
+
+_SHOWN = 200  # hits printed as text; JSON has up to 10,000
+
+
+def command(
+    sought: Annotated[str, location_argument("A digest as [ALGORITHM:]HEX, or weights.", metavar="FILE|DIGEST")],
+    log: LogOption,
+    policy: PolicyOption = None,
+    proofs: Annotated[
+        Path | None,
+        typer.Option(metavar="DIR", help="Write a proof bundle for each attestation found, for `glasslog verify`."),
+    ] = None,
+    json: JsonFlag = False,
+) -> None:
+    """Find every attestation about a file or a digest.
+
+    The whole log is audited during the search, so no entry can be hidden from it. With --proofs, each hit can later be
+    verified offline.
+
+    Exit status: 0 found, 1 the log is broken, 2 the log was not read completely, 3 found in a log that the trust policy
+    does not confirm, 4 not found.
+    """
+    require_policy(policy, proofs)
+    used = describe_policy(policy)
+    with show_audit_progress() as on_progress:
+        digests, algorithm = read_sought(sought, on_progress)
+        search = Search(digests.values(), algorithm)
+        report, _ = run_audit(log, policy, (), search, on_progress=on_progress)
+        claim_lines, claims = _read_competing_claims(search, report, log, policy, on_progress)
+    status = 4 if not search.count and report.verdict is Verdict.INTACT else report.status
+    written = write_proofs(log, policy, {hit.index for hit in search.hits}, proofs)
+    if json:
+        print_json(_to_value(digests, search, report, status, written) | claims | {"trust_policy": used.to_value()})
+    else:
+        print_lines(claim_lines)
+        print_lines(_describe(digests, search, report, written, used))
+        print_lines(_list_steps(digests, search, written, log, policy, proofs))
+    raise typer.Exit(status)
+
+
+def _read_competing_claims(
+    search: Search, report: Report, log: str, policy: Path | None, on_progress: OnProgress | None
+) -> tuple[list[str], dict[str, object]]:
+    """Return the competing claims on the weights as lines and as JSON fields, if several authors logged them.
+
+    A search keeps no attestations, so the log is read a second time in that case.
+    """
+    hits = [
+        hit for hit in search.hits if hit.subject is not None and hit.kind in (Model.type_uri(), Release.type_uri())
+    ]
+    if len({hit.author for hit in hits}) < 2:
+        return [], {}
+    with open_auditor(log=log) as auditor:
+        claims = auditor.claims(report.size)
+        run_audit(log, policy, (), claims, auditor=auditor, on_progress=on_progress)
+        roots = {claim.digest(TENSORS) for hit in hits if (claim := claims.by_id(hit.id)) is not None}
+        sought = roots & {hit.digest for hit in hits} or roots  # a file, such as a tokenizer, can be in many models
+        if len(sought) != 1 or (root := sought.pop()) is None:
+            return [], {}
+        lineage = trace(claims, root)
+    step = spell_command("model", "assess", root.hex(), "--publisher", "NAME", log=log, policy=policy)
+    value = lineage.to_value(report.date)
+    lines = describe_claims(show_claims(lineage, report), f"Assess one claim with: {step}")
+    return lines, {"claims": value["claims"], "contested": value["contested"]}
+
+
+def describe_completeness(search: Search, report: Report) -> str:
+    """Return a sentence that says whether the search covered the whole log."""
+    if report.verdict is Verdict.BROKEN:
+        return "incomplete: this copy of the log is broken, so a missing result proves nothing"
+    sentence = f"complete up to size {report.size}: every leaf was searched"
+    if report.is_partial:
+        return "incomplete: this copy of the log is partial, and the rest may have more results"
+    if report.verdict is Verdict.UNABLE:
+        sentence += ", in a log that no trust policy confirms"
+    if search.sealed:
+        entries = "1 sealed entry" if search.sealed == 1 else f"{search.sealed} sealed entries"
+        sentence += f"; the contents of {entries} cannot be searched"
+    return f"{sentence}. Other logs and later entries are not covered"
+
+
+def _to_value(
+    digests: Digests, search: Search, report: Report, status: int, proofs: Mapping[int, Proof]
+) -> dict[str, object]:
+    return {
+        "sought": {name: digest.hex() for name, digest in digests.items()},
+        "status": status,
+        "ledger": report.verdict.value,
+        "origin": report.origin,
+        "size": report.size,
+        "published": report.published,
+        "root": report.root.hex(),
+        "complete": report.verdict is not Verdict.BROKEN and not report.is_partial,
+        "completeness": describe_completeness(search, report),
+        "sealed_entries": search.sealed,
+        "count": search.count,
+        "statements": search.entries,
+        "has_lineage": any(hit.tells_origin for hit in search.hits),
+        "under_other_names": search.elsewhere,
+        "found": [
+            {
+                "index": hit.index,
+                "author": hit.author,
+                "type": hit.kind,
+                "subject": hit.subject,
+                "digest": hit.digest.hex(),
+                "statement": hit.id.hex(),
+                **({} if hit.summary is None else {"said": hit.summary}),
+                **_dates(hit, report),
+                "sentence": _sentence(hit, report),
+                **({} if hit.index not in proofs else proofs[hit.index].to_value()),
+            }
+            for hit in search.hits
+        ],
+    }
+
+
+def _describe(
+    digests: Digests, search: Search, report: Report, proofs: Mapping[int, Proof], policy: PolicyUsed
+) -> list[str]:
+    lines = [f"sought {name:<18} {digest.hex()}" for name, digest in digests.items()]
+    count = "1 attestation" if search.entries == 1 else f"{search.entries} attestations"
+    lines.append(f"found  {count} in {report.origin or 'a log without origin'}, log {report.verdict.value}")
+    once = {hit.index: hit for hit in reversed(search.hits)}  # weights have several digests
+    for _, hit in sorted(once.items())[:_SHOWN]:
+        date = report.date(hit.index, hit.time) if hit.time else "not finalized yet"
+        about = f"about {hit.subject}" if hit.subject is not None else "refers to it"
+        lines.append(f"  log index {hit.index}  {date}  {hit.author}  {hit.kind}  {about}")
+        lines += [] if hit.summary is None else [f"    {hit.summary}"]
+        if (proof := proofs.get(hit.index)) is not None:
+            lines.append(f"    {proof.path}" if proof.path is not None else f"    no bundle: {proof.missing}")
+    if search.entries > _SHOWN:
+        lines.append(f"  and {search.entries - _SHOWN} more: --json lists up to ten thousand")
+    if search.hits:
+        lines.append(_sentence(search.hits[0], report))
+    lines += [describe_completeness(search, report), policy.line]
+    if report.next_step is not None:
+        lines += [report.sentence, f"Next: {report.next_step}"]
+    return lines
+
+
+def _list_steps(
+    digests: Digests, search: Search, proofs: Mapping[int, Proof], log: str, policy: Path | None, folder: Path | None
+) -> list[str]:
+    """Return follow-up searches, each with its command."""
+    lines: list[str] = []
+    if search.elsewhere:
+        where = "1 other attestation has" if search.elsewhere == 1 else f"{search.elsewhere} other attestations have"
+        for digest in digests.values():
+            step = spell_command("log", "search", digest.hex(), log=log, policy=policy)
+            lines.append(f"{where} this digest under another algorithm's name, or none. Next: {step}")
+    if proofs:
+        lines.append(describe_proofs(proofs, policy))
+    traced = next((hit.digest.hex() for hit in search.hits if hit.tells_origin), None)
+    if traced is not None:
+        lines.append("This model's sources and their licences are in other attestations, which do not name it.")
+        kept = [] if folder is None else ["--proofs", folder]
+        lines.append(f"Next: {spell_command('model', 'assess', traced, *kept, log=log, policy=policy)}")
+    return lines
+
+
+def _dates(hit: Hit, report: Report) -> dict[str, object]:
+    if not hit.time:
+        return {"date": None, "date_basis": None, "no_later_than": None}
+    date = report.date(hit.index, hit.time)
+    by = report.no_later_than(hit.index, date)
+    return {**date.to_value(), "no_later_than": None if by is None else show_time(by)}
+
+
+def _sentence(hit: Hit, report: Report) -> str:
+    if hit.index >= report.published:
+        return f"Log index {hit.index} is not in a published checkpoint yet, so nothing is proved about it."
+    what = f"attestation {hit.id.hex()[:16]} (log index {hit.index})"
+    return standing_sentence(report, leaf=hit.index, time=hit.time, author=hit.author, said=what)

@@ -1,0 +1,276 @@
+"""``glasslog watermark init``: commit to a test plan and a secret, and derive the watermark key (specs/coins.md)."""
+
+from __future__ import annotations
+
+import json
+import time
+from dataclasses import dataclass, replace
+from difflib import get_close_matches
+from pathlib import Path
+from typing import Annotated, cast
+
+import typer
+
+from glasslog.dating import show_time
+from glasslog.detection.announced import Announced
+from glasslog.detection.tries import KEYS
+from glasslog.policy import Policy
+from glasslog.predicates.values import STATEMENT
+from glasslog_cli.log_options import POLICY_HELP
+from glasslog_cli.node.client import find_policy
+from glasslog_cli.options import JsonFlag, location_option
+from glasslog_cli.output import (
+    print_error,
+    print_result,
+)
+from glasslog_cli.publish.beacon import list_beacons, open_own_log
+from glasslog_cli.publish.destination import Destination, NodeAddress, TokenFile, Waivers, check_destination
+from glasslog_host.commands import spell_command
+from glasslog_host.errors import refuse
+from glasslog_host.node_address import UNIX_PREFIX
+from glasslog_host.texts import quote
+from glasslog_lab.client import Client
+from glasslog_lab.coins.beacons import PERIOD_MS, Drawn, find_drawn
+from glasslog_lab.coins.key import ServingKey, Use
+from glasslog_lab.coins.plan import Plan, read_plan
+from glasslog_lab.coins.preparing import Preparation, Wanted, await_drawn
+from glasslog_lab.coins.settings import find_given_model
+from glasslog_lab.sealing.vault import Vault
+from glasslog_reader.files import load_policy
+from glasslog_reader.listing import CheckedLog
+
+
+def init(  # noqa: PLR0913 - a command's options
+    *,
+    model: Annotated[
+        str,
+        location_option("The model that you serve. A content root or an attestation file also works.", metavar="MODEL"),
+    ],
+    plan: Annotated[
+        Path,
+        typer.Option(
+            metavar="FOLDER", help="The test plan: a folder with the texts and settings for measuring suspects."
+        ),
+    ],
+    vault: Annotated[Path, typer.Option(help="The vault that keeps the secret. Create one with `glasslog vault new`.")],
+    institute: Annotated[
+        str | None, typer.Option(metavar="NAME", help="Another member, whose randomness beacon is mixed into the key.")
+    ] = None,
+    without_institute: Annotated[
+        bool, typer.Option("--without-institute", help="Use no beacon. A test then needs a much stronger signal.")
+    ] = False,
+    group: Annotated[
+        str | None,
+        typer.Option(
+            metavar="NAME", help="Make a key for one group of accounts. The group's name is sealed with the secret."
+        ),
+    ] = None,
+    use: Annotated[
+        str | None,
+        typer.Option(metavar="text|labels|dataset", help="What to watermark. Default: what the plan is for."),
+    ] = None,
+    output: Annotated[
+        Path, typer.Option("--output", "-o", metavar="KEYFILE", help="Where to write the watermark key.")
+    ] = Path("coins.key"),
+    new_secret: Annotated[
+        bool,
+        typer.Option(
+            "--new-secret",
+            "--anew",
+            help="Make a new secret even if these options made one before. It counts as an attempt in later tests.",
+        ),
+    ] = False,
+    node: NodeAddress = None,
+    token_file: TokenFile = None,
+    policy: Annotated[
+        Path | None, typer.Option(help=f"{POLICY_HELP} Default: the one beside your node's genesis.")
+    ] = None,
+    waive: Waivers = None,
+    as_json: JsonFlag = False,
+) -> None:
+    """Commit to a test plan and a secret in the log, and derive your watermark key.
+
+    Serving with the key watermarks your model's outputs, so that a model distilled from them can be detected. The
+    sampling is that of SynthID-Text (Dathathri et al., Nature 2024). glasslog adds the commitment: the key, the test
+    plan and the number of attempts are in the log before any suspect exists.
+
+    The command waits for the institute's next beacon value, usually less than an hour. You can interrupt it: the same
+    command resumes, and logs nothing twice.
+    """
+    _check_institute_options(institute, without_institute=without_institute)
+    check_destination(Destination(), output)  # before the announcement, because each secret counts as an attempt
+    if node is None:
+        refuse("CLIENT-03", "no node is given", "add --node CONFIG, where CONFIG is your node's configuration file")
+    test_plan = read_plan(plan)
+    request = Wanted(find_given_model(model, "--model")[0], _choose_use(use, test_plan), institute, group)
+    opened, trusted = Vault.open(vault), _load_policy(node, policy)
+    with Client(node, token_file=token_file) as client:
+        if institute is not None:
+            _require_institute(node, institute, str(json.loads(client.fetch("/v1/status"))["name"]))
+        prepared = Preparation.begin(opened, request, test_plan, anew=new_secret)
+        if output.exists() and not prepared.announced:  # once announced, the file may hold this same key
+            refuse("FILE-10", f"{output} already exists", "name another file for the key with -o")
+        for gap in () if prepared.announced else test_plan.list_gaps(request.use):
+            print_error(f"warning: {gap}")
+        derived = _derive_key(prepared, client, node, trusted, waive)
+    is_new = not output.exists()
+    derived = replace(derived, key=_write_key(derived.key, output))
+    prepared.finish()
+    value = {"key": str(output), "written": is_new, **derived.to_value()}
+    print_result(value, derived.describe(output, vault, plan, is_new=is_new), json=as_json)
+
+
+def _check_institute_options(institute: str | None, *, without_institute: bool) -> None:
+    if (institute is None) != without_institute:
+        fact = "no institute is given" if institute is None else "--institute and --without-institute are both given"
+        step = "add --institute NAME, or --without-institute if no member runs a beacon"
+        refuse("COINS-19", fact, step)
+
+
+@dataclass(frozen=True, slots=True)
+class _DerivedKey:
+    """A watermark key with its inputs: the secret's vault ID, its announcement and the beacon value."""
+
+    key: ServingKey
+    secret: str
+    announced: Announced
+    drawn: Drawn | None
+
+    def to_value(self) -> dict[str, object]:
+        """Return the JSON fields, without the key itself."""
+        plan = cast("bytes", (self.announced.coins.plan.digest or {})[STATEMENT])
+        return {
+            "coins": self.key.coins.hex(), "index": self.announced.verified.index, "plan": plan.hex(),
+            "secret": self.secret, "institute": self.announced.coins.institute,
+            "drawn": None if self.drawn is None else self.drawn.first, "quality": self.key.quality,
+        }  # fmt: skip
+
+    def describe(self, output: Path, vault: Path, plan: Path, *, is_new: bool) -> list[str]:
+        """Return the lines that describe the key and the next steps."""
+        if is_new:
+            lines = [f"{output}: your watermark key. Keep it secret: anyone who has it can forge your watermark"]
+        else:
+            lines = [
+                (
+                    f"{output} already has this key. For another secret, which counts as an attempt, add --new-secret "
+                    "and change -o"
+                )
+            ]
+        lines.append(f"attestation {self.key.coins.hex()} announced its secret, which is {self.secret} in the vault")
+        if self.drawn is None:
+            searched = f"2^{KEYS.bit_length() - 1}"
+            lines.append(
+                f"This key includes no beacon value, so the p-value bound assumes that you tried {searched} keys"
+            )
+        else:
+            lines.append(f"the key includes the beacon value at log index {self.drawn.first}")
+        opening = spell_command("vault", "reveal", self.secret, "-o", "secret.opening", vault=vault)
+        lines.append(f"Once a suspect's measurement is logged, run {opening}, then `glasslog watermark reveal`")
+        return [*lines, self._describe_next_step(output, plan)]
+
+    def _describe_next_step(self, output: Path, plan: Path) -> str:
+        """Return the first thing to do with the key."""
+        if self.key.use == "text":
+            step = spell_command("watermark", "evaluate", output, "MODEL", "TASKS")
+            what = "MODEL is your model, and TASKS is a JSONL file with `prompt` and `answer` fields"
+            if self.key.quality is not None:
+                return f"Measured effect of this key on output quality: {self.key.quality}"
+            return (
+                f"This key's effect on output quality is not measured yet. Next, before you serve: {step}, where {what}"
+            )
+        versions = ("FIRST", "SECOND") if self.key.use == "dataset" else ()
+        step = spell_command("watermark", "apply", *versions, "-o", "picked.jsonl", plan=plan, key=output)
+        return f"Next: {step}{', where FIRST and SECOND are the two versions' if versions else ''}"
+
+
+def _derive_key(
+    prepared: Preparation, client: Client, node: str, policy: Policy, waive: list[str] | None
+) -> _DerivedKey:
+    """Announce the secret, wait for the institute's beacon value, and derive the key."""
+    announced = prepared.announce(client, policy, waive)
+    if not prepared.finished:
+        print_error(f"the secret is sealed, and announced at log index {announced.verified.index}")
+    institute, drawn = announced.coins.institute, None
+    if institute is not None:
+        drawn = await_drawn(
+            lambda: _find_beacon_values(node, institute, announced.ending), lambda seen: _print_waiting(institute, seen)
+        )
+    key = prepared.make_key(client, policy, announced, drawn)
+    return _DerivedKey(key, prepared.entry, announced, drawn)
+
+
+def _load_policy(node: str, policy: Path | None) -> Policy:
+    """Load the given trust policy, or else the one beside the node's genesis."""
+    found = policy or (None if "://" in node or node.startswith(UNIX_PREFIX) else find_policy(Path(node)))
+    if found is None:
+        refuse("VERIFY-02", f"no trust policy is given, and there is none beside the genesis of {node}")
+    return load_policy(found)
+
+
+def _choose_use(use: str | None, plan: Plan) -> Use:
+    """Return what to watermark: text if the plan has texts, otherwise labels or dataset records."""
+    fitting: tuple[Use, ...] = ("labels", "dataset") if plan.inputs else ("text",)
+    chosen: Use | None = next((candidate for candidate in fitting if use in (None, candidate)), None)
+    if chosen is None:
+        what = "inputs with two candidates" if plan.inputs else "texts"
+        fact = f"--use {quote(use)} does not fit the plan {plan.folder}, which has {what}"
+        refuse("COINS-10", fact, f"write --use {' or --use '.join(fitting)}")
+    return chosen
+
+
+def _require_institute(node: str, institute: str, own: str) -> None:
+    """Reject an institute that runs no beacon, or that is the key's owner.
+
+    Raises:
+        OperatingError: COINS-19.
+    """
+    if institute == own:
+        refuse("COINS-19", f"{own} is you, and the beacon must come from another member")
+    with open_own_log(node) as source:
+        log = CheckedLog(source)
+        members = log.members()
+        if institute not in members:
+            near = get_close_matches(institute, members, 1)
+            others = ", ".join([member for member in members if member != own][:20])
+            step = f"did you mean {near[0]}?" if near else f"the other members are {others}"
+            refuse("COINS-19", f"{institute} is not a member of {log.origin}", step)
+        if next(list_beacons(log, institute), None) is None:
+            command = spell_command("node", "beacon", "--hourly", node="CONFIG")
+            step = (
+                f"ask it to run {command}, where CONFIG is its node's configuration file; or choose another institute"
+            )
+            refuse("COINS-19", f"{institute} has not published a beacon value yet", step)
+
+
+def _find_beacon_values(node: str, institute: str, ending: int) -> Drawn:
+    """Return the institute's beacon values just before and after the log index ``ending``."""
+    with open_own_log(node) as source:
+        return find_drawn(list_beacons(CheckedLog(source), institute), ending)
+
+
+def _print_waiting(institute: str, seen: Drawn) -> None:
+    """Print when the next beacon value is due, and that it is safe to interrupt."""
+    now = time.time_ns() // 1_000_000
+    due = 0 if seen.newest is None else (seen.newest // PERIOD_MS + 1) * PERIOD_MS
+    if now < due:
+        until = f"It is due at {show_time(due)}"
+    else:
+        last = "" if seen.newest is None else f", and the last one came at {show_time(seen.newest)}"
+        until = f"It is overdue{last}: ask whether `glasslog node beacon --hourly` is running there"
+    print_error(f"waiting for the next beacon value of {institute}. {until}")
+    print_error("It is safe to press Ctrl-C: the same command resumes from here")
+
+
+def _write_key(key: ServingKey, output: Path) -> ServingKey:
+    """Write the key file and return its contents. An existing file keeps its quality measurement.
+
+    Raises:
+        OperatingError: FILE-10 if the file holds a different key.
+    """
+    if not output.exists():
+        key.write(output)
+        return key
+    existing = ServingKey.read(output)
+    if (existing.key, existing.coins) != (key.key, key.coins):
+        refuse("FILE-10", f"{output} holds a different key", "name another file with -o")
+    return existing

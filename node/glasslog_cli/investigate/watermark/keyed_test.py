@@ -1,0 +1,376 @@
+"""``glasslog watermark precheck``, ``reveal`` and ``test``: test a suspect's measurement for a watermark."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Generator
+from contextlib import contextmanager
+from dataclasses import dataclass, replace
+from hashlib import sha256
+from pathlib import Path
+from typing import Annotated, Any
+
+import typer
+
+from glasslog.audit import Verdict
+from glasslog.bundle.disclosure import fits, open_bundle
+from glasslog.bundle.form import BUNDLE_BYTES_MAX
+from glasslog.bundle.making import make_dated_bundle
+from glasslog.claims import Claims
+from glasslog.claims.watermark_case import count_attempts, find_case
+from glasslog.dating import show_time
+from glasslog.detection.case import CASE_BYTES_MAX, Case, OpenedCase, read_logged
+from glasslog.detection.case import open_case as read_case
+from glasslog.detection.checking import count_tries, tell_number, tell_odds
+from glasslog.detection.coins import bound, measure_lean, need, tell_need
+from glasslog.detection.finding import make_finding
+from glasslog.detection.grading import EVIDENCE_BOUND, LEAD_BOUND
+from glasslog.detection.judging import Given, Judged, judge, read_digests
+from glasslog.detection.table import TABLE_BYTES_MAX, Table
+from glasslog.detection.tries import KEYS, SUSPECTS, Counted
+from glasslog.predicates.examination import GradedFinding, TestedRule
+from glasslog.predicates.values import Organisation, is_date
+from glasslog.sealing.openings import OPENINGS_BYTES_MAX, decode_openings, select_opening
+from glasslog.sentences import say
+from glasslog_api.identifying import Digests
+from glasslog_cli.log_options import LOG_HELP, POLICY_HELP, LogOption
+from glasslog_cli.option_groups import with_headings
+from glasslog_cli.options import JsonFlag
+from glasslog_cli.output import (
+    print_json,
+    print_line,
+)
+from glasslog_cli.publish.destination import Destination, check_destination, emit_test_result, with_destination
+from glasslog_cli.verify.audit import run_audit
+from glasslog_host.commands import spell_command
+from glasslog_host.contexts import describe_policy
+from glasslog_host.errors import as_operating, refuse
+from glasslog_host.files import read_small, write_private
+from glasslog_host.texts import quote
+from glasslog_lab.coins.key import ServingKey
+from glasslog_reader.auditing.auditor import open_auditor
+from glasslog_reader.files import about_file, load_policy
+from glasslog_reader.null_distribution import NullDistribution, sample_null_distribution
+from glasslog_reader.sources import open_source
+from glasslog_reader.sources.entry_reader import SourceReader
+
+EXIT_UNTESTED, EXIT_LEAD, EXIT_NOTHING = 1, 3, 4
+_LIST_BYTES_MAX = 16 << 20
+_ID = re.compile("[0-9a-f]{64}")
+_SINCE = re.compile(r"([0-9]{4}-(?:0[1-9]|1[0-2])-(?:0[1-9]|[12][0-9]|3[01]))(?:T[0-2][0-9]:[0-5][0-9]:[0-5][0-9]Z)?")
+_CHECK_LABELS = {"held": "passed", "broken": "FAILED", "unknown": "unknown"}
+
+PolicyPath = Annotated[Path, typer.Option(help=POLICY_HELP)]
+
+
+def reveal(
+    watermark: Annotated[
+        str,
+        typer.Argument(
+            metavar="KEYFILE|ID", help="Your watermark key, or the id of the attestation that announced it."
+        ),
+    ],
+    log: LogOption,
+    policy: PolicyPath,
+    opening: Annotated[
+        Path,
+        typer.Option(
+            help="The secret's opening, from the `glasslog vault reveal` command that `watermark init` printed."
+        ),
+    ],
+    output: Annotated[Path, typer.Option("--output", "-o", help="Where to write the case file.")],
+    unlogged: Annotated[
+        bool, typer.Option("--unlogged", help="Reveal even if the log has no public measurement made with this plan.")
+    ] = False,
+    json: JsonFlag = False,
+) -> None:
+    """Reveal a watermark's secret to an examiner, once the suspect's measurement is logged.
+
+    This writes a case file, which proves the test plan, the secret and the SynthID-Text key offline. Afterwards the key
+    can test only suspects that are already in the log, so switch to a new key for serving.
+    """
+    announced = bytes.fromhex(watermark) if _ID.fullmatch(watermark) else ServingKey.read(Path(watermark)).coins
+    with about_file(opening, "give the file that `glasslog vault reveal` wrote for the secret"):
+        secret_opening = select_opening(decode_openings(read_small(opening, OPENINGS_BYTES_MAX)), None)
+    trusted = load_policy(policy)
+    with _read_claims(log, policy) as claims, open_source(log) as source:
+        reader = SourceReader(source)
+        places = find_case(claims, announced, lambda at: fits(make_dated_bundle(reader, at), secret_opening))
+    if not places.logged and not unlogged:
+        refuse("COINS-17", f"{log} has no logged measurement made with this watermark's plan")
+    with open_source(log) as source:
+        reader = SourceReader(source)
+        with about_file(opening, f"write the opening for the sealed entry at log index {places.secret}"):
+            secret = open_bundle(make_dated_bundle(reader, places.secret), secret_opening)
+        plan, announcement = (make_dated_bundle(reader, index) for index in (places.plan, places.commitment))
+        drawn, logged = (
+            tuple([make_dated_bundle(reader, at) for at in indices]) for indices in (places.drawn, places.logged)
+        )
+    case = Case(plan, announcement, secret, drawn, logged)
+    broken = [rule for rule in read_case(case, trusted).rules if rule.state == "broken"]
+    if broken:
+        refuse(broken[0].rule, broken[0].note or "")
+    write_private(output, case.encode())
+    if json:
+        print_json({"case": str(output), "coins": announced.hex(), "logged": list(places.logged)})
+        return
+    step = spell_command("watermark", "test", "TABLE", case=output, log=log, policy=policy)
+    print_line(f"{output}: anyone who has this file can read the secret and derive the key")
+    print_line("The key can now test only suspects that are already in the log. Serve with a new key from today")
+    print_line(f"Next: {step}, where TABLE is the suspect's measurement")
+
+
+def precheck(
+    table: Annotated[Path, typer.Argument(help="The suspect's measurement, from `glasslog watermark measure`.")],
+    key: Annotated[Path, typer.Option(metavar="KEYFILE", help="Your watermark key.")],
+    json: JsonFlag = False,
+) -> None:
+    """Check a measured model for your watermark locally, before you reveal anything.
+
+    This computes the z-score of your SynthID-Text watermark. It proves nothing to others.
+
+    Exit status: 0 strong enough for evidence, 3 strong enough for a lead, 4 too weak.
+    """
+    served = ServingKey.read(key)
+    with about_file(table):
+        measured = Table.decode(read_small(table, TABLE_BYTES_MAX))
+    if measured.layers != served.layers:
+        fact = f"{table} was measured for {measured.layers} watermark layers, but {key} has {served.layers}"
+        refuse("COINS-18", fact, "give the key whose plan was used to measure the table")
+    z = measure_lean(measured, served.key).z
+    tries = SUSPECTS if served.institute is not None else SUSPECTS * KEYS
+    thresholds = {"evidence": need(EVIDENCE_BOUND, tries), "lead": need(LEAD_BOUND, tries)}
+    found = next((grade for grade, least in thresholds.items() if z >= least), "nothing")
+    if json:
+        print_json({"z": z, "takes": thresholds, "would_be": found})
+    else:
+        evidence, lead = (tell_need(least, tries) for least in (EVIDENCE_BOUND, LEAD_BOUND))
+        print_line(f"z = {z:.2f}; evidence needs {evidence}, a lead {lead}")
+        print_line(say(f"finding.coins.look.{found}"))
+    raise typer.Exit({"evidence": 0, "lead": EXIT_LEAD, "nothing": EXIT_NOTHING}[found])
+
+
+@contextmanager
+def _read_claims(log: str, policy: Path, at: int | None = None) -> Generator[Claims]:
+    """Audit a copy of the log, and yield its attestations as of size ``at``.
+
+    Raises:
+        OperatingError: COINS-16 if the log is not intact or no height ends at that size; as ``run_audit``.
+    """
+    with open_auditor(log=log) as auditor:
+        claims = auditor.claims(at)
+        report, _ = run_audit(log, policy, (), claims, auditor=auditor)
+        if report.verdict is not Verdict.INTACT:
+            refuse("COINS-16", f"{log} is not intact: {report.sentence}", spell_command("audit", log, policy=policy))
+        if at is not None and claims.size != at:
+            refuse(
+                "COINS-16",
+                f"no height of {log} ends at size {at}",
+                f"use {claims.size}, where the previous height ends",
+            )
+        yield claims
+
+
+# --- testing ------------------------------------------------------------------------------------------
+
+
+@with_headings({"Suspect and reference": "pending suspect_since reference_since suspects"})
+@with_destination
+def run_test(  # noqa: PLR0913 - a command's options
+    *,
+    table: Annotated[Path, typer.Argument(help="The suspect's measurement, from `glasslog watermark measure`.")],
+    opened: Annotated[
+        Path,
+        typer.Option(
+            "--case",
+            "--opened",
+            metavar="CASE",
+            help="The case file with the revealed secret, from the owner's `glasslog watermark reveal`.",
+        ),
+    ],
+    policy: PolicyPath,
+    log: Annotated[
+        str | None,
+        typer.Option("--in", metavar="PATH|URL", help=f"{LOG_HELP} Without it the number of attempts is not verified."),
+    ] = None,
+    at: Annotated[int | None, typer.Option(metavar="SIZE", help="With --log: use the log as of this size.")] = None,
+    pending: Annotated[
+        Path | None,
+        typer.Option(metavar="BUNDLE", help="If the measurement was logged sealed: the proof bundle that reveals it."),
+    ] = None,
+    suspect_since: Annotated[
+        str | None,
+        typer.Option(
+            metavar="DATE", help="When the suspect first existed, if the log does not say. Reported as unverified."
+        ),
+    ] = None,
+    reference_since: Annotated[
+        str | None,
+        typer.Option(
+            metavar="DATE",
+            help="When the reference model first existed, if the plan does not list it. You also declare that it "
+            "is not the owner's.",
+        ),
+    ] = None,
+    suspects: Annotated[
+        Path | None,
+        typer.Option(metavar="FILE", help="The list of suspects that the plan committed to, if this suspect is on it."),
+    ] = None,
+    examiner: Annotated[
+        str | None,
+        typer.Option(
+            metavar="NAME", help="The organisation that runs the test. Default: the one that logged the measurement."
+        ),
+    ] = None,
+    to: Destination,
+) -> None:
+    """Test whether a suspect model was distilled from watermarked outputs.
+
+    The test computes a z-score for the correlation between the suspect's token preferences and the watermark key, and
+    bounds the probability of such a score by chance (the p-value), corrected for the number of attempts.
+
+    The watermark's sampling is that of SynthID-Text (Dathathri et al., Nature 2024). glasslog adds the commitment: the
+    test also checks that the key, the test plan and the number of attempts were in the log before the suspect existed.
+    With -o, --spool or --node the finding is attested.
+
+    Exit status: 0 evidence, 1 not testable because a check failed, 2 missing input, 3 a lead (weaker than evidence), 4
+    nothing found.
+    """
+    check_destination(to)
+    trusted = load_policy(policy)
+    data = read_small(table, TABLE_BYTES_MAX)
+    with about_file(table):
+        since = _read_since("--suspect-since", suspect_since), _read_since("--reference-since", reference_since)
+        given = Given(Table.decode(data), sha256(data).digest(), *since)
+        known = read_digests(given.table, "suspect"), read_digests(given.table, "reference")
+    with about_file(opened):
+        case = read_case(Case.decode(read_small(opened, CASE_BYTES_MAX)), trusted)
+    if pending is not None:
+        with about_file(pending):
+            case = read_logged(read_small(pending, BUNDLE_BYTES_MAX), trusted, case)
+    if suspects is not None:
+        given = replace(given, named=_check_list(suspects, case))
+    judged = judge(given, case, None if log is None else _count_attempts(log, policy, at, case, *known))
+    tested = _TestResult(
+        given, case, judged, None if judged.lean is None else sample_null_distribution(given.table, judged.lean.z)
+    )
+    found = {"evidence": 0, "lead": EXIT_LEAD, "nothing": EXIT_NOTHING}[judged.grade]
+    status = EXIT_UNTESTED if judged.outcome == "unable" else found
+    _report(tested, examiner, to, policy, status)
+    raise typer.Exit(status)
+
+
+def _read_since(option: str, text: str | None) -> str | None:
+    found = None if text is None else _SINCE.fullmatch(text)
+    if text is not None and (found is None or not is_date(found[1])):
+        step = "write a day as 2027-01-31, or a time as 2027-01-31T12:00:00Z"
+        refuse("COINS-18", f"{option} {text} is not a date", step)
+    return text
+
+
+def _check_list(path: Path, case: OpenedCase) -> int:
+    """Verify the list of suspects against the plan, and return its length without the salt line, at least 1."""
+    fixed = None if case.plan.suspects is None else case.plan.suspects.list.digest.get("sha256")
+    if fixed is None:
+        refuse("COINS-18", "the plan has no list of suspects", "leave --suspects out")
+    data = read_small(path, _LIST_BYTES_MAX)
+    if sha256(data).digest() != fixed:
+        refuse(
+            "COINS-18",
+            f"{path} is not the list that the plan committed to",
+            "give exactly that file, or leave out --suspects",
+        )
+    return max(1, sum(bool(line.strip()) for line in data.splitlines()) - 1)
+
+
+def _count_attempts(
+    log: str, policy: Path, at: int | None, case: OpenedCase, suspect: Digests, reference: Digests
+) -> Counted:
+    """Count the attempts in a copy of the log, which must be the case's log and at least as recent."""
+    with _read_claims(log, policy, at) as claims:
+        genesis = None if claims.membership is None else claims.membership.genesis_hash
+        if genesis != case.genesis_hash:
+            refuse("COINS-16", f"{log} is not the log that the case comes from", "give a copy of the case's log")
+        least = max([case.size, *[entry.index + 1 for entry in case.logged]])
+        if claims.size < least:
+            refuse("COINS-16", f"{log} ends at size {claims.size}, but the case needs size {least}")
+        return count_attempts(claims, case, suspect, reference)
+
+
+@dataclass(frozen=True, slots=True)
+class _TestResult:
+    given: Given
+    case: OpenedCase
+    judged: Judged
+    thrown: NullDistribution | None
+
+    def to_value(self) -> dict[str, Any]:
+        """Return the result as JSON fields."""
+        judged, thrown = self.judged, self.thrown
+        value: dict[str, Any] = {
+            "outcome": judged.outcome, "grade": judged.grade, "says": judged.says,
+            "does_not_show": judged.does_not_show, "owner": self.case.owner, "key_since": show_time(self.case.time),
+            "rules": [{"rule": rule.rule, "state": rule.state, "note": rule.note} for rule in judged.rules],
+        }  # fmt: skip
+        if judged.lean is None or thrown is None:
+            return value
+        tries = count_tries(judged.tries)
+        return value | {
+            "z": judged.lean.z, "log10_bound": bound(judged.lean.z, tries), "tries": tries,
+            "factors": [{"what": row.what, "count": int(row.count), "note": row.note} for row in judged.tries],
+            "fresh_keys": {"count": thrown.count, "as_far": thrown.as_far, "mean": thrown.mean,
+                           "deviation": thrown.deviation, "largest": thrown.largest},
+        }  # fmt: skip
+
+    def lines(self) -> list[str]:
+        """Return the result as lines of text."""
+        judged = self.judged
+        headline = {"evidence": "EVIDENCE", "lead": "A LEAD", "nothing": "NOTHING FOUND"}[judged.grade]
+        lines = ["NOT TESTED" if judged.outcome == "unable" else headline, judged.says, judged.does_not_show]
+        lines.append(self._describe_suspect())
+        lines += self._describe_score()
+        lines += [f"  {_label_check(rule):<9}{rule.rule}  {rule.note}" for rule in judged.rules]
+        return lines
+
+    def _describe_suspect(self) -> str:
+        """Return the line with the suspect's digests and its name in the log."""
+        known = ", ".join(
+            f"{name}:{digest.hex()}" for name, digest in read_digests(self.given.table, "suspect").items()
+        )
+        logged = self.judged.logged
+        named = logged.subjects[0].name if logged and logged.subjects else ""
+        return f"  suspect  {known}" + (f" ({quote(named)})" if named else "")
+
+    def _describe_score(self) -> list[str]:
+        judged, thrown = self.judged, self.thrown
+        if judged.lean is None or thrown is None:
+            return []
+        z, tries = judged.lean.z, count_tries(judged.tries)
+        log10_bound = bound(z, tries)
+        chance = f"at most 1 in {tell_odds(log10_bound)}" if log10_bound < -1 else "not significant"
+        if judged.outcome == "linked" and any(rule.state != "held" for rule in judged.rules):
+            chance += ", but only if every check had passed"
+        spread = f"their mean z is {round(thrown.mean, 2) + 0.0:+.2f}, standard deviation {thrown.deviation:.2f}"
+        return [
+            f"  z        {z:.2f} standard deviations; evidence needs {tell_need(EVIDENCE_BOUND, tries)}",
+            f"  attempts {tell_number(tries)}",
+            *(f"           {int(factor.count):>13,}  {factor.what}: {factor.note}" for factor in judged.tries),
+            f"  p-value  {chance}",
+            f"  control  {thrown.as_far:,} of {thrown.count:,} random keys score as high; {spread}",
+        ]
+
+
+def _label_check(rule: TestedRule) -> str:
+    """Return a check's label. A score below the threshold is "not met", which is nobody's fault."""
+    return "not met" if (rule.rule, rule.state) == ("COINS-08", "broken") else _CHECK_LABELS[rule.state]
+
+
+def _report(tested: _TestResult, examiner: str | None, to: Destination, policy: Path, status: int) -> None:
+    """Print the result, and attest the finding if a destination is given."""
+    logged = None if tested.judged.logged is None else tested.judged.logged.said
+    by = Organisation(name=examiner) if examiner else logged.examiner if isinstance(logged, GradedFinding) else None
+    if by is None and to.is_named:
+        refuse("COINS-18", "no examiner is given", "add --examiner with your organisation's name")
+    with as_operating():
+        finding = None if by is None else make_finding(tested.given, tested.case, tested.judged, by)
+    emit_test_result(tested, finding, to, describe_policy(policy), status)

@@ -1,0 +1,255 @@
+"""``glasslog watermark measure``: record a suspect's token preferences before the key is revealed (B13)."""
+
+from __future__ import annotations
+
+import re
+from dataclasses import replace
+from hashlib import sha256
+from pathlib import Path
+from typing import TYPE_CHECKING, Annotated, Any
+
+import typer
+
+from glasslog_cli.options import location_argument, location_option
+from glasslog_cli.output import (
+    print_error,
+    print_json,
+    print_line,
+)
+from glasslog_cli.publish.destination import Destination, check_destination, check_items, emit, with_destination
+from glasslog_host.commands import spell_command
+from glasslog_host.errors import as_operating, refuse
+from glasslog_host.files import read_small, write_whole
+from glasslog_lab.locations import is_url, mask_credentials
+from glasslog_lab.progress import show_steps
+
+if TYPE_CHECKING:
+    from glasslog.detection.table import Table
+    from glasslog.statement import Statement
+
+_ID = re.compile("[0-9a-f]{64}")
+
+
+@with_destination
+def measure(  # noqa: PLR0913 - a command's options
+    *,
+    suspect: Annotated[
+        str,
+        location_argument("A model, its Hub name, its API's HTTP address, or a local file of its outputs."),
+    ],
+    plan: Annotated[
+        Path, typer.Option(metavar="FOLDER", help="The owner's test plan, which fixes what is measured and how.")
+    ],
+    reference: Annotated[
+        str | None,
+        location_option(
+            "The baseline: the suspect's nearest ancestor that predates the key, or a reference from the plan."
+        ),
+    ] = None,
+    output: Annotated[
+        Path, typer.Option("--output", "-o", metavar="TABLE", help="Where to write the measurement table.")
+    ],
+    as_text: Annotated[
+        bool, typer.Option("--text", help="Use only generated text, even if probabilities are available.")
+    ] = False,
+    model: Annotated[
+        str | None, typer.Option(metavar="NAME", help="For an HTTP address: the model's name on that server.")
+    ] = None,
+    interface_token: Annotated[
+        Path | None,
+        typer.Option(
+            "--api-token-file",
+            "--interface-token",
+            metavar="FILE",
+            help="For an HTTP address: a file with the API token.",
+        ),
+    ] = None,
+    of: Annotated[
+        str | None,
+        location_option(
+            "For a file of outputs: the model that produced them. A content root or attestation file also works.",
+            metavar="MODEL",
+        ),
+    ] = None,
+    log: Annotated[
+        bool,
+        typer.Option(
+            "--attest",
+            "--log",
+            help="Attest the measurement. Only a measurement logged before the secret is revealed counts.",
+        ),
+    ] = False,
+    watermark_id: Annotated[
+        str | None,
+        typer.Option(
+            "--watermark",
+            "--coins",
+            metavar="ID",
+            help="With --attest: the id of the attestation that announced the watermark.",
+        ),
+    ] = None,
+    examiner: Annotated[
+        str | None, typer.Option(metavar="NAME", help="With --attest: the organisation that measured.")
+    ] = None,
+    vault: Annotated[
+        Path | None,
+        typer.Option(metavar="FOLDER", help="With --attest: seal the attestation in this vault until the test."),
+    ] = None,
+    to: Destination,
+) -> None:
+    """Measure a suspect model's token preferences, for a later watermark test.
+
+    This needs no key, and shows nothing until the owner reveals the SynthID-Text watermark's secret. The suspect's
+    outputs are saved beside the table, so anyone can recompute it. To log a table later, give it in place of the
+    suspect. With --attest but no --node or --spool, the attestation is written beside the table.
+    """
+    check_destination(to, output)
+    if log:
+        _check_named(watermark_id, examiner)
+    masked = mask_credentials(suspect) if is_url(suspect) else suspect
+    name, table = model or Path(masked).name, _read_table(Path(suspect))
+    root, name = (None, name) if of is None else _find_model(of, masked, is_table=table is not None)
+    if table is not None:
+        name = "suspect"  # a table identifies the suspect only by digest
+    else:
+        table = _measure(suspect, plan, reference, output, model, interface_token, root, as_text=as_text)
+    write_whole(output, data := table.encode())
+    if not to.as_json:
+        print_error(f"{output}: {len(table):,} token pairs, measured at {table.about['places']:,} positions")
+    shown = {"table": str(output), "sha256": sha256(data).hexdigest(), "pairs": len(table), **table.about}
+    if log:
+        statement = _make_pending_finding(table, data, name, str(watermark_id), str(examiner))
+        _attest(statement, output, to, shown) if vault is None else _seal(statement, output, vault, to, shown)
+        if not to.as_json and not to.show_public:
+            _print_next_steps(output, str(watermark_id), is_sealed=vault is not None)
+    elif to.as_json:
+        print_json(shown)
+    else:
+        _print_logging_step(output, plan, watermark_id or "ID", examiner or "NAME")
+
+
+def _check_named(watermark_id: str | None, examiner: str | None) -> None:
+    if watermark_id is None or not _ID.fullmatch(watermark_id) or not examiner:
+        fact = "--attest needs the watermark's id and an examiner"
+        refuse("COINS-22", fact, "add --watermark ID, which you get from the watermark's owner, and --examiner NAME")
+
+
+def _print_logging_step(table: Path, plan: Path, watermark_id: str, examiner: str) -> None:
+    step = spell_command(
+        "watermark", "measure", table, "--attest", plan=plan, output=table, watermark=watermark_id, examiner=examiner
+    )
+    print_line(f"Next: log it before the secret is revealed, or it proves nothing: {step}")
+    print_line("ID is the watermark's id, which you get from its owner; NAME is your organisation")
+
+
+def _read_table(path: Path) -> Table | None:
+    """Return the measurement table in a file, or None if the path is not a table."""
+    from glasslog.detection.table import TABLE_BYTES_MAX, TABLE_HEAD, Table
+    from glasslog_reader.files import about_file
+
+    if not path.is_file():
+        return None
+    with path.open("rb") as file:
+        if file.read(len(TABLE_HEAD)) != TABLE_HEAD:
+            return None
+    with about_file(path):
+        return Table.decode(read_small(path, TABLE_BYTES_MAX))
+
+
+def _find_model(of: str, suspect: str, *, is_table: bool) -> tuple[bytes, str]:
+    """Return the content root and name of the model that produced a file of outputs."""
+    from glasslog_lab.coins.settings import find_given_model
+
+    if is_table or not Path(suspect).is_file():
+        refuse("COINS-22", f"--of needs a file of outputs, and {suspect} is not one", "leave --of out")
+    root, name = find_given_model(of, "--of")
+    return bytes.fromhex(root), name or "suspect"
+
+
+def _measure(
+    suspect: str,
+    plan: Path,
+    reference: str | None,
+    output: Path,
+    model: str | None,
+    token: Path | None,
+    root: bytes | None,
+    *,
+    as_text: bool,
+) -> Table:
+    from glasslog_lab.cache import Cache, find_cache_folder
+    from glasslog_lab.coins.asking import read_token
+    from glasslog_lab.coins.plan import read_plan
+    from glasslog_lab.coins.suspects import Measuring
+
+    with show_steps() as steps:
+        return Measuring(
+            read_plan(plan),
+            suspect,
+            reference,
+            output.with_name(f"{output.name}.answers.jsonl"),
+            as_text=as_text,
+            model=model,
+            token=None if token is None else read_token(token),
+            root=root,
+            cache=Cache(find_cache_folder()),
+            note=print_error,
+            steps=steps,
+        ).measure()
+
+
+def _make_pending_finding(table: Table, data: bytes, name: str, watermark_id: str, examiner: str) -> Statement:
+    """Return the pending finding that commits to a table before the secret is revealed."""
+    from glasslog.detection.finding import make_pending
+    from glasslog.predicates.values import Organisation, Resource
+    from glasslog_host.version import NAME, read_version
+
+    program, by = Resource(name=f"{NAME} {read_version()}"), Organisation(name=examiner)
+    with as_operating():
+        return make_pending(
+            table, sha256(data).digest(), name, bytes.fromhex(watermark_id), examiner=by, program=program
+        )
+
+
+def _attest(statement: Statement, table: Path, to: Destination, shown: dict[str, Any]) -> None:
+    """Send the pending finding to its destination, or else write it beside the table."""
+    path = table.with_name(f"{table.name}.finding.json")
+    beside = to.node is None and to.spool is None and not to.show_public
+    emit([statement], replace(to, output=path) if beside else to, beside={"measured": shown})
+
+
+def _seal(statement: Statement, table: Path, vault: Path, to: Destination, shown: dict[str, Any]) -> None:
+    """Seal the pending finding, so that nobody learns who is suspected before the test."""
+    from glasslog.statement import encode_statement
+    from glasslog_cli.publish.vault import seal_into
+    from glasslog_lab.sealing.vault import Vault
+
+    check_items([encode_statement(statement)], to)
+    sealed = table.with_name(f"{table.name}.finding.sealed")
+    name, step = seal_into(Vault.open(vault), statement, sealed, replace=True)
+    if to.as_json:
+        print_json({"measured": shown, "id": name, "item": str(sealed)})
+        return
+    print_line(f"sealed as {name}. Next: {step}")
+    opening = spell_command("vault", "reveal", name, vault=vault, output="pending.opening")
+    print_line(f"To reveal it for the test: {opening}")
+
+
+def _print_next_steps(table: Path, watermark_id: str, *, is_sealed: bool) -> None:
+    unlogged, pending = is_sealed or None, "BUNDLE" if is_sealed else None
+    opening = spell_command(
+        "watermark",
+        "reveal",
+        watermark_id,
+        log="LOG",
+        policy="POLICY",
+        opening="OPENING",
+        output="CASE",
+        unlogged=unlogged,
+    )
+    testing = spell_command("watermark", "test", table, log="LOG", policy="POLICY", case="CASE", pending=pending)
+    print_line(f"Once it is in the log, the watermark's owner reveals the secret: {opening}")
+    print_line(f"Then test the table: {testing}")
+    print_line(
+        "LOG is the log's address or a copy, POLICY its trust policy; the other capitals are files written on the way"
+    )

@@ -1,0 +1,119 @@
+"""``glasslog node beacon``: publish values of the randomness beacon (specs/coins.md, B4).
+
+The log as a member's own node has it, and whose random bytes stand in it.
+"""
+
+from __future__ import annotations
+
+import json
+import time
+from collections.abc import Generator, Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from typing import Annotated
+
+import typer
+
+from glasslog.dating import show_time
+from glasslog.entry import StatementEntry, decode_leaf
+from glasslog.predicates.watermark import Beacon
+from glasslog.statement import decode_statement
+from glasslog_cli.options import JsonFlag
+from glasslog_cli.output import (
+    print_error,
+    print_json,
+    print_line,
+)
+from glasslog_cli.publish.destination import Destination, NodeAddress, ShowPublic, TokenFile, emit
+from glasslog_host.commands import spell_command
+from glasslog_host.errors import OperatingError, refuse
+from glasslog_host.node_address import UNIX_PREFIX
+from glasslog_lab.client import Client
+from glasslog_lab.coins.beacons import Entered, draw_beacon, enter_beacon, find_last, keep_hourly
+from glasslog_reader.listing import CheckedLog, EntryFilter, list_entries
+from glasslog_reader.sources import Upstream, open_source
+
+
+@contextmanager
+def open_own_log(node: str) -> Generator[Upstream]:
+    """Open the log of the node that ``--node`` names, by address or configuration file.
+
+    Raises:
+        OperatingError: CLIENT-03 for a Unix socket, which does not serve the log; SOURCE-nn if it cannot be read.
+    """
+    if node.startswith(UNIX_PREFIX):
+        refuse("CLIENT-03", f"the socket {node} does not serve the log", "give --node the node's configuration file")
+    if not node.startswith(("http://", "https://")):
+        from glasslog_node.config import load_config
+
+        node = str(load_config(Path(node)).data)
+    with open_source(node) as source:
+        yield source
+
+
+def list_beacons(log: CheckedLog, author: str) -> Iterator[Entered]:
+    """Yield an author's beacon attestations, newest first.
+
+    Raises:
+        ProtocolError: MIRROR-01 if an entry is not in the published log.
+    """
+    for entry in list_entries(log, EntryFilter((author,), (Beacon.type_uri(),)), None):
+        leaf = decode_leaf(entry.leaf)
+        if isinstance(leaf, StatementEntry) and entry.date is not None:
+            yield Entered.read(decode_statement(leaf.statement), entry.index, entry.date.time)
+
+
+def attest_beacon(
+    hourly: Annotated[
+        bool, typer.Option("--hourly", help="Keep running and publish a value every hour, for use as a service.")
+    ] = False,
+    node: NodeAddress = None,
+    token_file: TokenFile = None,
+    show_public: ShowPublic = False,
+    as_json: JsonFlag = False,
+) -> None:
+    """Publish 32 fresh random bytes as a randomness beacon.
+
+    Each value names your previous one and the log's size. Labs mix the values into their watermark keys (`glasslog
+    watermark init --institute YOU`), so nobody may see a value before it is in the log: it goes straight to your node,
+    never to a file.
+    """
+    if show_public:
+        emit([draw_beacon(None, 0)], Destination(show_public=True, as_json=as_json))
+        return
+    if node is None:
+        step = f"{spell_command('node', 'beacon', node='CONFIG')}, where CONFIG is your node's configuration file"
+        refuse("CLIENT-03", "no node is given, and a beacon value is only useful in the log", step)
+
+    def print_entry(entered: Entered) -> None:
+        moment = show_time(entered.time)
+        if as_json:
+            print_json({"statement": entered.id.hex(), "index": entered.index, "date": moment})
+        else:
+            print_line(f"{moment} beacon value at log index {entered.index}: attestation {entered.id.hex()}")
+
+    with Client(node, token_file=token_file) as client:
+
+        def find_known() -> Entered | None:
+            author = str(json.loads(client.fetch("/v1/status"))["name"])
+            with open_own_log(node) as source:
+                return next(list_beacons(CheckedLog(source), author), None)
+
+        if not hourly:
+            print_entry(enter_beacon(client, find_last(client, find_known())))
+            return
+        try:
+            keep_hourly(
+                client,
+                find_known,
+                tell=print_entry,
+                complain=_warn_of_retry,
+                now_ms=lambda: time.time_ns() // 1_000_000,
+                sleep=time.sleep,
+            )
+        except KeyboardInterrupt:
+            print_error("stopped; the next start continues from the last beacon value in the log")
+
+
+def _warn_of_retry(error: OperatingError) -> None:
+    print_error(f"{error}. Retrying until the node responds")

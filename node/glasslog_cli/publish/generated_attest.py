@@ -1,0 +1,169 @@
+"""``glasslog attest evaluation`` and the other commands that are generated from a predicate's schema.
+
+Each command has one option per simple field, ``--facts`` for the other fields, and ``--template`` to print a commented
+facts file.
+"""
+
+from __future__ import annotations
+
+import inspect
+from collections.abc import Callable
+from pathlib import Path
+from typing import Annotated, Any
+
+import typer
+
+from glasslog.predicates.base import Predicate, Subject
+from glasslog.predicates.references import REFERENCES
+from glasslog.predicates.registry import PREDICATES
+from glasslog.predicates.schema import (
+    BoolKind,
+    ChoiceKind,
+    ListKind,
+    RecordKind,
+    RecordMember,
+    TextKind,
+    UintKind,
+    ValueKind,
+    list_members,
+)
+from glasslog.predicates.values import Commitment, Organisation, Resource
+from glasslog.predicates.withdrawal import Withdrawal
+from glasslog_api.references import References, may_be_taken
+from glasslog_cli.log_options import (
+    LookedUpIn,
+    TrustedIn,
+)
+from glasslog_cli.options import location_option
+from glasslog_cli.output import (
+    print_document,
+    print_error,
+)
+from glasslog_cli.publish.destination import Destination, emit, with_destination
+from glasslog_cli.publish.facts_file import build_statement, explain_kind, format_template, read_facts, read_subjects
+from glasslog_host.errors import OperatingError
+
+Subjects = Annotated[
+    list[str] | None,
+    location_option("A subject of the attestation: NAME=sha256:HEX, a file or a model.", metavar="SUBJECT"),
+]
+About = Annotated[
+    list[Path] | None,
+    typer.Option(
+        metavar="STATEMENT",
+        help="An attestation, by file or log entry, whose subjects and matching fields are copied.",
+    ),
+]
+Facts = Annotated[Path | None, typer.Option(help="Read fields from this TOML or JSON file.")]
+Template = Annotated[bool, typer.Option("--template", help="Print a commented template for --facts and exit.")]
+
+
+def __getattr__(name: str) -> Callable[..., None]:
+    """Return the generated command for a name such as ``attest_training_segment``."""
+    for predicate in PREDICATES:
+        if name.partition("_")[2] == predicate.label().replace("-", "_"):
+            return make_command(predicate)
+    raise AttributeError(name)
+
+
+def make_command(predicate: type[Predicate]) -> Callable[..., None]:
+    """Generate the command function for a predicate type."""
+    options = {member.field: member for member in list_members(predicate) if _fits_in_option(member.kind)}
+
+    def command(
+        *,
+        subject: Subjects = None,
+        about: About = None,
+        facts: Facts = None,
+        template: Template = False,
+        log: LookedUpIn = None,
+        policy: TrustedIn = None,
+        to: Destination,
+        **members: Any,  # noqa: ANN401 - the signature below says what
+    ) -> None:
+        if template:
+            print_document(format_template(predicate))
+            return
+        references = References(to.find_sources(log, policy))
+        own = {} if facts is None else read_facts(facts)
+        for field, member in options.items():
+            if (given := members[f"member_{field}"]) not in (None, []):
+                own[member.name] = _parse_option(member, given)
+        subjects, inherited = references.read_about(predicate, [str(path) for path in about or []])
+        subjects = [*read_subjects(subject or []), *subjects]
+        fields = {**inherited, **references.complete(predicate, own)}
+        if not subjects and predicate is Withdrawal and (target := members["member_target"]):
+            digest = references.refer(Withdrawal, "target", target)[0].digest
+            subjects = [] if digest is None else [Subject("withdrawn", digest)]
+        statement = build_statement(predicate, subjects, fields)
+        if taken := inherited.keys() - own.keys():
+            print_error(f"copied from {(about or [])[0]}: {', '.join(sorted(taken))}")
+        for word in references.list_unrelated(predicate, subjects):
+            print_error(f"warning: {word} shares no subject with this release")
+        emit([statement], to)
+
+    *parameters, _ = inspect.signature(command, eval_str=True).parameters.values()
+    parameters = [
+        parameter for parameter in parameters if parameter.name not in options
+    ]  # a predicate's field may be called log or policy
+    parameters[4:4] = [
+        inspect.Parameter(
+            f"member_{field}", inspect.Parameter.KEYWORD_ONLY, default=None, annotation=_option(predicate, member)
+        )
+        for field, member in options.items()
+    ]
+    command.__signature__ = inspect.Signature(parameters)  # type: ignore[attr-defined]  # read by inspect.signature
+    command.__doc__ = _describe(predicate)
+    return with_destination(command)
+
+
+def _option(predicate: type[Predicate], member: RecordMember) -> Any:  # noqa: ANN401 - an annotation
+    name = "--" + member.field.replace("_", "-")
+    several = isinstance(member.kind, ListKind)
+    kind: ValueKind = member.kind.item if isinstance(member.kind, ListKind) else member.kind
+    what = "an attestation's file, id or log entry; a digest, URI or name"
+    what = what if (predicate, member.field) in REFERENCES else explain_kind(kind)[0]
+    needed = " [required unless --about supplies it]" if may_be_taken(predicate, member.field) else " [required]"
+    text = f"{member.doc} ({what})" + (needed if member.required else "")
+    if isinstance(kind, BoolKind):
+        return Annotated[bool | None, typer.Option(f"{name}/--no-{name[2:]}", help=text)]
+    metavar = "RESOURCE" if isinstance(kind, RecordKind) else "TEXT"
+    option = typer.Option(name, help=text, metavar=metavar)
+    return Annotated[list[str] | None, option] if several else Annotated[str | None, option]
+
+
+def _describe(predicate: type[Predicate]) -> str:
+    shows = f"Shows: {predicate.SHOWS}\n\nDoes not show: {predicate.DOES_NOT_SHOW}\n\nSubjects: {predicate.SUBJECTS}"
+    first = (predicate.__doc__ or predicate.label()).strip().split("\n", maxsplit=1)[0]
+    return f"{first}\n\n{shows}"
+
+
+def _fits_in_option(kind: ValueKind) -> bool:
+    """Return whether a field fits in an option: text, a number, a boolean, a resource or an organisation."""
+    if isinstance(kind, ListKind):
+        return _fits_in_option(kind.item)
+    if isinstance(kind, RecordKind):
+        return kind.record in (Resource, Commitment, Organisation)
+    return isinstance(kind, TextKind | ChoiceKind | UintKind | BoolKind)
+
+
+def _parse_option(member: RecordMember, given: Any) -> object:  # noqa: ANN401 - text, a list of it, or a truth: what Typer made of it
+    """Convert an option's text to the value that a facts file would have. References are resolved later.
+
+    Raises:
+        OperatingError: ATTEST-02 if a number is not a whole number.
+    """
+    kind = member.kind.item if isinstance(member.kind, ListKind) else member.kind
+    if not isinstance(kind, UintKind):
+        return given
+    return (
+        [_parse_count(member, text) for text in given]
+        if isinstance(member.kind, ListKind)
+        else _parse_count(member, given)
+    )
+
+
+def _parse_count(member: RecordMember, text: str) -> int:
+    if not (text.isascii() and text.isdigit() and len(text) < 20):
+        raise OperatingError("ATTEST-02", f"{member.name} is not a whole number: {text[:60]!r}", f"{member.doc}")
+    return int(text)

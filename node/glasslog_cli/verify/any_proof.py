@@ -1,0 +1,584 @@
+"""``glasslog verify``: recognise a model or a proof file by its content, and run the matching verifier.
+
+Verifiers are imported on demand, so that verifying a proof bundle needs only the base package and starts fast.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+from dataclasses import asdict, dataclass, replace
+from functools import partial
+from json import loads
+from pathlib import Path
+from typing import TYPE_CHECKING, Annotated, NamedTuple, NoReturn, ParamSpec, TypeAlias
+
+import typer
+
+from glasslog.errors import ProtocolError
+from glasslog_cli.log_options import POLICY_HELP
+from glasslog_cli.option_groups import with_headings, with_options
+from glasslog_cli.options import JsonFlag, location_argument, location_option
+from glasslog_cli.output import (
+    EXIT_BROKEN,
+    EXIT_UNABLE,
+    print_error,
+    print_json,
+    print_line,
+)
+from glasslog_host.commands import spell_command
+from glasslog_host.contexts import PolicyUsed, describe_policy, resolve_policy
+from glasslog_host.errors import OperatingError, refuse
+from glasslog_host.files import read_small
+
+if TYPE_CHECKING:
+    from glasslog.bundle.verifying import Verified
+    from glasslog.codec import Value
+    from glasslog.policy import Policy
+
+Outcome: TypeAlias = "tuple[dict[str, object], list[str]]"
+"""A verification result: a JSON object and lines of text."""
+
+_P = ParamSpec("_P")
+_BYTES_MAX = 64 << 20  # the largest input is a report
+_WEIGHTS_SUFFIXES = (".safetensors", ".gguf", ".onnx", ".pt", ".pth", ".ckpt")
+_INVALID_PROOF_CODES = ("STEP-14", "RECORD-03", "RECORD-04")  # weights of another step; a damaged or broken journal
+_JOURNAL_MAGIC = b"glasslog journal v1\n"
+_RECORDER_SUFFIXES = {".journal", ".states", ".inputs"}
+_UNKNOWN_SIGNERS_STEP = (
+    "get the current trust policy from one of the log's institutes, or run `glasslog log policy update`. A "
+    "checkpoint signed before a reconfiguration needs the earlier policy"
+)
+
+
+@dataclass(frozen=True, slots=True)
+class _ModelOptions:
+    """The options that apply only to a model, named like the arguments of ``glasslog.verify``."""
+
+    publisher: Annotated[
+        str | None, typer.Option(help="The member who must have released the model. Required for a model.")
+    ] = None
+    log: Annotated[
+        str | None,
+        typer.Option(metavar="PATH|URL", help="Look up the release in this log, which also checks for withdrawals."),
+    ] = None
+    offline: Annotated[
+        bool, typer.Option("--offline", help="Use only the proof file, even if the context has a log.")
+    ] = False
+    name: Annotated[str | None, typer.Option(metavar="NAME[@VERSION]", help="The name that the model must have.")] = (
+        None
+    )
+    license: Annotated[list[str] | None, typer.Option(metavar="SPDX", help="A licence that you accept.")] = None
+    require: Annotated[
+        list[str] | None,
+        typer.Option(metavar="run,evaluation,replay", help="What the lineage must include, separated by commas."),
+    ] = None
+    weights_only: Annotated[
+        bool,
+        typer.Option(
+            "--weights-only",
+            help="Compare only the tensors, in any file format. Code and configuration are not verified.",
+        ),
+    ] = False
+    proof: Annotated[Path | None, typer.Option(help="The model's proof file. Default: MODEL/glasslog.proof.")] = None
+    made_from: Annotated[
+        list[str] | None, location_option("The base model or adapter, to recompute the model's derivation.")
+    ] = None
+
+
+@dataclass(frozen=True, slots=True)
+class _RecordOptions:
+    """The options that identify the record of a record proof."""
+
+    kind: Annotated[
+        str | None,
+        typer.Option("--as", metavar="KIND", help="How the record was read, as in `glasslog dataset prove`."),
+    ] = None
+    value: Annotated[str | None, typer.Option(metavar="TEXT", help="The record's text, instead of a file.")] = None
+    digest: Annotated[str | None, typer.Option(metavar="HEX", help="The record's digest, instead of a file.")] = None
+    normal: Annotated[bool, typer.Option("--normal", help="The proof is about the record's normal form.")] = False
+    normal_field: Annotated[
+        list[str] | None, typer.Option(help="With --root and --normal: a field that normal forms were built from.")
+    ] = None
+
+
+@with_headings(
+    {
+        "Models": "publisher log offline name license require weights_only proof made_from",
+        "Other proofs": "statement root content key keys",
+        "Record proofs": "kind value digest normal normal_field",
+    }
+)
+@partial(with_options, parameter="record_options", group=_RecordOptions)
+@partial(with_options, parameter="model_options", group=_ModelOptions)
+def command(  # noqa: PLR0913  one parameter for each option
+    file: Annotated[str, location_argument("A model, or any proof file.", metavar="MODEL|FILE")],
+    record: Annotated[
+        list[str] | None, typer.Argument(help="For a record proof: the record's file, or the files of one sample.")
+    ] = None,
+    policy: Annotated[Path | None, typer.Option(help=f"{POLICY_HELP} Default: from the context.")] = None,
+    *,
+    model_options: _ModelOptions,
+    keys: Annotated[
+        Path | None,
+        typer.Option(help="For SCITT receipts: the validators' keys. Default: receipt-keys beside the policy."),
+    ] = None,
+    statement: Annotated[
+        Path | None, typer.Option(help="The attestation of the model, dataset or run that the proof refers to.")
+    ] = None,
+    root: Annotated[
+        str | None,
+        typer.Option("--root", "--steps-root", metavar="HEX", help="Instead of --statement: the attested Merkle root."),
+    ] = None,
+    content: Annotated[
+        str | None,
+        location_option(
+            "The content that the proof is about: a tensor, record, text, weights or log entry.", "--content", "--model"
+        ),
+    ] = None,
+    record_options: _RecordOptions,
+    key: Annotated[
+        list[str] | None,
+        typer.Option(
+            metavar="FILE|SHA256",
+            help="For a disclosure: your private key. For a report: a key that must have signed it.",
+        ),
+    ] = None,
+    json: JsonFlag = False,
+) -> None:
+    """Verify a downloaded model, or any proof file.
+
+    For a model, this checks that every file is exactly what --publisher released, using the glasslog.proof in its
+    folder and your trust policy. It works offline; add --log to check also that the release was not withdrawn.
+
+    Other files are recognised by their content: proof bundles, signed checkpoints, SCITT receipts, disclosures,
+    reports, run journals, and proofs of a tensor, record or training step. The command says if it needs more input.
+
+    Exit status: 0 verified, 1 refused, 2 undetermined, 3 a valid proof that does not decide whether a dataset has the
+    content.
+    """
+    given = _ProofInput(
+        Path(file), policy, keys, statement, root, content, key or (), record or (), record_options, json
+    )
+    options = {name: value for name, value in asdict(model_options).items() if value not in (None, False, [], ())}
+    if not (options.keys() - {"offline"} or _is_model(file)):
+        _verify_file(file, given)
+    from glasslog_cli.verify.model import verify_model
+
+    unused = [f"--{name}" for name in ("keys", "statement", "root", "content", "key") if getattr(given, name)]
+    for option in (*unused, *given.list_record_options()):
+        refuse("VERIFY-06", f"{option} does not apply to a model", f"leave {option} out")
+    verify_model(file, json=json, policy=policy, **{"publisher": None, **options})
+
+
+def _verify_file(file: str, options: _ProofInput) -> NoReturn:
+    """Read a proof file, recognise its type and verify it."""
+
+    def verify_file() -> Outcome | None:
+        data = _JOURNAL_MAGIC if _is_journal(file) else read_small(options.file, _BYTES_MAX)  # a journal may be larger
+        kind = next(kind for kind in _FILE_TYPES if kind.magic.match(data))
+        given = replace(options, data=data, what=kind.what)
+        for option in ("policy", "statement", "root", "content", "key"):
+            if kind.takes and getattr(given, option) and option not in kind.takes:
+                fact = f"{file} is {kind.what}, to which --{option} does not apply"
+                refuse("VERIFY-06", fact, f"leave --{option} out")
+        if kind.takes and "record" not in kind.takes and (unused := given.list_record_options()):
+            refuse("VERIFY-06", f"{file} is {kind.what}, to which {unused[0]} does not apply", f"leave {unused[0]} out")
+        if "policy" in kind.takes and (setting := resolve_policy(options.policy)) is not None:
+            used.append(describe_policy(setting))
+            given = replace(given, policy=setting.path)
+        return kind.verify(given)
+
+    used: list[PolicyUsed] = []
+    print_outcome(verify_file, json=options.json, used=used)
+
+
+def _is_model(word: str) -> bool:
+    """Return whether the argument is a folder, a URL, or a weights file with a proof beside it."""
+    if os.path.isfile(word):  # noqa: PTH113  raises nothing
+        return word.endswith(_WEIGHTS_SUFFIXES) and os.path.isfile(f"{word}.proof")  # noqa: PTH113  as above
+    return (os.path.isdir(word) and not _is_journal(word)) or "://" in word  # noqa: PTH112  as above
+
+
+def _is_journal(word: str) -> bool:
+    """Return whether the argument is a run's journal, or a folder with only the recorder's files.
+
+    A model's folder must never pass as verified because someone put a journal into it.
+    """
+    with suppress(OSError, ValueError):
+        if Path(word).is_dir():
+            suffixes = {path.suffix for path in Path(word).iterdir() if path.name != "datasets"}
+            return ".journal" in suffixes and suffixes <= _RECORDER_SUFFIXES
+        if Path(word).is_file():  # a pipe can be read only once
+            with Path(word).open("rb") as file:
+                return file.read(len(_JOURNAL_MAGIC)) == _JOURNAL_MAGIC
+    return False
+
+
+def print_outcome(verify: Callable[[], Outcome | None], *, json: bool, used: Sequence[PolicyUsed] = ()) -> NoReturn:
+    """Run a verifier, print its result or its error, and exit with the matching status.
+
+    A verifier that prints by itself returns None. It adds the trust policy that it chose to ``used``.
+    """
+    status = 0
+    try:
+        outcome = verify()
+    except (ProtocolError, OperatingError) as error:
+        status = EXIT_BROKEN if isinstance(error, ProtocolError) else EXIT_UNABLE
+        step = _UNKNOWN_SIGNERS_STEP if error.code == "NOTE-04" else error.next_step
+        value = {"verified": False, "status": status, "code": error.code, "fact": error.fact, "next": step}
+        outcome = value, [f"{error.code} {error.fact}. Next: {step}"]
+    if outcome is not None and used:
+        outcome = {**outcome[0], "trust_policy": used[0].to_value()}, outcome[1]
+    if outcome is not None and json:
+        print_json(outcome[0])
+    elif outcome is not None:
+        for line in (*outcome[1], *(policy.line for policy in used)):
+            if status:
+                print_error(line)
+            else:
+                print_line(line, verdict="pass" if line.startswith("VERIFIED") else None)
+    raise typer.Exit(status)
+
+
+@dataclass(frozen=True, slots=True)
+class _ProofInput:
+    """A proof file with its bytes, a description of its type, and the command's options."""
+
+    file: Path
+    policy: Path | None
+    keys: Path | None
+    statement: Path | None
+    root: str | None
+    content: str | None
+    key: Sequence[str]
+    record_files: Sequence[str]
+    record: _RecordOptions
+    json: bool
+    data: bytes = b""
+    what: str = ""
+
+    def list_record_options(self) -> list[str]:
+        """Return the given arguments that apply only to a record proof."""
+        record = self.record
+        values: dict[str, object] = {"the second argument": self.record_files or None, "--as": record.kind}
+        values |= {"--value": record.value, "--digest": record.digest, "--normal": record.normal or None}
+        values |= {"--normal-field": record.normal_field or None}
+        return [name for name, value in values.items() if value is not None]
+
+    def need(self, named: object, step: str) -> None:
+        """Raise OperatingError VERIFY-06 with ``step`` if a required input is None."""
+        if named is None:
+            refuse("VERIFY-06", f"{self.file} is {self.what}, which cannot be verified on its own", step)
+
+    @property
+    def trusted(self) -> Path:
+        """The trust policy, which is required."""
+        self.need(self.policy, "add --policy with your trust policy")
+        assert self.policy is not None
+        return self.policy
+
+
+def _delegate(command: Callable[_P, None], *arguments: _P.args, **options: _P.kwargs) -> None:
+    """Call the command for one type of proof, and turn an invalid proof into exit status 1.
+
+    The caller has already read the other inputs, so their errors are not blamed on the proof.
+    """
+    if isinstance(arguments[0], Path) and not (
+        arguments[0].is_file() or arguments[0].is_dir()
+    ):  # the command reads the file again
+        refuse("FILE-03", f"{arguments[0]} can be read only once", "save it as a file first")
+    try:
+        command(*arguments, **options)
+    except OperatingError as error:
+        if isinstance(error.__cause__, ProtocolError) or error.code in _INVALID_PROOF_CODES:
+            raise ProtocolError(error.code, error.fact, error.next_step) from error
+        raise
+
+
+def _verify_tensor(given: _ProofInput) -> None:
+    from glasslog_cli.publish.model_weights import verify_tensor
+    from glasslog_lab.weights.sides import read_root
+
+    given.need(given.statement or given.root, "add --statement with the model's attestation")
+    read_root(given.root, given.statement)
+    _delegate(verify_tensor, given.file, given.root, given.statement, given.content, json=given.json)
+
+
+def _verify_step(given: _ProofInput) -> None:
+    from glasslog_cli.verify.step_proof import read_steps_roots, verify_step
+
+    given.need(given.statement or given.root, "add --statement with the run's attestations")
+    read_steps_roots(given.root, given.statement)
+    _delegate(verify_step, given.file, given.root, given.statement, given.content, json=given.json)
+
+
+def _verify_record(given: _ProofInput) -> None:
+    from glasslog.records import Exclusion, decode_proof
+    from glasslog_cli.investigate.record_proofs import verify_record
+
+    given.need(given.statement or given.root, "add --statement with the dataset's attestation")
+    query, sources = given.record, {"statement": given.statement, "root": given.root}
+    files = [*given.record_files, *filter(None, [given.content])]
+    by_text = spell_command("verify", given.file, value="TEXT", **sources)
+    given.need(files or query.digest or query.value, f"add --content with the record's file, or its text: {by_text}")
+
+    def verify() -> None:
+        _delegate(
+            verify_record, given.file, files, given.statement, given.root, query.kind or "bytes", query.value,
+            query.digest, query.normal, query.normal_field, json=given.json,
+        )  # fmt: skip
+
+    if given.list_record_options():
+        verify()
+        return
+    # --content alone does not say how the record was read, and only a valid inclusion proof settles that.
+    by_form = spell_command("verify", given.file, given.content, "--as", "KIND", **sources)
+    step = f"add --as, --value and --normal as `glasslog dataset prove` printed them: {by_form}"
+    if isinstance(decode_proof(given.data), Exclusion):
+        given.need(None, step)
+    try:
+        verify()
+    except ProtocolError:
+        given.need(None, step)
+
+
+def _verify_journal(given: _ProofInput) -> None:
+    from glasslog_cli.publish.training_run import show_journal
+
+    if not given.json and given.file.is_dir():
+        print_line(f"{given.file} is a folder of run journals. No model is verified.")
+    _delegate(show_journal, given.file, json=given.json)
+
+
+def _verify_answer(given: _ProofInput) -> None:
+    from glasslog_cli.investigate.record_proofs import print_verdict, read_answer
+
+    answer = read_answer(given.file, given.data)
+    given.need(given.statement, "add --statement with the dataset's attestation")
+    given.need(given.content, "add --content with the file of the text in question")
+    assert given.statement is not None
+    assert given.content is not None
+    print_verdict(answer, given.statement, Path(given.content), json=given.json)
+
+
+def _open_disclosure(given: _ProofInput) -> None:
+    from glasslog_cli.publish.vault import decrypt
+
+    given.need(given.key or None, "add --key with your private key")
+    _delegate(decrypt, given.file, Path(given.key[0]), given.trusted, json=given.json)
+
+
+def _verify_report(given: _ProofInput) -> Outcome:
+    return verify_report(given.file, given.key)
+
+
+def verify_report(path: Path, expected: Sequence[str]) -> Outcome:
+    """Verify a report against the signature beside it. ``expected`` lists keys that must have signed."""
+    from glasslog_reader.reporting.signature import SIGNATURE_BYTES_MAX, verify_signature
+
+    signature = read_small(path.with_name(path.name + ".sig"), SIGNATURE_BYTES_MAX)
+    signers = verify_signature(read_small(path, _BYTES_MAX), signature, expected)
+    headline = (
+        "VERIFIED" if expected else "VERIFIED, but the keys were not compared with any that you trust (--key SHA256)"
+    )
+    keys = {signer.algorithm: signer.fingerprint for signer in signers}
+    lines = [headline, *(f"  {algorithm:<10} {fingerprint}" for algorithm, fingerprint in keys.items())]
+    return {"verified": True, "status": 0, "keys": keys, "expected": bool(expected)}, lines
+
+
+def _refuse_report_bundle(given: _ProofInput) -> None:
+    given.need(None, f"reproduce its report: {spell_command('log', 'report', replay=given.file)}")
+
+
+def _refuse_model_proof(given: _ProofInput) -> None:
+    step = spell_command("verify", given.file.parent, publisher="PUBLISHER", policy=given.policy)
+    given.need(None, f"verify the model's folder, where PUBLISHER is the member who released it: {step}")
+
+
+def _refuse_page(given: _ProofInput) -> None:
+    given.need(None, "give the JSON version of the report, which is the one that is signed")
+
+
+def _refuse_opening(given: _ProofInput) -> None:
+    step = spell_command("log", "prove", "ENTRY", "-o", "bundle", opening=given.file)
+    given.need(None, f"get a proof bundle that includes it, where ENTRY is the sealed entry: {step}")
+
+
+def _refuse_case(given: _ProofInput) -> None:
+    step = spell_command("watermark", "test", "TABLE", case=given.file, policy="POLICY")
+    given.need(None, f"use it to test a suspect's measurement: {step}")
+
+
+def _refuse_table(given: _ProofInput) -> None:
+    step = spell_command("watermark", "test", given.file, case="CASE", policy="POLICY")
+    given.need(None, f"test it with the case file from the watermark's owner: {step}")
+
+
+def _refuse_unknown(given: _ProofInput) -> None:
+    from glasslog.bundle.form import Bundle
+
+    Bundle.decode(given.data)  # raises an error that says what is wrong
+
+
+def _parse_policy(given: _ProofInput) -> Policy:
+    from glasslog.policy import Policy
+    from glasslog_reader.files import read_policy_file
+
+    return Policy.parse(read_policy_file(given.trusted))
+
+
+def _verify_note(given: _ProofInput) -> Outcome:
+    return _show_checkpoint(given, given.data)
+
+
+def _verify_tlog_proof(given: _ProofInput) -> Outcome:
+    from glasslog.limits import LEAF_BYTES_MAX
+    from glasslog.merkle import hash_leaf
+    from glasslog.proof import TlogProof
+
+    given.need(given.content, "add --content with the entry, as written by `glasslog log prove --leaf FILE`")
+    assert given.content is not None
+    proof = TlogProof.parse(given.data)
+    value, lines = _show_checkpoint(given, proof.checkpoint)
+    leaf = read_small(Path(given.content), LEAF_BYTES_MAX)
+    proof.verify(hash_leaf(leaf), _parse_policy(given))
+    return {**value, "index": proof.index}, [*lines, f"  log index    {proof.index}: {given.content}"]
+
+
+def _show_checkpoint(given: _ProofInput, note: bytes) -> Outcome:
+    from glasslog_cli.investigate.log.witness import check_note
+
+    checkpoint, names = check_note(note, str(given.file), _parse_policy(given))
+    log = {"origin": checkpoint.origin, "size": checkpoint.size, "root": checkpoint.root.hex(), "cosigned": names}
+    lines = ["VERIFIED", f"  log          {checkpoint.origin} at size {checkpoint.size}"]
+    return {"verified": True, "status": 0, **log}, [*lines, f"  cosigned by  {', '.join(names)}"]
+
+
+def _verify_transparent(given: _ProofInput) -> Outcome:
+    from glasslog_cli.verify.scitt_receipts import Trust, verify_transparent
+
+    return verify_transparent(given.data, Trust.load(given.trusted, given.keys))
+
+
+def _verify_bundle(given: _ProofInput) -> Outcome:
+    from glasslog.bundle.verifying import read_policy, verify_bundle
+    from glasslog_reader.files import read_policy_file
+
+    verified = verify_bundle(given.data, read_policy(read_policy_file(given.trusted)))
+    return _to_value(verified), _describe(verified)
+
+
+def _starts_with_label(name: bytes) -> re.Pattern[bytes]:
+    """Return a pattern for a CBOR array that starts with one of glasslog's format labels."""
+    return re.compile(rb"[\x80-\x97](?:[\x60-\x77]|\x78.)glasslog/%b/" % name, re.DOTALL)
+
+
+def _contains_label(label: str) -> re.Pattern[bytes]:
+    """Return a pattern for a text, such as an email, that contains a format label, also in UTF-16."""
+    return re.compile(b".{0,1048576}?" + "\0{0,3}".join(label).encode(), re.DOTALL | re.IGNORECASE)
+
+
+class _FileType(NamedTuple):
+    """A type of file: its magic bytes, its description, the options that apply, and its verifier."""
+
+    magic: re.Pattern[bytes]
+    what: str
+    takes: str
+    verify: Callable[[_ProofInput], Outcome | None]
+
+
+_FILE_TYPES = (
+    _FileType(_starts_with_label(b"tensor-proof"), "a tensor proof", "statement root content", _verify_tensor),
+    _FileType(_starts_with_label(b"step-proof"), "a step proof", "statement root content", _verify_step),
+    _FileType(_starts_with_label(b"record-proof"), "a record proof", "statement root content record", _verify_record),
+    _FileType(re.compile(_JOURNAL_MAGIC), "a run's journal", "nothing", _verify_journal),
+    _FileType(_starts_with_label(b"model-proof"), "the proof file of a model", "", _refuse_model_proof),
+    _FileType(_starts_with_label(b"envelope"), "an encrypted disclosure", "policy key", _open_disclosure),
+    _FileType(_starts_with_label(b"openings"), "the opening of a sealed entry", "", _refuse_opening),
+    _FileType(_starts_with_label(b"case"), "a watermark case file", "", _refuse_case),
+    _FileType(re.compile(b"glasslog coins table v1\n"), "a suspect's measurement table", "", _refuse_table),
+    _FileType(re.compile(rb"\xd2"), "a Transparent Statement", "policy", _verify_transparent),
+    _FileType(re.compile(rb'\{\s*"format": "glasslog-report/'), "a report", "key", _verify_report),
+    _FileType(re.compile(rb"%PDF-|\s*<!doctype html", re.IGNORECASE), "a report in HTML or PDF", "", _refuse_page),
+    _FileType(re.compile(rb"PK\x03\x04"), "a report's bundle", "", _refuse_report_bundle),
+    _FileType(re.compile(rb"c2sp\.org/tlog-proof@v1"), "a C2SP tlog-proof", "policy content", _verify_tlog_proof),
+    _FileType(_starts_with_label(b"bundle"), "a bundle", "policy", _verify_bundle),
+    _FileType(_contains_label("glasslog/text-"), "an answer about a text", "statement content", _verify_answer),
+    _FileType(re.compile(rb"[!-~].*?\n\n\xe2\x80\x94 ", re.DOTALL), "a signed checkpoint", "policy", _verify_note),
+    _FileType(re.compile(b""), "an unknown type of file", "", _refuse_unknown),
+)
+
+
+def _to_value(verified: Verified) -> dict[str, object]:
+    """Return a verified bundle as a JSON object."""
+    from glasslog.dating import show_time
+    from glasslog.statement import to_json
+
+    field = None if verified.field is None else {"name": verified.field[0], "value": _plain(verified.field[1])}
+    return {
+        "verified": True,
+        "status": 0,
+        "statement": None if verified.statement is None else loads(to_json(verified.statement)),
+        "field": field,
+        "kind": verified.kind.name.lower(),
+        "author": verified.author,
+        "author_jurisdiction": verified.author_jurisdiction,
+        "entry": verified.number,
+        "block": verified.block,
+        "block_hash": verified.block_hash.hex(),
+        "index": verified.index,
+        "leaf": verified.leaf.hex(),
+        "origin": verified.origin,
+        "network": verified.network,
+        "genesis_hash": verified.genesis_hash.hex(),
+        "size": verified.size,
+        "root": verified.root.hex(),
+        **({"date": None, "date_basis": None} if verified.date is None else verified.date.to_value()),
+        "author_time": show_time(verified.author_time),
+        "no_later_than": show_time(1000 * verified.no_later_than),
+        "finalized_by": [
+            {"name": signer.name, "jurisdiction": signer.jurisdiction, "time": show_time(1000 * signer.time)}
+            for signer in verified.finalized_by
+        ],
+        "quorum": verified.quorum,
+        "validators": verified.validators,
+        "sentence": verified.sentence(show_time(1000 * verified.no_later_than)),
+    }
+
+
+def _plain(value: Value) -> object:
+    """Convert a revealed field's value to JSON, with bytes in hexadecimal."""
+    if isinstance(value, bytes):
+        return value.hex()
+    if isinstance(value, list):
+        return [_plain(item) for item in value]
+    if isinstance(value, dict):
+        return {str(key): _plain(item) for key, item in value.items()}
+    return value
+
+
+def _describe(verified: Verified) -> list[str]:
+    from glasslog.dating import show_time
+    from glasslog.statement import to_json
+
+    names = ", ".join(f"{signer.name} ({signer.jurisdiction})" for signer in verified.finalized_by)
+    counted = f"{len(verified.finalized_by)} of {verified.validators} validators, {verified.quorum} needed"
+    author = f"{verified.author} ({verified.author_jurisdiction}), entry {verified.number}, block {verified.block}"
+    by_author, by_validators = show_time(verified.author_time), show_time(1000 * verified.no_later_than)
+    bound = "" if verified.date is not None and verified.date.is_bounded else f"no later than {by_validators}; "
+    lines = [
+        "VERIFIED",
+        f"  author        {author}",
+        *([] if verified.date is None else [f"  date          {verified.date}"]),
+        f"  attested      {bound}at {by_author} by the author's own clock",
+        f"  log           {verified.origin}, log index {verified.index} at size {verified.size}",
+        f"  finalized by  {names}: {counted}",
+    ]
+    if verified.statement is not None:
+        lines.append(f"  statement     {to_json(verified.statement)}")
+    if verified.field is not None:
+        lines.append(f"  field         {verified.field[0]} = {_plain(verified.field[1])}")
+    return [*lines, verified.sentence(show_time(1000 * verified.no_later_than))]

@@ -1,0 +1,305 @@
+"""``glasslog audit``: verify a complete copy of the log, and format the report.
+
+Other commands import parts of this module, so the auditor and the custody rules are imported lazily.
+"""
+
+from __future__ import annotations
+
+import sys
+import time
+from collections.abc import Callable, Generator, Mapping, Sequence
+from contextlib import ExitStack, contextmanager
+from pathlib import Path
+from typing import TYPE_CHECKING, Annotated
+
+import typer
+
+from glasslog.sentences import format_log_indices, say
+from glasslog_cli.log_options import Against, EvidenceOut, PolicyOption
+from glasslog_cli.options import JsonFlag
+from glasslog_cli.output import (
+    EXIT_UNABLE,
+    print_error,
+    print_json,
+)
+from glasslog_cli.verdicts import print_with_verdict
+from glasslog_host.errors import OperatingError, refuse
+
+if TYPE_CHECKING:
+    from glasslog.audit import Listener, Report
+    from glasslog.audit.listening import Since
+    from glasslog.claims import Answer
+    from glasslog.claims.rule_engine import Result
+    from glasslog.claims.verdicts import Judgement
+    from glasslog.dating import Date
+    from glasslog_api.calling import OnProgress
+    from glasslog_reader.auditing.auditor import Auditor
+
+_DATED = 2  # the most log indices of a finding that are printed with dates; JSON dates all
+_SHOWN = 3  # findings printed per rule; JSON and reports have up to 100
+_PLAIN_SECONDS = 5.0  # the interval between progress lines without a terminal
+_HEADLINES = {
+    0: "INTACT",
+    1: "BROKEN",
+    2: "UNDETERMINED: the log could not be read completely",
+    3: "UNCONFIRMED: the log is self-consistent, but no trust policy confirms it",
+}
+
+
+def command(  # noqa: PLR0913, PLR0917 - a command's options
+    target: Annotated[
+        str, typer.Argument(metavar="PATH|URL", help="The log: a URL, a mirror's folder or a node's data folder.")
+    ],
+    policy: PolicyOption = None,
+    against: Against = None,
+    since: Annotated[
+        str | None,
+        typer.Option(metavar="OLD", help="An earlier checkpoint, proof bundle or copy that this log must extend."),
+    ] = None,
+    evidence_out: EvidenceOut = None,
+    claims: Annotated[
+        bool,
+        typer.Option(
+            "--claims/--log-only", " /--ledger-only", help="Also check the attestations against the custody rules."
+        ),
+    ] = True,
+    state: Annotated[
+        Path | None,
+        typer.Option(metavar="FILE", help="Save progress in this file, and resume from it next time."),
+    ] = None,
+    processes: Annotated[
+        int | None, typer.Option(min=1, help="The number of worker processes. Default: one per processor.")
+    ] = None,
+    scheduler: Annotated[
+        str | None, typer.Option(metavar="tcp://HOST:PORT", help="A Dask cluster whose workers can read the log.")
+    ] = None,
+    json: JsonFlag = False,
+) -> None:
+    """Verify a complete copy of the log: every entry, signature and checkpoint.
+
+    Contradictions between attestations are reported separately, and do not affect the exit status.
+
+    Exit status: 0 intact, 1 broken, 2 not read completely, 3 not confirmed by the trust policy.
+    """
+    from glasslog_api.auditing import audit
+
+    if since is not None and state is not None:  # a usage error, which has no JSON form
+        refuse("VERIFY-05", "--since and --state are both given")
+    try:
+        with show_audit_progress() as on_progress:
+            result = audit(
+                target, policy=policy, against=against, since=since, evidence_out=evidence_out, claims=claims,
+                state=state, processes=processes, scheduler=scheduler, on_progress=on_progress,
+            )  # fmt: skip
+    except OperatingError as error:
+        if json:
+            unable = {"verdict": "unable", "status": EXIT_UNABLE, "path": target}
+            print_json({**unable, "code": error.code, "fact": error.fact, "next": error.next_step})
+        else:
+            print_error(str(error))
+        raise typer.Exit(EXIT_UNABLE) from error
+    if json:
+        print_json(result.to_dict())
+    else:
+        found = result.details
+        lines = describe(found.report, found.seconds)
+        lines += [] if found.since is None else [_describe_growth(found.since, found.report)]
+        lines += [] if found.judgement is None else describe_judgement(found.judgement, found.dates)
+        lines += [f"  evidence     {path}" for path in result.evidence_files]
+        print_with_verdict([*lines, found.policy.line], result.status)
+    raise typer.Exit(result.status)
+
+
+def run_audit(
+    target: str,
+    policy: Path | None,
+    against: Sequence[str] = (),
+    listener: Listener | None = None,
+    *,
+    auditor: Auditor | None = None,
+) -> tuple[Report, float]:
+    """Call ``glasslog_api.auditing.run_audit`` with progress on standard error."""
+    from glasslog_api import auditing
+
+    with show_audit_progress() as on_progress:
+        return auditing.run_audit(target, policy, against, listener, auditor=auditor, on_progress=on_progress)
+
+
+@contextmanager
+def show_audit_progress() -> Generator[OnProgress]:
+    """Yield a callback that shows the progress of reading a model and of auditing a log.
+
+    A bar appears only at its stage's first report, because it starts a thread, after which workers cannot be forked.
+    """
+    with ExitStack() as stack:
+        show_audit: Callable[[int, int], None] | None = None
+        show_reading: OnProgress | None = None
+
+        def report(stage: str, done: int, total: int) -> None:
+            nonlocal show_audit, show_reading
+            if stage == "auditing":
+                if show_audit is None:
+                    stack.close()
+                    show_audit = stack.enter_context(show_progress("auditing", "audited"))
+                show_audit(done, total)
+                return
+            from glasslog_lab.progress import show_stages
+
+            show_reading = show_reading or stack.enter_context(show_stages())
+            show_reading(stage, done, total)
+            if done >= total:
+                stack.close()
+                show_reading = None
+
+        yield report
+
+
+def _describe_growth(since: Since, report: Report) -> str:
+    if since.size > report.size:
+        return f"  since        size {since.size}: this log ends before it, at size {report.size}"
+    new = ", ".join(f"{count} of {author}" for author, count in sorted(since.entries.items()))
+    return f"  since        size {since.size}: {since.heights} heights, {new or 'no entry'}"
+
+
+@contextmanager
+def show_progress(doing: str, done: str) -> Generator[Callable[[int, int], None]]:
+    """Yield a callback for the entries done and their total: a bar on a terminal, otherwise an occasional line.
+
+    ``doing`` and ``done`` name the activity, such as "auditing" and "audited".
+    """
+    if not sys.stderr.isatty():
+        yield _make_plain_progress(done)
+        return
+    from rich.console import Console
+    from rich.progress import BarColumn, Progress, TextColumn, TimeRemainingColumn
+
+    columns = (TextColumn(doing), BarColumn(), TextColumn("{task.completed:,} leaves"), TimeRemainingColumn())
+    with Progress(*columns, console=Console(stderr=True), transient=True) as bar:
+        task = bar.add_task(doing, total=None)
+        yield lambda count, size: bar.update(task, completed=count, total=size)
+
+
+def _make_plain_progress(done: str) -> Callable[[int, int], None]:
+    last = time.monotonic()
+
+    def show(count: int, size: int) -> None:
+        nonlocal last
+        if time.monotonic() - last >= _PLAIN_SECONDS:
+            last = time.monotonic()
+            print_error(f"{done} {count} of {size} leaves")
+
+    return show
+
+
+def describe(report: Report, seconds: float) -> list[str]:
+    """Format an audit report as text: the verdict, figures, findings, and what was not checked."""
+    from glasslog.audit import Shows, Verdict
+    from glasslog_cli.investigate.log.compare_copies import describe_comparisons
+
+    headline = _HEADLINES[report.status]
+    if report.shows is Shows.UNCONFIRMED:
+        headline = "UNCONFIRMED: the log is complete, but your trust policy does not confirm it"
+    elif report.verdict is Verdict.UNABLE and report.policy_confirms:
+        headline = "UNDETERMINED: a comparison could not rule out a split view"
+    lines = [f"{headline}  {report.label}", report.sentence]
+    lines += [] if report.next_step is None else [f"Next: {report.next_step}"]
+    lines += [f"  {finding.line}" for finding in report.findings.kept]
+    more = report.findings.count - len(report.findings.kept)
+    if more:
+        lines.append(f"  and {more} more findings")
+    genesis = "unknown" if report.genesis_hash is None else report.genesis_hash.hex()
+    rate = int(report.entries / seconds) if seconds else 0
+    counts = f"{report.entries} entries in {report.blocks} blocks, {report.height} heights, {report.members} members"
+    lines += [
+        f"  log          {report.origin or 'unknown'}, network {report.network or 'unknown'}, genesis {genesis}",
+        f"  leaves       {report.size}: {counts}",
+        f"  root         {report.root.hex()}",
+        f"  newest       {_newest(report)}",
+        f"  published    {_published(report)}",
+        f"  certificates {_certified(report)}",
+        *[f"  epoch {epoch.epoch:<6} from leaf {epoch.begins} on: {epoch.sentence}" for epoch in report.epochs],
+        f"  took         {seconds:.1f} s, {rate} entries/s",
+    ]
+    lines += describe_comparisons(report.comparisons)
+    lines += [f"  clocks       {note.line}" for note in report.clocks]
+    lines += [f"  note         {notice}" for notice in report.notices]
+    lines += [f"  not checked  {what}" for what in report.unchecked]
+    return lines
+
+
+def _newest(report: Report) -> str:
+    return "no height" if report.newest is None else f"height {report.height}, {report.newest}"
+
+
+def _published(report: Report) -> str:
+    from glasslog.dating import show_time
+
+    if report.published_root is None:
+        return "no valid checkpoint"
+    signed = [
+        f"{signer.name} ({signer.jurisdiction}) {show_time(1000 * signer.time)}" for signer in report.finalized_by
+    ]
+    by = ", ".join(signed) or "no validator of the trust policy"
+    return f"size {report.published}, height {report.published_height}, cosigned by {by}"
+
+
+def _certified(report: Report) -> str:
+    if not report.certificates:
+        return "none here"
+    return f"{report.certificates} valid; they finalize the log up to size {report.certified}"
+
+
+def describe_answers(answers: Sequence[Answer]) -> list[str]:
+    """Format the summary questions about a model, each with its answer and supporting details."""
+    lines: list[str] = []
+    for answer in answers:
+        lines += [
+            f"{answer.question} {answer.says}{format_log_indices(answer.indices)}",
+            *(f"  {more}" for more in answer.more),
+        ]
+    return lines
+
+
+def describe_judgement(judgement: Judgement, dates: Mapping[int, Date]) -> list[str]:
+    """Format the four verdicts, and every custody rule that failed or could not be decided."""
+    from glasslog.claims import Outcome
+
+    lines = [
+        "verdicts",
+        f"  ledger       {judgement.ledger.value}",
+        f"  signer       {judgement.signer.value}",
+        f"  claims       {judgement.result.value}: {judgement.rules_sentence}",
+        f"  world        not assessed: {say('world.not-assessed')}",
+    ]
+    lines += [f"  contested    weights {root.hex()}" for root in judgement.contested[:_SHOWN]]
+    if more := len(judgement.contested[_SHOWN:]):
+        lines.append(f"               and {more} more in --json")
+    for outcome in (Outcome.FAIL, Outcome.UNABLE):
+        for result in judgement.results:
+            if result.outcome is outcome:
+                lines += _describe_result(result, dates)
+    for result in judgement.results:
+        notes = result.notes[:_SHOWN]
+        lines += [f"  note   {result.rule.name}: {note.line}{format_log_indices(note.indices)}" for note in notes]
+        if more := len(result.notes) - len(notes):
+            lines.append(f"         and {more} more in --json")
+    return lines
+
+
+def _describe_result(result: Result, dates: Mapping[int, Date]) -> list[str]:
+    from glasslog.claims import Outcome
+
+    rule, outcome = result.rule, result.outcome
+    findings = [finding for finding in result.kept if finding.outcome is outcome]
+    severity = f" ({rule.severity.value})" if outcome is Outcome.FAIL else ""  # an undecided rule has no severity
+    lines = [f"  {outcome.value:<6} {rule.name}{severity}: {rule.holds}"]
+    lines += [f"         {finding.line}{_show_dated(dates, finding.indices)}" for finding in findings[:_SHOWN]]
+    more = result.counts[outcome] - min(len(findings), _SHOWN)
+    return [*lines, f"         and {more} more"] if more else lines
+
+
+def _show_dated(dates: Mapping[int, Date], indices: Sequence[int]) -> str:
+    """Format log indices, with their dates if there are only a few."""
+    if len(indices) > _DATED:
+        return format_log_indices(indices)
+    return "".join(f" (log index {index}: {dates[index]})" for index in indices)

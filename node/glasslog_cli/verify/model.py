@@ -1,0 +1,92 @@
+"""``glasslog verify MODEL``: print the verdict of ``glasslog.verify``."""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Iterator
+from typing import Any, NoReturn
+
+import typer
+
+from glasslog_api.verdict import REFUSED, ReleaseFacts, VerificationError, VerifiedModel
+from glasslog_api.verifying import verify
+from glasslog_cli.output import (
+    colour,
+    print_error,
+    print_json,
+    printable,
+    wrap,
+)
+from glasslog_cli.verdicts import print_with_verdict
+from glasslog_host.contexts import PolicyUsed
+from glasslog_host.texts import quote
+from glasslog_lab.progress import show_stages
+
+_REASONS_SHOWN = 20
+
+
+def verify_model(model: str, *, json: bool, **options: Any) -> NoReturn:  # noqa: ANN401  passed to verify
+    """Verify a model, print the verdict, and exit with 0 (verified), 1 (refused) or 2 (undetermined)."""
+    try:
+        with show_stages() as on_progress:
+            verified = verify(model, on_progress=on_progress, **options)
+    except VerificationError as error:
+        if json:
+            print_json(error.to_dict())
+        else:
+            headline, *lines = _describe_failure(error)
+            word, colon, rest = printable(headline).partition(": ")
+            word = colour(word, "fail" if error.status == REFUSED else "warn", sys.stderr)
+            sys.stderr.write(f"{word}{colon}{rest}\n")
+            for line in lines:
+                print_error(line)
+        raise typer.Exit(error.status) from None
+    if json:
+        print_json(verified.to_dict())
+    else:
+        print_with_verdict(_describe(verified), 0)
+    raise typer.Exit(0)
+
+
+def _row(label: str, text: str) -> list[str]:
+    return wrap(text, f"  {label:<13}")
+
+
+def _name(release: ReleaseFacts) -> str:
+    return f"{release.name}@{release.version}, released by {release.publisher} (log index {release.log_index})"
+
+
+def _describe(model: VerifiedModel) -> Iterator[str]:
+    release = model.release
+    yield f"VERIFIED: {_name(release)}"
+    if model.claims:
+        text = f"{len(model.claims)} authors logged these weights{', with conflicting claims' * model.contested}."
+        yield from _row("claims", f"{text} The log shows who logged them first, not who made them")
+    for claim in model.claims:
+        withdrawn = "" if claim.withdrawn is None else f", withdrawn ({claim.withdrawn})"
+        text = f"{claim.author} as {quote(claim.name)}, {' and '.join(claim.licenses) or 'no licence given'}"
+        yield from _row("", f"{text}{withdrawn} (log index {claim.log_index})")
+    if model.files is None:
+        yield from _row("weights", "match. No other file was compared: code and configuration are not verified")
+    else:
+        yield from _row("files", "the file matches" if model.files == 1 else f"all {model.files:,} match")
+    yield from _row("licence", release.license)
+    rows = {"base": release.bases, "dataset": release.datasets, "run": release.runs, "evaluation": release.evaluations}
+    yield from (line for label, texts in rows.items() for text in texts for line in _row(label, text))
+    yield from _row("log", f"{model.origin} as of {model.as_of}, size {model.log_size:,}")
+    withdrawn = "none as of then" if model.withdrawals_checked else "not checked offline; add --log ADDRESS"
+    yield from _row("withdrawals", withdrawn)
+    yield from (line for note in model.notes for line in _row("note", note))
+    yield "This shows what the publisher attested, and when. It does not show that its claims are true."
+    yield PolicyUsed(**(model.trust_policy or {})).line
+
+
+def _describe_failure(error: VerificationError) -> Iterator[str]:
+    compared = "" if error.release is None else f": compared with {_name(error.release)}"
+    yield f"REFUSED{compared}" if error.status == REFUSED else "UNDETERMINED: the model could not be verified"
+    for reason in error.reasons[:_REASONS_SHOWN]:
+        yield from wrap(reason.fact, f"  {reason.code:<16} ")
+    if len(error.reasons) > _REASONS_SHOWN:
+        yield f"  and {len(error.reasons) - _REASONS_SHOWN:,} more; --json lists all"
+    yield PolicyUsed(**(error.trust_policy or {})).line
+    yield f"Next: {error.next_step}"
